@@ -5,24 +5,27 @@
  */
 import { type RowResult, ratioTo, type SubjectResult } from './results.ts'
 
-const WIDTH = 760
+export const WIDTH = 760
 const NAME_WIDTH = 130
 const SUBJECT_WIDTH = 90
 const BAR_WIDTH = 340
-const BAR_HEIGHT = 14
-const LINE_HEIGHT = 18
+export const BAR_HEIGHT = 14
+export const LINE_HEIGHT = 18
 const ROW_GAP = 12
-const MARGIN = 12
+export const MARGIN = 12
 
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #24292f }
 .own { fill: #1f6feb }
 .other { fill: #8c959f }
 .name { font-weight: 600 }
+.axis { stroke: #d0d7de }
+.tick { text-anchor: middle }
 @media (prefers-color-scheme: dark) {
   text { fill: #e6edf3 }
   .own { fill: #58a6ff }
   .other { fill: #6e7681 }
+  .axis { stroke: #30363d }
 }`
 
 export function drawResults(results: readonly RowResult[], title: string): string {
@@ -37,7 +40,11 @@ export function drawResults(results: readonly RowResult[], title: string): strin
       parts.push(drawBar(result, subject, subject.median.rate / most, y))
     }
   }
-  const height = y + MARGIN
+  return picture(title, y + MARGIN, parts)
+}
+
+/** The whole file, with the colours of its parts. */
+export function picture(title: string, height: number, parts: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}" role="img" aria-label="${escapeText(title)}">`,
     `<style>${STYLE}</style>`,
@@ -65,7 +72,7 @@ function drawBar(
   ].join('\n')
 }
 
-function text(x: number, y: number, content: string, kind = ''): string {
+export function text(x: number, y: number, content: string, kind = ''): string {
   const attribute = kind === '' ? '' : ` class="${kind}"`
   return `<text${attribute} x="${x.toFixed(1)}" y="${y}">${escapeText(content)}</text>`
 }

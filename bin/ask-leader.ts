@@ -41,8 +41,28 @@ export async function changeAllShards(
 }
 
 /**
+ * Asks the leader of the first shard for a change until it is made. That may take as long as it goes on:
+ * the time counts from the last news.
+ * @param request As above.
+ */
+export async function changeFirstShard(
+  cluster: Cluster,
+  request: string,
+  timeoutMs: number,
+  say: (line: string) => void,
+): Promise<void> {
+  const ask = async () => {
+    const { status, shards } = await fetchShards(cluster)
+    const [first] = shards
+    return first ? askLeaderOf(cluster, status, first, request, whyNotDone) : 'no shard is known'
+  }
+  await waitUntil(cluster, ask, timeoutMs, say, true)
+}
+
+/**
  * Asks the leader of one server's shard for a change until it is made.
  * @param request As above.
+ * @param say As for `waitUntil`.
  * @throws Error with the reason why the change is not made, when the time is over.
  */
 export async function changeShardOf(
@@ -50,6 +70,7 @@ export async function changeShardOf(
   server: string,
   request: string,
   timeoutMs: number,
+  say = complain,
 ): Promise<void> {
   let shard = 0
   const ask = async () => {
@@ -59,40 +80,55 @@ export async function changeShardOf(
     const known = shards.find((each) => each.shard === shard)
     return known ? askLeaderOf(cluster, status, known, request, whyNotDone) : `no shard ${shard}`
   }
-  await waitUntil(cluster, ask, timeoutMs)
+  await waitUntil(cluster, ask, timeoutMs, say)
 }
 
 /**
- * Asks again and again, and writes on standard error what it is waiting for.
+ * Asks again and again, and says what it is waiting for.
  * @param ask Resolves with null when there is nothing more to wait for, else with the reason to
  * wait.
+ * @param say Takes the line for people; by default it goes to standard error.
+ * @param isLong Whether the time counts anew with each new reason.
  * @throws Error with the last reason when the time is over; LoginError at once.
  */
 export async function waitUntil(
   { io: { clock } }: Cluster,
   ask: () => Promise<string | null>,
   timeoutMs: number,
+  say = complain,
+  isLong = false,
 ): Promise<void> {
-  const startMs = clock.monotonicMs()
+  let startMs = clock.monotonicMs()
   let said = ''
+  let last = ''
   for (;;) {
     const told = await ask().catch(reasonOf)
     if (told === null) return
     const why = printable(Buffer.from(told))
+    if (isLong && why !== last) {
+      if (last !== '') say(why)
+      startMs = clock.monotonicMs()
+      last = why
+    }
     const passedMs = clock.monotonicMs() - startMs
     if (passedMs > timeoutMs) throw new Error(`${why} (given up)`)
     // A reason that differs only in its times and numbers of entries is not written again.
     const news = why.replace(/[\d.,]+ (ms|s|entries)\b/g, '')
-    if (passedMs > SILENT_MS && news !== said) {
-      process.stderr.write(`waiting: ${why}\n`)
+    if (!isLong && passedMs > SILENT_MS && news !== said) {
+      say(`waiting: ${why}`)
       said = news
     }
     await delay(RETRY_MS)
   }
 }
 
+function complain(line: string): void {
+  process.stderr.write(`${line}\n`)
+}
+
 function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
+  if (word === 'refused') throw new RefusedError(why.join(' '))
   return DONE.includes(word) ? null : why.join(' ')
 }
 
@@ -112,6 +148,9 @@ export async function askAllLeaders<T>(
   }
   return Promise.all(shards.map((known) => askLeaderOf(cluster, status, known, request, read)))
 }
+
+/** A change that can't be made, however often somebody asks. */
+class RefusedError extends Error {}
 
 type Known = Pick<ShardStatus, 'shard' | 'leader' | 'whyNoLeader' | 'members'>
 
@@ -139,6 +178,6 @@ async function askLeaderOf<T>(
 
 /** The reason why nobody has made a change; asking again would not help without a login. */
 function reasonOf(error: Error): string {
-  if (error instanceof LoginError) throw error
+  if (error instanceof LoginError || error instanceof RefusedError) throw error
   return error.message
 }

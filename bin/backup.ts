@@ -3,10 +3,17 @@ import { basename, dirname } from 'node:path'
 import { fetchBackup } from '../src/client/backup-client.ts'
 import { LoginError } from '../src/client/login.ts'
 import type { Address, Disk, Io } from '../src/io/io.ts'
+import { type HashRange, isIn } from '../src/protocol/hash-ranges.ts'
+import { hashOf } from '../src/protocol/key-hash.ts'
 import { clusterOfGroup } from '../src/protocol/shards.ts'
 import type { ClusterStatus, MemberStatus, ShardStatus } from '../src/protocol/status.ts'
-import { joinKeystores, type KeystorePart } from '../src/server/keystore/join-keystores.ts'
+import {
+  type CountedPart,
+  joinKeystores,
+  type KeystorePart,
+} from '../src/server/keystore/join-keystores.ts'
 import { type KeystoreHeader, readKeystore } from '../src/server/keystore/keystore-file.ts'
+import { sharesOf } from './backup-parts.ts'
 import { cantWrite, FileError } from './client/outcome.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
@@ -29,12 +36,16 @@ export async function backUp(cluster: Cluster, path: string, isForced: boolean):
     process.stdout.write(`server ${servers[0]}, as of entry ${header.index}, ${items}\n`)
     return
   }
-  for (const [shard, part] of parts.entries()) {
+  for (const [at, part] of parts.entries()) {
     const asOf = `as of entry ${part.header.index}`
-    process.stdout.write(`shard ${shard}: server ${servers[shard]}, ${asOf}\n`)
+    const shard = part.header.config.shard?.index ?? at
+    process.stdout.write(`shard ${shard}: server ${servers[at]}, ${asOf}\n`)
   }
   process.stdout.write(`${items}\n`)
 }
+
+/** While keys move, the files of all shards may lack some. So often they are asked for further ones. */
+const TURNS_MAX = 10
 
 export interface Backup {
   readonly bytes: number
@@ -67,19 +78,30 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
   const { io, servers } = cluster
   const { disk } = io
   const directory = dirname(path)
-  const sources = await sourcesOf(cluster)
-  const whole = `${path}.tmp`
-  const isDivided = sources.length > 1
-  const paths = isDivided ? sources.map((_, shard) => `${path}.shard-${shard}.tmp`) : [whole]
+  const first = `${path}.tmp`
+  const joined = `${path}.joined.tmp`
+  const paths = new Set([first, joined])
   const removeAll = async () => {
-    for (const each of new Set([whole, ...paths])) await disk.remove(each).catch(() => {})
+    for (const each of paths) await disk.remove(each).catch(() => {})
   }
   const removal = atSignal(removeAll)
   try {
-    const parts = await takeAll(servers, sources, paths)
-    assertWhole(parts)
-    const backup = isDivided ? await join(disk, parts, whole) : { ...(parts[0] as Part), parts }
-    await disk.rename(whole, path).catch(cantWrite(path))
+    const parts: Part[] = []
+    let shares = sharesOf([])
+    for (let turn = 0; shares.missing.length > 0; turn++) {
+      if (turn === TURNS_MAX) throw new Error(whyIncomplete(parts))
+      const sources = await sourcesOf(cluster)
+      const places = sources.map((_, shard) => {
+        return sources.length === 1 && turn === 0 ? first : `${path}.shard-${shard}.${turn}.tmp`
+      })
+      for (const place of places) paths.add(place)
+      parts.push(...(await takeAll(servers, sources, places)))
+      shares = sharesOf(parts.map(({ header }) => header.config))
+    }
+    const [only] = parts
+    const isSole = parts.length === 1 && only !== undefined
+    const backup = isSole ? { ...only, parts } : await join(disk, parts, shares.ranges, joined)
+    await disk.rename(isSole ? only.path : joined, path).catch(cantWrite(path))
     await disk.syncDirectory(directory).catch(cantWrite(path))
     return backup
   } catch (error) {
@@ -90,17 +112,35 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
   }
 }
 
-/** @throws Error if there are shards that nobody was asked for, as a server did not name them. */
-function assertWhole(parts: readonly Part[]): void {
+/** There may be shards that nobody was asked for, as a server did not name them. */
+function whyIncomplete(parts: readonly Part[]): string {
   const [{ header, from } = {}] = parts
   const { shard } = header?.config ?? {}
-  if (!from || !shard || shard.count === parts.length) return
+  if (!from || !shard || shard.count <= parts.length / TURNS_MAX) {
+    return 'some keys were on their way from one shard to another each time: try again, or store shards --cancel first'
+  }
   const who = `server ${from.host}:${from.port}`
-  throw new Error(`${who} has shard ${shard.index} of ${shard.count}, and did not name the others`)
+  return `${who} has shard ${shard.index} of ${shard.count}, and did not name the others`
 }
 
-async function join(disk: Disk, parts: readonly Part[], path: string): Promise<Backup> {
-  const bytes = await joinKeystores(disk, parts, path).catch(cantWrite(path))
+/** @param shares For each part the hashes whose keys are taken from it. */
+async function join(
+  disk: Disk,
+  parts: readonly Part[],
+  shares: readonly (readonly HashRange[])[],
+  path: string,
+): Promise<Backup> {
+  const counted: CountedPart[] = []
+  for (const [at, part] of parts.entries()) {
+    const ranges = shares[at] ?? []
+    const isOwn = (key: string) => ranges.some((range) => isIn(range, hashOf(key)))
+    let itemCount = 0
+    await readKeystore(disk, part.path, (key) => {
+      if (isOwn(key)) itemCount++
+    })
+    counted.push({ ...part, isOwn, itemCount })
+  }
+  const bytes = await joinKeystores(disk, counted, path).catch(cantWrite(path))
   return { bytes, parts, ...(await check(disk, path, 'the joined file is', null)) }
 }
 
@@ -109,7 +149,7 @@ async function join(disk: Disk, parts: readonly Part[], path: string): Promise<B
 async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
   if (whom === 'load balancer') {
     const status = await fetchStatus(io, asked)
-    if (status.shards) return status.shards.map((shard) => sourceOf(status, shard))
+    if (status.shards) return sourcesIn(status, status.shards)
     return [{ servers: serversOf(status), group: status.cluster }]
   }
   // If it does not answer, it will say why when it is asked for the backup.
@@ -118,9 +158,29 @@ async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
   const isAsked = ({ cip, cport }: MemberStatus) =>
     asked.some(({ host, port }) => host === cip && port === cport)
   const own = status.members.find(isAsked)?.id ?? ''
-  return status.shards.map((shard) => {
+  return sourcesIn(status, status.shards, { server: own, servers: asked })
+}
+
+/**
+ * Those shards are left out that are only being founded.
+ * @param asked Of the shard with this server, only these are asked.
+ */
+function sourcesIn(
+  status: ClusterStatus,
+  shards: readonly ShardStatus[],
+  asked?: { readonly server: string; readonly servers: readonly Address[] },
+): Source[] {
+  const joined = new Set(
+    status.members.flatMap(({ id, cluster }) => (cluster === null ? [] : [id])),
+  )
+  const founded = shards.filter(({ members }, shard) => {
+    return shard === 0 || members.some((id) => joined.has(id))
+  })
+  return founded.map((shard) => {
     const source = sourceOf(status, shard)
-    return shard.members.includes(own) ? { ...source, servers: asked } : source
+    return asked && shard.members.includes(asked.server)
+      ? { ...source, servers: asked.servers }
+      : source
   })
 }
 

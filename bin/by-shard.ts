@@ -4,6 +4,7 @@
  * Each part looks like an observation of a cluster of its own, with one leader and one log, so the
  * rules of overview.ts need to know only that.
  */
+import type { HashRange } from '../src/protocol/hash-ranges.ts'
 import type { ClusterStatus, ShardStatus } from '../src/protocol/status.ts'
 import type { Observation } from './overview.ts'
 
@@ -11,6 +12,8 @@ export interface Part {
   /** null if the cluster is not divided. */
   readonly shard: number | null
   readonly observation: Observation
+  /** The hashes of its keys; absent if nobody has told. */
+  readonly ranges?: readonly HashRange[]
 }
 
 export function byShard(observation: Observation): readonly Part[] {
@@ -20,8 +23,18 @@ export function byShard(observation: Observation): readonly Part[] {
   return status.shards.map((known): Part => {
     const { shard } = known
     const inShard = { ...observation, status: statusIn(status, known), told: toldIn(told, known) }
-    return { shard, observation: inShard }
+    const ranges = rangesIn(told, known)
+    return { shard, observation: inShard, ...(ranges ? { ranges } : {}) }
   })
+}
+
+/** What the shard's own leader says of its keys, or else another server. */
+function rangesIn(told: Observation['told'], known: ShardStatus): readonly HashRange[] | undefined {
+  const leaderStatus = known.leader === null ? undefined : told.get(known.leader)
+  const all = [leaderStatus, ...told.values()].map(
+    (status) => status?.shards?.[known.shard]?.ranges,
+  )
+  return all.find((ranges) => ranges !== undefined)
 }
 
 function statusIn(status: ClusterStatus, known: ShardStatus): ClusterStatus {

@@ -13,6 +13,7 @@ import { openInput } from './client/input.ts'
 import { EXIT, EXIT_HELP, errorJson, exitStatusOf, graver, UsageError } from './client/outcome.ts'
 import { paramsOf } from './client/parse.ts'
 import { runPrompt } from './client/prompt.ts'
+import { commandOf, PUT_GET_HELP, type PutGetFlags } from './client/put-get.ts'
 import { runScript } from './client/script.ts'
 import { Session } from './client/session.ts'
 import { runSingle, type SingleFlags } from './client/single.ts'
@@ -35,6 +36,8 @@ const program = createProgram('client')
     `
 Without a command it opens a prompt, or runs the lines of standard input: client prompt --help.
 
+${PUT_GET_HELP}
+
 ${EXIT_HELP}
 
 Examples:
@@ -44,6 +47,9 @@ Examples:
 
 addFlags(program.command('prompt', { isDefault: true }))
   .description('open a prompt, or run the lines of standard input where it is no terminal')
+  .option('--put <key>', 'store a value instead, and print `OK, server3`')
+  .option('--val <value>', 'the value for --put; - for standard input')
+  .option('--get <key>', 'read a key instead, and print `key1, value1, server3`')
   .allowExcessArguments()
   .addHelpText(
     'after',
@@ -56,21 +62,25 @@ A script gets a reply a line, in order; error: line N: why for a line that faile
 behind that one are run all the same, unless no server can be reached. The exit status is
 that of the gravest failure, 0 where there was none.
 
+${PUT_GET_HELP}
+
 Examples:
   client
   client prompt --lb lb1.example:5002
   printf 'write k "two words"\\nread k\\n' | client`,
   )
-  .action((flags: ClientFlags, command: Command) =>
+  .action((flags: ClientFlags & PutGetFlags, command: Command) =>
     run(flags, async () => {
       const [unknown] = command.args
       if (unknown !== undefined) {
         const hint = 'flags stand behind it, and client --help lists them'
         throw new UsageError(`no such command: ${unknown}; ${hint}`)
       }
+      const isJson = flags.json === true
+      const single = commandOf(flags)
       return withClient(io, flags, async (context) => {
+        if (single) return runSingle(single.command, single.words, { json: isJson }, context)
         const session = new Session(context)
-        const isJson = flags.json === true
         if (!process.stdin.isTTY) {
           const { stdout: output, stderr: errors } = process
           return runScript(session, { input: openInput(), output, errors }, isJson)

@@ -34,8 +34,11 @@ export interface ProgramWords {
   readonly commands: readonly CommandWords[]
 }
 
-/** @throws Error if a command has subcommands, which this does not support. */
-export function wordsOf(program: Command): ProgramWords {
+/**
+ * @param defaultCommand The command that is run if none is typed: then its flags can be given, too.
+ * @throws Error if a command has subcommands, which this does not support.
+ */
+export function wordsOf(program: Command, defaultCommand?: string): ProgramWords {
   const global = flagsOf(program)
   const all = program.commands.map((command) => command.name())
   const commands = program
@@ -54,7 +57,8 @@ export function wordsOf(program: Command): ProgramWords {
         isVariadic: command.registeredArguments.at(-1)?.variadic ?? false,
       }
     })
-  return { name: program.name(), flags: global, commands }
+  const flags = commands.find(({ names }) => names[0] === defaultCommand)?.flags ?? global
+  return { name: program.name(), flags, commands }
 }
 
 function flagsOf(command: Command): Flag[] {

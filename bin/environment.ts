@@ -1,5 +1,6 @@
 /**
- * Lets every flag also be set by an environment variable: `--auth-file` by RAFTCACHED_AUTH_FILE.
+ * Lets every flag also be set by an environment variable: `--auth-file` by RAFTCACHED_AUTH_FILE, unless
+ * the option names another one.
  *
  * It provides a commander program that knows its version. All commands that are added to it support
  * the variables; a typed flag overrides its variable, and `--help` names the variables. A switch is
@@ -18,9 +19,9 @@ const PREFIX = 'RAFTCACHED_'
 
 /**
  * Flags without a variable: `--force`, since it allows what can't be undone, has to be typed each
- * time, and `--version` is only a question.
+ * time; `--version` is only a question; and the others say what to do, not how.
  */
-const TYPED_ONLY = ['--force', '--version']
+const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get']
 
 /**
  * The flags that say where the cluster is, by their attribute names. Earlier ones override later
@@ -74,7 +75,7 @@ export function environmentWithout(environment: NodeJS.ProcessEnv): NodeJS.Proce
 function addVariable(option: Option): void {
   const { long } = option
   if (!long || TYPED_ONLY.includes(long)) return
-  const variable = PREFIX + long.slice(2).replaceAll('-', '_').toUpperCase()
+  const variable = option.envVar ?? PREFIX + long.slice(2).replaceAll('-', '_').toUpperCase()
   if (process.env[variable] === '') delete process.env[variable]
   option.env(variable)
 }

@@ -2,7 +2,7 @@
 import type { Login } from '../src/client/login.ts'
 import { withLogin } from '../src/client/login.ts'
 import { type EventLog, eventRoute } from '../src/http/events.ts'
-import { HttpFront } from '../src/http/front.ts'
+import { type FrontOptions, HttpFront } from '../src/http/front.ts'
 import { answerReady, LIVE, ready, readyRoute, statusRoute } from '../src/http/health.ts'
 import { keyListRoute } from '../src/http/key-list.ts'
 import { keyRoutes, redirects } from '../src/http/keys.ts'
@@ -104,7 +104,7 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
 }
 
 /** Where servers answer HTTP. */
-function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] {
+export function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] {
   return servers.flatMap(({ cip, hport }) =>
     hport ? [addressText({ host: cip, port: hport })] : [],
   )
@@ -112,12 +112,17 @@ function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] 
 
 /** @returns null if the port was not typed and is taken, or there shall be none. */
 function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null> {
+  return listen(parts, parts.client.port + PORT_STEP, frontOf(server, parts))
+}
+
+/** What a server answers over HTTP, and to whom. */
+export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const { io, client, login, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
   const { gateway } = server
   const replies = new Map<number, number>()
   const servers = withLogin(io, login)
   const status = sharedStatus({ asked: [reachable(client)], whom: 'server', io: servers, servers })
-  return listen(parts, client.port + PORT_STEP, {
+  return {
     memoryBytes: clientMemoryBytes / 2,
     login: gateway.needsAuth
       ? {
@@ -133,7 +138,7 @@ function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null
       unixMs: () => gateway.unixMs,
       metrics: () => metricsText(gateway, replies),
     }),
-  })
+  }
 }
 
 export interface ServerRoutesOptions {
@@ -160,10 +165,14 @@ export function serverRoutes(options: ServerRoutesOptions): Route[] {
   ]
 }
 
-type Rest = Omit<Parameters<typeof HttpFront.start>[0], 'timers' | 'address' | 'connectionsMax'>
+export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
 
 /** @param usualPort The port where none is typed. */
-async function listen(parts: Parts, usualPort: number, rest: Rest): Promise<HttpFront | null> {
+async function listen(
+  parts: Parts,
+  usualPort: number,
+  rest: FrontParts,
+): Promise<HttpFront | null> {
   const { io, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
   const { hport: port = usualPort } = flags
   if (port === 0) return null

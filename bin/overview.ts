@@ -17,6 +17,7 @@
  */
 import type { Address } from '../src/io/io.ts'
 import { isSuccessor } from '../src/protocol/cluster-id.ts'
+import type { HashRange } from '../src/protocol/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../src/protocol/shards.ts'
 import {
   type ClusterStatus,
@@ -98,9 +99,8 @@ export interface Overview extends Omit<ClusterStatus, 'members' | 'shards'> {
 }
 
 export interface ShardOverview extends Omit<ShardStatus, 'group'> {
-  /** The first and the last hash of its keys. */
-  readonly firstHash: number
-  readonly lastHash: number
+  /** The hashes of its keys. */
+  readonly ranges: readonly HashRange[]
   readonly reads: ReadMode | null
   readonly voters: number
   /** How many of its voters answer. */
@@ -149,6 +149,8 @@ interface State {
   /** As servers correct it. */
   readonly status: ClusterStatus
   readonly members: readonly MemberOverview[]
+  /** The hashes of the shard's keys; absent if nobody has told. */
+  readonly ranges?: readonly HashRange[] | undefined
 }
 
 export function overviewOf(observation: Observation): Overview {
@@ -174,7 +176,7 @@ export function overviewOf(observation: Observation): Overview {
   }
 }
 
-function stateOf({ shard, observation }: Part): State {
+function stateOf({ shard, observation, ranges }: Part): State {
   const newest = newestLog(observation)
   const status = newest ? asServersTell(observation, newest) : observation.status
   const leaderStatus = leading(observation.told, status.leader)
@@ -194,6 +196,7 @@ function stateOf({ shard, observation }: Part): State {
     shard,
     observation,
     members,
+    ranges,
     status: {
       ...status,
       whyNoLeader: (isLacking && lackOfVoters(members)) || status.whyNoLeader,
@@ -221,11 +224,11 @@ export function shardsOf(observation: Observation): ShardOverview[] {
 function shardOverview(state: State, _: number, { length: count }: readonly State[]) {
   const { shard: index, status, members } = state
   const shard = index ?? 0
-  const [firstHash, lastHash] = rangeOf({ index: shard, count })
+  const { ranges = [rangeOf({ index: shard, count })] } = state
   const { leader, membership, reads } = status
   const { voters, alive, mayFail } = votesOf(members)
   return {
-    ...{ shard, firstHash, lastHash, leader, whyNoLeader: whyNotLed(state), membership, reads },
+    ...{ shard, ranges, leader, whyNoLeader: whyNotLed(state), membership, reads },
     ...{ voters, votersAlive: alive, mayFail: leader === null ? 0 : mayFail },
     members: members.map(({ id }) => id),
   } satisfies ShardOverview

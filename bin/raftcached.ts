@@ -15,6 +15,7 @@ A durable, replicated key-value store that any memcached client can use.
 Run it:
   up                      a local cluster: a load balancer and three servers
   addlb, addsrv           a load balancer, or a server, by itself
+  node                    both, and JSON over HTTP, for a sharded store
   status, shards          what is wrong, the members, and who leads
   config, remove          change a setting, take a server out
   backup, restore         all items to a file, and a new cluster from it
@@ -35,7 +36,7 @@ Use it:
 function renameTo(name: string, program: Command): void {
   const words = program.commands.map((command) => command.name()).join('|')
   const own = new RegExp(
-    `\\b${program.name()}(?= (?:${words})\\b| \\[)|(?<=^ {2}|\\| )${program.name()}$`,
+    `\\b${program.name()}(?= (?:${words})\\b| \\[| --)|(?<=^ {2}|\\| )${program.name()}$`,
     'gm',
   )
   const rename = (text: string) => text.replace(own, name)

@@ -43,6 +43,11 @@ export function parseAddresses(text: string): Address[] {
   return text.split(',').map(parseAddress)
 }
 
+/** Parses a list of addresses in which blanks do not count. */
+export function parseView(text: string): Address[] {
+  return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
+}
+
 /** The load balancers that `--lb` names, or else the one from `--lbip` and `--lbport`. */
 export function balancersOf(flags: BalancersFlags): Address[] {
   return flags.lb ?? [{ host: flags.lbip, port: flags.lbport }]

@@ -5,7 +5,9 @@
  * What is planned follows from the rules by which load balancers place new servers (placement.ts) and
  * from what each shard's leader says about its members.
  */
+
 import { placementOf } from '../src/lb/placement.ts'
+import { HASHES, type HashRange, widthOf } from '../src/protocol/hash-ranges.ts'
 import { printable, printableJson } from '../src/server/inspect/printable.ts'
 import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
@@ -42,6 +44,8 @@ export interface Plan {
   /** The same for the zones of which a new server joins another shard. */
   readonly nextInZones: Readonly<Record<string, number>>
   readonly shards: readonly ShardPlan[]
+  /** How far the keys are from where they shall be; null if all are there. */
+  readonly moving: string | null
 }
 
 export async function showShards(cluster: Cluster, flags: { json?: boolean }): Promise<void> {
@@ -71,7 +75,8 @@ export function planOf(observation: Observation): Plan {
   const next = nextIn('')
   const others = [...new Set(zones.flat())].sort().filter((zone) => nextIn(zone) !== next)
   const nextInZones = Object.fromEntries(others.map((zone) => [zone, nextIn(zone)]))
-  return { cluster, whyNoLeader, next, nextInZones, shards }
+  const moving = [...observation.told.values()].map((status) => status.moving).find(Boolean) ?? null
+  return { cluster, whyNoLeader, next, nextInZones, shards, moving }
 }
 
 function problemOf(shard: ShardOverview, isSingle: boolean): string | null {
@@ -84,7 +89,7 @@ function problemOf(shard: ShardOverview, isSingle: boolean): string | null {
 }
 
 export function describePlan(plan: Plan): string {
-  const { cluster, whyNoLeader, next, nextInZones, shards } = plan
+  const { cluster, whyNoLeader, next, nextInZones, shards, moving } = plan
   const count = shards.length
   if (cluster === null) return `${printableLine(`cluster (none yet): ${whyNoLeader}`)}\n`
   const lines = [
@@ -96,6 +101,7 @@ export function describePlan(plan: Plan): string {
     })
     lines.push(`the next new server joins shard ${next}${others.join('')}`)
   }
+  if (moving !== null) lines.push(`keys move: ${moving}`)
   for (const shard of shards) lines.push('', ...describeShard(shard))
   return lines.map((line) => `${printableLine(line)}\n`).join('')
 }
@@ -104,9 +110,16 @@ function printableLine(text: string): string {
   return printable(Buffer.from(text))
 }
 
-function describeShard(plan: ShardPlan): string[] {
-  const { shard, firstHash, lastHash, leader, members, membership, problem } = plan
+function describeRanges(ranges: readonly HashRange[]): string {
+  if (ranges.length === 0) return 'no keys'
   const hex = (hash: number) => hash.toString(16).padStart(8, '0')
+  const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)
+  const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
+  return `hashes ${texts.join(' and ')} (${share} %)`
+}
+
+function describeShard(plan: ShardPlan): string[] {
+  const { shard, ranges, leader, members, membership, problem } = plan
   const who = leader === null ? 'nobody leads' : `server ${leader} leads`
   const rows = members.map((member) => [
     member.id,
@@ -116,7 +129,7 @@ function describeShard(plan: ShardPlan): string[] {
   ])
   const widths = [0, 1, 2].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)))
   return [
-    `shard ${shard}: hashes ${hex(firstHash)} to ${hex(lastHash)}, ${who}`,
+    `shard ${shard}: ${describeRanges(ranges)}, ${who}`,
     ...(problem === null ? [] : [`! ${problem}`]),
     ...rows.map((row) => `  ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')}`),
     `  ${describeVotes(plan)}${membership === null ? '' : `; ${membership}`}`,

@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Argument, type Command, Option } from 'commander'
 import { EventLog } from '../src/http/events.ts'
+import type { Address } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import { createNodeIo, machineMemoryBytes, openFilesMax } from '../src/io/node-js.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../src/lb/coordinator.ts'
@@ -23,9 +24,13 @@ import { type HttpFlags, withBalancerHttp, withHttp } from './http.ts'
 import { ESCAPES, type LogFlags, printKeystore, printLog } from './inspect.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { confirmMove, moveCommandFor } from './moved.ts'
+import { StoreNode } from './node.ts'
+import { planOf } from './node-places.ts'
 import { ignoreUnwritten, printing } from './output.ts'
+import { addressText } from './overview.ts'
 import { recoverServer } from './recover.ts'
 import { removeServer } from './remove.ts'
+import { moveServer, reshard, stopReshard } from './reshard.ts'
 import { restoreFrom } from './restore.ts'
 import {
   addBalancersFlags,
@@ -33,6 +38,7 @@ import {
   balancersOf,
   explain,
   isEveryAddress,
+  parseAddress,
   parseBytes,
   parseClientMemory,
   parseCount,
@@ -46,6 +52,7 @@ import {
   parseServers,
   parseShards,
   parseSocketPath,
+  parseView,
   parseVoters,
   runCommand,
 } from './run.ts'
@@ -122,11 +129,16 @@ addClientsFlags(
     'after',
     `
 Each shard has a part of the keys, a leader and servers of its own; every server takes every
-request. The number of shards stays as it was when the cluster began.
+request. \`store shards N\` changes their number later.
+
+With -k each key is on so many servers. Requests go on when fewer than half of them die at the
+same time, and when they die one after the other, 30 s apart, until two are left. When more are
+dead, requests for their keys are refused until enough are back, and nothing is lost.
 
 Examples:
   store up --servers 5 --data /var/lib/raftcached
-  store up --servers 6 --shards 2`,
+  store up --servers 6 --shards 2
+  store up -n 7 -k 3`,
   )
   .action((flags: UpOptions) =>
     runService('store up', () => {
@@ -374,6 +386,67 @@ addHttpFlags(
     }),
   )
 
+interface NodeFlags {
+  readonly socketAddress: Address
+  readonly view: readonly Address[]
+  readonly shardCount?: number
+  readonly data?: string
+}
+
+program
+  .command('node')
+  .description('run a node of a sharded store with JSON over HTTP, in the foreground')
+  .addOption(
+    new Option('--socket-address <host:port>', 'where this node answers HTTP')
+      .env('SOCKET_ADDRESS')
+      .argParser(parseAddress)
+      .makeOptionMandatory(),
+  )
+  .addOption(
+    new Option('--view <list>', 'the same address of every node, this one included')
+      .env('VIEW')
+      .argParser(parseView)
+      .makeOptionMandatory(),
+  )
+  .addOption(
+    new Option(
+      '--shard-count <count>',
+      'into how many shards a new cluster is divided; not for a node that is added to one',
+    )
+      .env('SHARD_COUNT')
+      .argParser(parseShards),
+  )
+  .option('--data <dir>', 'directory for its data (default: ./data/node-<host>-<port>)')
+  .addHelpText(
+    'after',
+    `
+Nothing else has to run: the first three nodes of the view have a load balancer each. The other
+ports of a node follow from the one that is typed: with 8080, memcached clients connect to 7080,
+nodes talk over 6080, and the load balancer has 5080 and 4080.
+
+Examples:
+  store node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1
+  SOCKET_ADDRESS=10.10.0.2:8080 VIEW=10.10.0.2:8080,10.10.0.3:8080 SHARD_COUNT=1 store node`,
+  )
+  .action((flags: NodeFlags) =>
+    runService('store node', async () => {
+      const plan = planOf(flags.socketAddress, flags.view, flags.shardCount)
+      const address = addressText(flags.socketAddress)
+      const name = `node-${address.replace(/[^\w.-]+/g, '-')}`
+      const directory = resolve(flags.data ?? `./data/${name}`)
+      const logger = new EventLog(await createLogger(name), io.clock)
+      const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
+      await runUntilStopped(directory, () =>
+        StoreNode.start({
+          ...{ io, logger, plan, directory, shardCount: flags.shardCount, ...connections },
+          memoryLimitBytes: defaultMemoryLimit(1),
+          onFailure: failWith(logger, directory),
+        }),
+      )
+      logger.info({ directory }, `node for HTTP at ${address}`)
+    }),
+  )
+
 addClusterFlags(program.command('status'))
   .description('print what is wrong, the members, what they hold and do, and who leads')
   .option('--json', 'print one JSON object; docs/STATUS.md has its fields')
@@ -399,20 +472,38 @@ Examples:
   )
 
 addClusterFlags(program.command('shards'))
-  .description('print which servers have which part of the keys, and where the next one goes')
+  .argument('[count]', 'how many shards there shall be; or add, with a server and a shard')
+  .argument('[id]', 'with add: the server')
+  .argument('[shard]', 'with add: the shard that it is to join')
+  .description('print which servers have which part of the keys, or divide the keys anew')
   .option('--json', 'print one JSON object; docs/STATUS.md has its fields')
+  .option('--cancel', 'let no more keys move, after the piece on its way')
+  .option('--timeout <ms>', 'give up after so long without any progress', parseCount, 60_000)
   .addHelpText(
     'after',
     `
-A cluster is divided when it is founded: store addlb --shards. Each shard has the keys whose
-hashes are in its range, a leader and servers of its own.
+Each shard has the keys whose hashes are in its range, a leader and servers of its own: two at
+least, and three to survive a failure. With a number, keys and servers move until there are so
+many, while clients read and write; the cluster goes on with it when this command ends.
 
 Examples:
   store shards
+  store shards 3
+  store shards --cancel
+  store shards add 4e1b20c7 1
   store shards --json | jq '.shards[] | select(.problem) | .shard'`,
   )
-  .action((flags: ClusterFlags & { json?: boolean }) =>
-    runCommand('store shards', async () => showShards(await clusterOf(io, flags), flags)),
+  .action((count: string | undefined, id: string | undefined, shard: string | undefined, flags) =>
+    runCommand('store shards', async () => {
+      const cluster = await clusterOf(io, flags)
+      if (flags.cancel) return stopReshard(cluster, flags.timeout)
+      if (count === undefined) return showShards(cluster, flags)
+      if (count !== 'add') return reshard(cluster, parseShards(count), flags.timeout)
+      if (id === undefined || !/^\d{1,2}$/.test(shard ?? '')) {
+        throw new Error('name a server and a shard: store shards add 4e1b20c7 1')
+      }
+      return moveServer(cluster, id, Number(shard), flags.timeout)
+    }),
   )
 
 addClusterFlags(program.command('remove <id>'))
@@ -649,7 +740,7 @@ Examples:
   .action((shell: Shell) =>
     runCommand('store completion', async () => {
       const client = await programOf(() => import('./client.ts'))
-      const script = completionScript(shell, [program, client].map(wordsOf))
+      const script = completionScript(shell, [wordsOf(program), wordsOf(client, 'prompt')])
       await printing(async (out) => out.line(script.trimEnd()))
     }),
   )

@@ -256,7 +256,10 @@ function membersOf(options: UpOptions): MemberOptions[] {
 }
 
 /** @returns whether all servers are there, and in each shard as many vote as shall. */
-export function isComplete(status: ClusterStatus, options: UpOptions): boolean {
+export function isComplete(
+  status: ClusterStatus,
+  options: Pick<UpOptions, 'servers' | 'copies' | 'cport'>,
+): boolean {
   const { servers, cport } = options
   const ours = status.members.filter(
     (member) => member.alive && member.cport >= cport && member.cport < cport + servers,

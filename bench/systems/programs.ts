@@ -43,6 +43,12 @@ function isExecutable(path: string): boolean {
 export class Programs {
   readonly directory = mkdtempSync(join(tmpdir(), 'raftcached-bench-'))
   readonly #children = new Map<string, ChildProcess>()
+  readonly #endSignal: NodeJS.Signals
+
+  /** @param endSignal Ends each of them; SIGTERM for one that has to end others first. */
+  constructor(endSignal: NodeJS.Signals = 'SIGKILL') {
+    this.#endSignal = endSignal
+  }
 
   /** @param args of the program whose directory this is, named like it. */
   start(
@@ -81,7 +87,7 @@ export class Programs {
 
   /** Ends them and removes their directories. */
   readonly stop = atEnd(async () => {
-    await Promise.all([...this.#children.values()].map((child) => kill(child)))
+    await Promise.all([...this.#children.values()].map((child) => kill(child, this.#endSignal)))
     rmSync(this.directory, { recursive: true, force: true })
   })
 

@@ -350,7 +350,7 @@ function wordOf(bytes: Buffer = Buffer.alloc(0)): string {
   throw new UsageError(`not UTF-8: ${quoted(bytes)}; only a value may be any bytes`)
 }
 
-function keyAndValue(args: readonly Buffer[]): [string, Buffer] {
+export function keyAndValue(args: readonly Buffer[]): [string, Buffer] {
   return [wordOf(args[0]), args[1] ?? Buffer.alloc(0)]
 }
 
@@ -359,7 +359,7 @@ function keyAndAmount(args: readonly Buffer[]): [string, bigint] {
   return [key, wholeNumber('what is added or taken', by, BigInt)]
 }
 
-function callOptions({ timeoutMs, signal }: Context) {
+export function callOptions({ timeoutMs, signal }: Context) {
   return { ...(timeoutMs === undefined ? {} : { timeoutMs }), ...(signal ? { signal } : {}) }
 }
 

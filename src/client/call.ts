@@ -12,6 +12,8 @@ export class Call {
   readonly bytes: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: StoreError) => void
+  /** By which the program may end it. */
+  signal: AbortSignal | undefined = undefined
   /** Removes the listener on the program's AbortSignal. */
   forgetSignal: (() => void) | null = null
   /**

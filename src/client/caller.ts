@@ -16,6 +16,7 @@
  * or in `#resting` after a failure that may pass. One timer serves them all.
  */
 import type { Io } from '../io/io.ts'
+import { shardMovedTo } from '../protocol/moving-lines.ts'
 import { SESSION_OVER } from '../protocol/session-lines.ts'
 import type { ShardPlace } from '../protocol/shards.ts'
 import { Alarm } from './alarm.ts'
@@ -52,6 +53,7 @@ const WATCH_MS = 1_000
 export class Caller {
   readonly #io: Io
   readonly #directory: Directory
+  readonly #onMoved: (call: Call, shard: number | null) => void
   readonly #shard: ShardPlace
   readonly #numbers: Numbers
   readonly #servers: Servers
@@ -77,7 +79,15 @@ export class Caller {
   #onClosed: (() => void) | null = null
 
   /** @param serversIo Its streams log in to servers. */
-  constructor(io: Io, serversIo: Io, directory: Directory, shard: ShardPlace) {
+  /** @param onMoved Is given writes whose keys are another shard's by now; null if it is not known which. */
+  constructor(
+    io: Io,
+    serversIo: Io,
+    directory: Directory,
+    shard: ShardPlace,
+    onMoved: (call: Call, shard: number | null) => void,
+  ) {
+    this.#onMoved = onMoved
     this.#io = io
     this.#directory = directory
     this.#shard = shard
@@ -109,19 +119,33 @@ export class Caller {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()
       const call = new Call(request, timeoutMs, nowMs, resolve, reject)
-      if (signal?.aborted) {
-        return reject(errorOf(request, { code: 'aborted', why: 'its signal had ended it' }, true))
-      }
-      if (this.#calls.size >= CALLS_MAX || this.#bytes + call.bytes > CALL_BYTES_MAX) {
-        const why = `${this.#calls.size} calls of ${this.#bytes} bytes wait already: await some first`
-        return reject(errorOf(request, { code: 'busy', why }))
-      }
-      this.#calls.add(call)
-      this.#bytes += call.bytes
-      if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
-      this.#alarm.ringAt(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
-      this.#send(call, nowMs)
+      call.signal = signal
+      this.#begin(call, nowMs)
     }) as Promise<T>
+  }
+
+  /** Makes a call that another shard has given back, for the time that is left. */
+  takeOver({ request, deadlineMs, resolve, reject, signal }: Call): void {
+    const nowMs = this.#io.clock.monotonicMs()
+    const call = new Call(request, Math.max(1, deadlineMs - nowMs), nowMs, resolve, reject)
+    call.signal = signal
+    this.#begin(call, nowMs)
+  }
+
+  #begin(call: Call, nowMs: number): void {
+    const { request, signal, reject } = call
+    if (signal?.aborted) {
+      return reject(errorOf(request, { code: 'aborted', why: 'its signal had ended it' }, true))
+    }
+    if (this.#calls.size >= CALLS_MAX || this.#bytes + call.bytes > CALL_BYTES_MAX) {
+      const why = `${this.#calls.size} calls of ${this.#bytes} bytes wait already: await some first`
+      return reject(errorOf(request, { code: 'busy', why }))
+    }
+    this.#calls.add(call)
+    this.#bytes += call.bytes
+    if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
+    this.#alarm.ringAt(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
+    this.#send(call, nowMs)
   }
 
   /** Resolves when all calls have ended. */
@@ -223,6 +247,12 @@ export class Caller {
     if (result !== UNEXPECTED) {
       this.#end(call)
       call.resolve(result)
+      return true
+    }
+    const shard = shardMovedTo(line)
+    if (shard !== undefined) {
+      this.#end(call)
+      this.#onMoved(call, shard)
       return true
     }
     const refusal = refusalOf(line, call.request, session.server)

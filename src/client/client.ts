@@ -72,7 +72,9 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
   const io = options.io ?? createNodeIo()
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
-  const shards = new Shards(directory, (shard) => new Caller(io, serversIo, directory, shard))
+  const shards = new Shards(io, directory, (shard, onMoved) => {
+    return new Caller(io, serversIo, directory, shard, onMoved)
+  })
   try {
     await shards.start()
   } catch (error) {

@@ -8,6 +8,7 @@
  * The next address is asked as soon as the one before has failed, or has been silent for a while.
  */
 import type { Address, Io, Timer } from '../io/io.ts'
+import { isRange, RANGES_MAX } from '../protocol/hash-ranges.ts'
 import {
   hasShape,
   isName,
@@ -21,6 +22,7 @@ import type { ShardPlace } from '../protocol/shards.ts'
 import type { ClusterStatus } from '../protocol/status.ts'
 import { ask, type Whom } from './balancer-client.ts'
 import { LoginError } from './login.ts'
+import { shardOf } from './placing.ts'
 
 export interface Learned {
   /**
@@ -63,6 +65,11 @@ export class Directory {
   /** How many shards the cluster has, as far as is known. */
   get shardCount(): number {
     return this.#newest?.status.shards?.length || 1
+  }
+
+  /** The shard that has a key, as far as is known: servers pass on what is another one's. */
+  shardOf(key: string): number {
+    return shardOf(key, this.#newest?.status.shards ?? [])
   }
 
   /** What the newest answer says about a shard; null if there was none yet. */
@@ -160,7 +167,10 @@ interface Answer {
 }
 
 const isMember = shaped({ id: isName, cip: isName, cport: isPort })
-const isShard = shaped({ members: listOf(isName, MEMBERS_MAX) })
+const isShard = shaped({
+  members: listOf(isName, MEMBERS_MAX),
+  ranges: optional(listOf(isRange, RANGES_MAX)),
+})
 const STATUS_SHAPE = {
   members: listOf(isMember, MEMBERS_MAX),
   shards: optional(listOf(isShard, MEMBERS_MAX)),

@@ -12,6 +12,8 @@ export function partsOf(
   shardOf: (key: string) => number,
 ): Map<number, Request> {
   const { verb, keys, isLocal } = request
+  // Servers bring it to the other shards.
+  if (verb === 'flushAll') return new Map([[0, request]])
   if (!keys) return new Map(Array.from({ length: count }, (_, shard) => [shard, request]))
   const keysOf = new Map<number, string[]>()
   for (const key of keys) {

@@ -5,15 +5,26 @@
  * In: requests. Out: their results. What is about many keys, or about none, goes to several shards at the
  * same time, and has one result (join.ts).
  */
-import { type ShardPlace, shardOfKey } from '../protocol/shards.ts'
+import type { Io } from '../io/io.ts'
+import type { ShardPlace } from '../protocol/shards.ts'
+import type { Call } from './call.ts'
 import type { Caller } from './caller.ts'
 import type { Directory } from './directory.ts'
 import { failureOfAll, joined, partsOf } from './join.ts'
 import type { Request } from './requests.ts'
 
+/** Keys are on their way to another shard for about so long. */
+const MOVING_MS = 20
+
+type CreateCaller = (
+  place: ShardPlace,
+  onMoved: (call: Call, shard: number | null) => void,
+) => Caller
+
 export class Shards {
   readonly #directory: Directory
-  readonly #createCaller: (shard: ShardPlace) => Caller
+  readonly #io: Io
+  readonly #createCaller: CreateCaller
   /** For a cluster that is not divided, and for as long as it is not known how many shards there are. */
   readonly #whole: Caller
   /**
@@ -22,10 +33,30 @@ export class Shards {
    */
   readonly #callers = new Map<number, Map<number, Caller>>()
 
-  constructor(directory: Directory, createCaller: (shard: ShardPlace) => Caller) {
+  constructor(io: Io, directory: Directory, createCaller: CreateCaller) {
+    this.#io = io
     this.#directory = directory
     this.#createCaller = createCaller
-    this.#whole = createCaller({ index: 0, count: 1 })
+    this.#whole = this.#create({ index: 0, count: 1 })
+  }
+
+  #create(place: ShardPlace): Caller {
+    return this.#createCaller(place, (call, shard) => this.#moved(call, shard))
+  }
+
+  /** The key of a write has moved to another shard, so it certainly did not happen. */
+  #moved(call: Call, shard: number | null): void {
+    const { shardCount } = this.#directory
+    if (shard !== null && shardCount > 1) {
+      return this.#callerOf(shard, Math.max(shardCount, shard + 1)).takeOver(call)
+    }
+    // It is on its way, or this client has not heard yet that there are several shards.
+    this.#io.timers.after(MOVING_MS, () => {
+      const index = this.#directory.shardOf(call.request.key)
+      const isDivided = this.#directory.shardCount > 1
+      const caller = isDivided ? this.#callerOf(index, this.#directory.shardCount) : this.#whole
+      caller.takeOver(call)
+    })
   }
 
   /**
@@ -45,7 +76,8 @@ export class Shards {
       const kept = { ...request, keys: request.keys && [...request.keys] }
       return this.#callSeveral(kept, shardCount, timeoutMs, signal) as Promise<T>
     }
-    return this.#callerOf(shardOf(key, shardCount), shardCount).call(request, timeoutMs, signal)
+    const shard = this.#directory.shardOf(key)
+    return this.#callerOf(shard, shardCount).call(request, timeoutMs, signal)
   }
 
   async #callSeveral(
@@ -54,7 +86,7 @@ export class Shards {
     timeoutMs: number,
     signal: AbortSignal | undefined,
   ): Promise<unknown> {
-    const parts = [...partsOf(request, count, (key) => shardOf(key, count))]
+    const parts = [...partsOf(request, count, (key) => this.#directory.shardOf(key))]
     const outcomes = await Promise.allSettled(
       parts.map(([shard, part]) => this.#callerOf(shard, count).call(part, timeoutMs, signal)),
     )
@@ -72,7 +104,7 @@ export class Shards {
     }
     let caller = callers.get(index)
     if (!caller) {
-      caller = this.#createCaller({ index, count })
+      caller = this.#create({ index, count })
       callers.set(index, caller)
     }
     return caller
@@ -94,10 +126,4 @@ export class Shards {
   async close(): Promise<void> {
     await Promise.all(this.#all.map((caller) => caller.close()))
   }
-}
-
-/** The hash is that of the key's bytes. */
-function shardOf(key: string, count: number): number {
-  const isAscii = Buffer.byteLength(key) === key.length
-  return shardOfKey(isAscii ? key : Buffer.from(key).toString('latin1'), count)
 }

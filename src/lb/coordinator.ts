@@ -27,7 +27,7 @@ import {
   type ToBalancer,
   type ToServer,
 } from '../protocol/balancer.ts'
-import { isSuccessor, recoveryOf } from '../protocol/cluster-id.ts'
+import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster-id.ts'
 import type { ShardPlace } from '../protocol/shards.ts'
 import { lackOfVoters, type MemberStatus } from '../protocol/status.ts'
 import { SINCE } from '../protocol/versions.ts'
@@ -154,7 +154,7 @@ export class Coordinator {
   /** The members, as the last leader reported them. */
   #members: Report['members']
   readonly #directory: string
-  readonly #shard: ShardPlace | undefined
+  readonly #shardNow: () => ShardPlace | undefined
   #isFounderGone = false
   readonly #isSingle: boolean
   readonly #neighbours: () => readonly Neighbour[]
@@ -168,14 +168,14 @@ export class Coordinator {
     /** The data directory of the load balancer, shown to people. */
     readonly directory: string
     /** Which shard of the cluster this is about; absent if there is one. */
-    readonly shard?: ShardPlace
+    readonly shard?: () => ShardPlace | undefined
     /** A new cluster has each key on one server only. */
     readonly isSingle?: boolean
     /** The servers of the other shards. */
     readonly neighbours?: () => readonly Neighbour[]
   }) {
     this.#directory = options.directory
-    this.#shard = options.shard
+    this.#shardNow = options.shard ?? (() => undefined)
     this.#isSingle = options.isSingle ?? false
     this.#neighbours = options.neighbours ?? (() => [])
     this.#startedMs = options.nowMs
@@ -185,6 +185,10 @@ export class Coordinator {
     this.#random = options.random
     this.#createClusterId = options.createClusterId
     this.#timing = options.timing ?? DEFAULT_COORDINATOR_TIMING
+  }
+
+  get #shard(): ShardPlace | undefined {
+    return this.#shardNow()
   }
 
   get cluster(): string | null {
@@ -268,6 +272,13 @@ export class Coordinator {
    */
   founderGone(): void {
     this.#isFounderGone = true
+  }
+
+  /** The cluster says itself which group this shard is. */
+  isGroup(group: string): Action[] {
+    const { record } = this
+    if (record && originOf(record.cluster) === group) return []
+    return this.#save({ cluster: group, formedBy: null })
   }
 
   /** @param mayForm Whether the other shards are ready to be founded too. */
@@ -762,6 +773,7 @@ function statusOf(
     olderBalancers: ____________,
     joins: _____________,
     isSingle: ______________,
+    was: _______________,
     waits,
     ...rest
   } = report

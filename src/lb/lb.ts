@@ -242,7 +242,7 @@ export class Balancer {
     const has = count === 1 ? 'one shard' : `${count} shards`
     this.#options.logger.warn(
       {},
-      `--shards ${wanted} has no effect: this cluster has ${has}, and that can't be changed`,
+      `--shards ${wanted} has no effect: this cluster has ${has}; store shards ${wanted} changes that`,
     )
   }
 

@@ -4,10 +4,11 @@
  *
  * Servers without a cluster are given to a shard (placement.ts) until they have joined one. A new
  * cluster is formed only when all its shards can be: then each of them has a record on disk, and is
- * never formed again. A cluster that there is stays as it was founded, whatever number is wanted.
+ * never formed again. Later the cluster itself says how many shards it has, and which groups they are.
  */
 import type { Address } from '../io/io.ts'
-import type { Neighbour, Report, ToBalancer } from '../protocol/balancer.ts'
+import type { Division, Neighbour, Report, ToBalancer } from '../protocol/balancer.ts'
+import { originOf } from '../protocol/cluster-id.ts'
 import { clusterOfGroup, groupIdOf, SHARDS_MAX, shardOfGroup } from '../protocol/shards.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/status.ts'
 import {
@@ -35,10 +36,17 @@ export interface ShardsOptions {
   readonly directory: string
 }
 
+/** A server that is to form a group of a new plan has so long. */
+const FORMING_MS = 10_000
+
 export class Shards {
   readonly #options: ShardsOptions
   #coordinators: Coordinator[] = []
   #placed: Map<string, number>
+  /** Since when groups of a new plan are being formed. */
+  readonly #formingMs = new Map<number, number>()
+  /** What the cluster has planned last. */
+  #division: Division | null = null
   /** The id that a new cluster gets. */
   #newId: string | null = null
   /** Counts answers to clients, so that another shard's leader is named first each time. */
@@ -57,19 +65,47 @@ export class Shards {
 
   /** Begins anew, with so many shards. */
   #divide(nowMs: number, count: number, records: readonly ClusterRecord[]): void {
-    const { random, timing, directory, isSingle } = this.#options
     this.#coordinators = Array.from({ length: count }, (_, index) => {
-      return new Coordinator({
-        ...{ nowMs, random, timing, directory, isSingle },
-        record:
-          records.find(({ cluster }) => count === 1 || shardOfGroup(cluster) === index) ?? null,
-        createClusterId: () => {
-          this.#newId ??= this.#options.createClusterId()
-          return groupIdOf(this.#newId, index)
-        },
-        ...(count > 1 ? { shard: { index, count } } : {}),
-        neighbours: () => this.#neighboursOf(index),
-      })
+      const record = records.find(({ cluster }) => count === 1 || shardOfGroup(cluster) === index)
+      return this.#createCoordinator(nowMs, index, record ?? null)
+    })
+  }
+
+  #createCoordinator(nowMs: number, index: number, record: ClusterRecord | null): Coordinator {
+    const { random, timing, directory, isSingle } = this.#options
+    return new Coordinator({
+      ...{ nowMs, random, timing, directory, isSingle, record },
+      createClusterId: () => this.#newGroupId(index),
+      shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
+      neighbours: () => this.#neighboursOf(index),
+    })
+  }
+
+  #newGroupId(index: number): string {
+    const id = this.#options.createClusterId()
+    // It must never be taken for a group that this shard had before.
+    if (this.#division) return laterGroupId(this.first.cluster ?? id, index, id)
+    this.#newId ??= id
+    return groupIdOf(this.#newId, index)
+  }
+
+  /** The cluster is divided anew: it tells which shards there are, and their groups. */
+  #learnDivision({ cluster, division }: Report): Action[] {
+    const { first } = this
+    // Whoever has been there for long enough may found the new groups at once.
+    const { nowMs } = this.#options
+    const isOurs =
+      cluster !== null && clusterOfGroup(first.cluster ?? '') === clusterOfGroup(cluster)
+    if (!division || !isOurs || division.number <= (this.#division?.number ?? 0)) return []
+    this.#division = division
+    const { groups, ended } = division
+    this.#coordinators = groups.map((_, index) => {
+      const known = this.#coordinators[index]
+      const hasEnded = known?.cluster != null && ended.includes(originOf(known.cluster))
+      return known && !hasEnded ? known : this.#createCoordinator(nowMs, index, null)
+    })
+    return groups.flatMap((group, index) => {
+      return (group !== null && this.#coordinators[index]?.isGroup(group)) || []
     })
   }
 
@@ -92,16 +128,39 @@ export class Shards {
 
   receive(nowMs: number, message: ToBalancer, from: Address): Action[] {
     const { server } = message
+    const learned = this.#learnDivision(server)
     this.#learnCount(nowMs, server)
     if (server.cluster !== null) this.#placed.delete(server.id)
-    if (this.#isTooEarly(nowMs, message)) return []
+    if (server.was !== undefined) for (const each of this.#coordinators) each.forget(server.was)
+    if (this.#isOver(server)) return [...learned, ...this.#nameOthers(message, from)]
+    if (this.#isTooEarly(nowMs, message)) return learned
     const shard = this.#shardOf(nowMs, server)
     for (const [index, coordinator] of this.#coordinators.entries()) {
       if (index === shard) continue
       coordinator.forget(server.id)
       if (coordinator.record?.formedBy === server.id) coordinator.founderGone()
     }
-    return this.#coordinators[shard]?.receive(nowMs, message, from) ?? []
+    return [...learned, ...(this.#coordinators[shard]?.receive(nowMs, message, from) ?? [])]
+  }
+
+  /** Tells a server whose shard has ended where others are: they know that, and it has to hear it. */
+  #nameOthers(message: ToBalancer, to: Address): Action[] {
+    if (message.type !== 'register') return []
+    const { server, place } = message
+    const { cluster } = server
+    const shard = { index: shardOfGroup(cluster ?? ''), count: this.count }
+    const neighbours = this.#neighboursOf(shard.index)
+    const answer = { type: 'registered', cluster, servers: [], place, shard, neighbours } as const
+    return [{ kind: 'send', to, message: answer }]
+  }
+
+  /** Whether the server is of a group that is no shard any more. */
+  #isOver({ cluster }: Report): boolean {
+    if (cluster === null || !this.#division) return false
+    const { groups, ended } = this.#division
+    const group = groups[shardOfGroup(cluster)]
+    const origin = originOf(cluster)
+    return group === undefined || (group ?? origin) !== origin || ended.includes(origin)
   }
 
   /**
@@ -114,7 +173,7 @@ export class Shards {
     if (this.count === 1 || cluster !== null || joins !== undefined) return false
     const { nowMs: startedMs, timing } = this.#options
     const isFirst = message.type === 'register' && message.place === 0
-    const isFounding = this.records.length < this.count
+    const isFounding = this.#division === null && this.records.length < this.count
     return nowMs - startedMs < timing.formAfterMs || (!isFirst && isFounding)
   }
 
@@ -123,6 +182,7 @@ export class Shards {
    * know it that have something of it.
    */
   #learnCount(nowMs: number, { cluster, shards, commitIndex }: Report): void {
+    if (this.#division) return
     const { records } = this
     const isOurs = records.every((record) => {
       return cluster !== null && clusterOfGroup(record.cluster) === clusterOfGroup(cluster)
@@ -154,11 +214,14 @@ export class Shards {
   #place(nowMs: number, { id, joins, zone, sip }: Report): number {
     if (this.records.length === 0) return 0
     const placed = joins ?? this.#placed.get(id)
-    if (placed !== undefined && placed < this.count) return placed
-    const zones = this.#coordinators.map((coordinator) => {
+    const wanted = this.#division?.wanted ?? this.count
+    if (placed !== undefined && placed < wanted) return placed
+    const zones = this.#coordinators.slice(0, wanted).map((coordinator) => {
       const others = coordinator.liveReports(nowMs).filter((report) => report.id !== id)
-      // A shard of which nobody was heard has a server all the same: the one that founded it.
-      return others.length === 0 ? [''] : others.map((report) => report.zone ?? report.sip)
+      const zones = others.map((report) => report.zone ?? report.sip)
+      // A shard of which no member was heard has one all the same: the server that founded it.
+      const isHeard = others.some(({ cluster }) => cluster !== null)
+      return isHeard || !coordinator.record ? zones : ['', ...zones]
     })
     const shard = placementOf([{ id, zone: zone ?? sip }], zones).get(id) ?? 0
     this.#placed.set(id, shard)
@@ -185,10 +248,28 @@ export class Shards {
     })
   }
 
+  /**
+   * A server that was to form a group of a new plan may never do so. Nothing is lost if others do: a group has no
+   * keys before the plan has its name.
+   */
+  #formAnew(nowMs: number): void {
+    for (const [index, group] of (this.#division?.groups ?? []).entries()) {
+      const coordinator = this.#coordinators[index]
+      const isForming = group === null && coordinator?.record && !coordinator.leader(nowMs)
+      const sinceMs = this.#formingMs.get(index) ?? nowMs
+      if (isForming && nowMs - sinceMs < FORMING_MS) this.#formingMs.set(index, sinceMs)
+      else this.#formingMs.delete(index)
+      if (!isForming || nowMs - sinceMs < FORMING_MS) continue
+      this.#coordinators[index] = this.#createCoordinator(this.#options.nowMs, index, null)
+    }
+  }
+
   tick(nowMs: number): Action[] {
+    this.#formAnew(nowMs)
     const coordinators = this.#coordinators
     if (this.count > 1 && this.records.length === 0) this.#spread(nowMs)
-    const mayForm = coordinators.every((coordinator) => coordinator.founder(nowMs) !== null)
+    const mayForm =
+      this.#division !== null || coordinators.every((each) => each.founder(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
   }
 
@@ -256,6 +337,7 @@ export class Shards {
     const shards = this.#coordinators.map((coordinator, shard): ShardStatus => {
       const leader = coordinator.leader(nowMs)
       return {
+        ...(leader?.ranges ? { ranges: leader.ranges } : {}),
         shard,
         group: coordinator.cluster,
         leader: leader?.id ?? null,
@@ -272,4 +354,9 @@ export class Shards {
     })
     return { ...status, members, shards }
   }
+}
+
+/** The id of a group that is founded later than its cluster. */
+function laterGroupId(cluster: string, index: number, random: string): string {
+  return `${clusterOfGroup(cluster)}-${index}-${random.slice(0, 8)}`
 }

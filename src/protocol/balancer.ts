@@ -14,6 +14,7 @@
  *     statusResp   ->
  *                  <-   campaign          stand for election; the voters decide
  */
+import { type HashRange, isRange, RANGES_MAX } from './hash-ranges.ts'
 import {
   hasShape,
   isBoolean,
@@ -28,7 +29,7 @@ import {
   type Shape,
   shaped,
 } from './shape.ts'
-import type { ShardPlace } from './shards.ts'
+import { ENDED_MAX, SHARDS_MAX, type ShardPlace } from './shards.ts'
 import { READ_MODES, type ReadMode } from './status.ts'
 
 export interface ServerAddress {
@@ -78,8 +79,14 @@ export interface Report extends ServerAddress {
   readonly zone?: string | undefined
   /** The shard that a server without a cluster will join, as the first load balancer said. */
   readonly joins?: number | undefined
+  /** The id that this process had before it changed shards: that server is gone. */
+  readonly was?: string | undefined
   /** How many shards its cluster has; absent if it does not know that, or has just one. */
   readonly shards?: number | undefined
+  /** The hashes of its shard's keys; absent as long as it has the part with which it was founded. */
+  readonly ranges?: readonly HashRange[] | undefined
+  /** What is planned about the shards, as far as the server knows; absent as long as nothing was. */
+  readonly division?: Division | undefined
   /** Load balancers in its list that don't know shards, as `host:port`. */
   readonly olderBalancers?: readonly string[] | undefined
   /**
@@ -96,6 +103,17 @@ export interface Report extends ServerAddress {
   readonly members?: readonly MemberNote[] | undefined
   /** Each key is on one server only: there is no failover. */
   readonly isSingle?: boolean | undefined
+}
+
+/** A part of the plan (shards.ts). */
+export interface Division {
+  /** The highest counts. */
+  readonly number: number
+  /** How many shards are to have keys. */
+  readonly wanted: number
+  /** The group of each shard that there is; null for one that has to be founded. */
+  readonly groups: readonly (string | null)[]
+  readonly ended: readonly string[]
 }
 
 export interface MemberNote extends ServerAddress {
@@ -183,6 +201,13 @@ const ADDRESS: Shape = { id: isName, cip: isName, cport: isPort, sip: isName, sp
 
 const SHARD: Shape = { index: isCount, count: isCount }
 
+const DIVISION: Shape = {
+  number: isCount,
+  wanted: isCount,
+  groups: listOf(isNameOrNull, SHARDS_MAX),
+  ended: listOf(isName, ENDED_MAX),
+}
+
 const REPORT: Shape = {
   ...ADDRESS,
   cluster: isNameOrNull,
@@ -203,7 +228,10 @@ const REPORT: Shape = {
   hport: optional(isPort),
   zone: optional(isText),
   joins: optional(isCount),
+  was: optional(isName),
   shards: optional(isCount),
+  ranges: optional(listOf(isRange, RANGES_MAX)),
+  division: optional(shaped(DIVISION)),
   olderBalancers: optional(listOf(isName, BALANCERS_MAX)),
   protocol: optional(isCount),
   reads: optional(oneOf(...READ_MODES)),

@@ -15,19 +15,20 @@ function epochOf(clusterId: string): number {
 }
 
 export function nextEpoch(clusterId: string, survivor: string): string {
-  return `${baseOf(clusterId)}.${epochOf(clusterId) + 1}-${survivor}`
+  return `${originOf(clusterId)}.${epochOf(clusterId) + 1}-${survivor}`
 }
 
 /** Whether `clusterId` is the cluster `other` after one or more recoveries. */
 export function isSuccessor(clusterId: string, other: string): boolean {
-  return baseOf(clusterId) === baseOf(other) && epochOf(clusterId) > epochOf(other)
+  return originOf(clusterId) === originOf(other) && epochOf(clusterId) > epochOf(other)
 }
 
 /** The part that recoveries appended to the id; empty for a cluster that was never recovered. */
 export function recoveryOf(clusterId: string): string {
-  return clusterId.slice(baseOf(clusterId).length)
+  return clusterId.slice(originOf(clusterId).length)
 }
 
-function baseOf(clusterId: string): string {
+/** The id without what recoveries have appended to it. */
+export function originOf(clusterId: string): string {
   return clusterId.replace(RECOVERED, '')
 }

@@ -10,7 +10,7 @@
  *     incr|decr <key> <delta>\r\n
  *     get <key> exptime=<seconds>\r\n       get and touch
  *     touch <key> <exptime>\r\n
- *     flush_all <exptime>\r\n
+ *     flush_all <exptime> [<number>]\r\n  with a number where there are shards (shards.ts)
  *
  * What only meta commands can ask for is written as options after the operands. A client that
  * "wins" is the one that is told to fetch the value anew; the others go on with the old value:
@@ -26,6 +26,7 @@
  *     recache=<seconds>       the first client that asks when less than this is left wins
  *     initial=<number>        the value of an item that `vivify` makes
  *     keep                    an existing item keeps its expiry, whatever <exptime> says
+ *     replaced                the reply is REPLACED instead of STORED if there was an item
  *
  *     base64                  the key is written in base64, as it has bytes that no line can have
  *
@@ -76,6 +77,7 @@ const OPTIONS = {
   recache: canonicalSeconds,
   initial: canonicalUint64,
   keep: null,
+  replaced: null,
   base64: null,
 } as const
 export type OptionName = keyof typeof OPTIONS
@@ -89,7 +91,7 @@ export const NO_OPTIONS: Options = new Map()
 
 /** The options that each command may have. */
 const OPTIONS_OF: Readonly<Record<string, readonly OptionName[]>> = {
-  set: ['unique', 'keep', 'base64'],
+  set: ['unique', 'keep', 'replaced', 'base64'],
   add: ['unique', 'base64'],
   replace: ['unique', 'keep', 'base64'],
   append: ['compare', 'unique', 'vivify', 'base64'],
@@ -147,6 +149,8 @@ export interface FlushCommand {
   readonly verb: 'flush_all'
   /** 0 flushes at once. */
   readonly exptime: number
+  /** Each shard carries it out once; 0 if the first shard is to give it one. */
+  readonly number: number
 }
 
 export type Command =
@@ -219,7 +223,9 @@ export function protocolFor(command: Buffer): number {
   if (plain.readFirst(command, 0, command.length)) return FIRST_PROTOCOL
   const lineEnd = command.indexOf('\r\n')
   const words = command.toString('latin1', 0, lineEnd).split(' ')
+  if (words.includes('replaced', 2)) return SINCE.replaced
   if (words.includes('keep', 2)) return SINCE.keep
+  if (words[0] === 'flush_all' && words.length === 3) return SINCE.shards
   const isFirst = words.length === FIRST_WORD_COUNTS[words[0] ?? '']
   return isFirst ? FIRST_PROTOCOL : SINCE.commands
 }
@@ -238,7 +244,10 @@ export function isCanonical(bytes: Buffer): boolean {
   const words = bytes.toString('latin1', 0, lineEnd).split(' ')
   const [verb = '', key = '', ...rest] = words
   if (verb === 'flush_all') {
-    return canonicalSeconds(key) === key && isLineOnly(bytes, lineEnd, 2, words)
+    const [number] = rest
+    const isNumber = number === undefined || /^[1-9]\d{0,15}$/.test(number)
+    const wordCount = number === undefined ? 2 : 3
+    return isNumber && canonicalSeconds(key) === key && isLineOnly(bytes, lineEnd, wordCount, words)
   }
   if (key === '' || key.length > KEY_BYTES_MAX || key.includes('\n')) return false
   if (rest.includes('base64')) {
@@ -317,7 +326,7 @@ export function commandEnd(bytes: Buffer, start: number, end: number): number {
   const lineEnd = start + newline + 1
   if (isOnceAt(bytes, start)) return commandEnd(bytes, lineEnd, end)
   const words = bytes.toString('latin1', start, lineEnd - 2).split(' ')
-  if (!isStoreVerb(words[0] ?? '')) return lineEnd
+  if (!isStoreVerb(words[0] ?? '') && words[0] !== 'load') return lineEnd
   const valueBytes = Number(words[4])
   const valueEnd = lineEnd + valueBytes + 2
   return valueEnd <= end ? valueEnd : -1
@@ -356,7 +365,7 @@ export function parseCommand(command: Buffer): Command {
     case 'touch':
       return { verb, key, exptime: Number(third) }
     case 'flush_all':
-      return { verb, exptime: Number(word) }
+      return { verb, exptime: Number(word), number: Number(third) }
   }
   if (!isStoreVerb(verb)) throw new Error(`unknown command in the log: ${JSON.stringify(verb)}`)
   return {

@@ -88,9 +88,18 @@ export type Request =
    * ERROR.
    */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
-  | { readonly kind: 'remove'; readonly server: string }
+  | {
+      readonly kind: 'remove'
+      readonly server: string
+      /** Whether it may leave its shard with two voters, where there were more. */
+      readonly isInsisted?: true
+    }
   | { readonly kind: 'itemSizeMax'; readonly bytes: number }
   | { readonly kind: 'readMode'; readonly mode: string }
+  /** Lets a server become a member of another shard. */
+  | { readonly kind: 'moveServer'; readonly server: string; readonly shard: number }
+  /** How many shards there shall be; `stop` ends what is under way. */
+  | { readonly kind: 'division'; readonly wanted: string }
   | { readonly kind: 'backup' }
   /** Answer the requests before this one, then close the connection. */
   | { readonly kind: 'quit' }
@@ -161,11 +170,20 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'status':
       return { kind: 'cluster', question: words[0] }
     case 'remove-server':
-      return { kind: 'remove', server: words[1] ?? '' }
+      return {
+        ...{ kind: 'remove', server: words[1] ?? '' },
+        ...(words[2] === 'anyway' ? { isInsisted: true } : {}),
+      }
     case 'item-size-max':
       return { kind: 'itemSizeMax', bytes: Number(canonicalUint32(words[1] ?? '') ?? Number.NaN) }
     case 'read-mode':
       return { kind: 'readMode', mode: words[1] ?? '' }
+    case 'move-server': {
+      const shard = Number(canonicalUint32(words[2] ?? '') ?? Number.NaN)
+      return { kind: 'moveServer', server: words[1] ?? '', shard }
+    }
+    case 'shard-count':
+      return { kind: 'division', wanted: words[1] ?? '' }
     case 'backup':
       return { kind: 'backup' }
     case 'quit':

@@ -4,7 +4,9 @@
  * A load balancer hears all servers. A server knows less about the others, and says null for what
  * it does not know.
  */
+
 import type { Report, ServerAddress } from './balancer.ts'
+import type { HashRange } from './hash-ranges.ts'
 
 /** How a read is confirmed: by a quorum each time, or by the leader alone while it has a lease. */
 export const READ_MODES = ['quorum', 'lease'] as const
@@ -25,6 +27,8 @@ export interface ClusterStatus {
   readonly shards?: readonly ShardStatus[]
   /** Each key is on one server only, by choice: there is no failover. Absent otherwise. */
   readonly isSingle?: boolean
+  /** How far the keys are from where they shall be; absent if all are there, or the server does not know. */
+  readonly moving?: string
 }
 
 export interface ShardStatus {
@@ -37,6 +41,8 @@ export interface ShardStatus {
   readonly membership: string | null
   /** The ids of its servers. */
   readonly members: readonly string[]
+  /** The hashes of its keys, as pairs of the first and the last one; absent if that is not known. */
+  readonly ranges?: readonly HashRange[]
 }
 
 export interface MemberStatus extends ServerAddress {

@@ -38,4 +38,6 @@ export const SINCE = {
   sessions: 8,
   /** Clusters of several shards, and requests that a server of one passes on to another. */
   shards: 9,
+  /** The option `replaced` of canonical commands. */
+  replaced: 9,
 } as const

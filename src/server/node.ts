@@ -16,9 +16,10 @@ import type { Durations } from '../io/durations.ts'
 import type { Address, Io, Timer } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { hasAbsoluteTime } from '../protocol/absolute-times.ts'
-import type { Registration, Report, ServerAddress } from '../protocol/balancer.ts'
-import { shardOfCommand } from '../protocol/command-shard.ts'
+import type { Division, Registration, Report, ServerAddress } from '../protocol/balancer.ts'
+import { hashOfCommand } from '../protocol/command-shard.ts'
 import { isCanonical, protocolFor } from '../protocol/commands.ts'
+import { MOVED } from '../protocol/moving-lines.ts'
 import {
   isOnceAt,
   isOpen,
@@ -28,6 +29,7 @@ import {
   runLine,
   VOID,
 } from '../protocol/session-lines.ts'
+import { foundedState, hasHash, type Plan, takesHash } from '../protocol/shards.ts'
 import type { ClusterStatus, ReadMode } from '../protocol/status.ts'
 import { PROTOCOL, SINCE } from '../protocol/versions.ts'
 import { KeystoreFiles } from './files/keystore-files.ts'
@@ -60,8 +62,14 @@ import { Members } from './members/members.ts'
 import { DEFAULT_RULES, type MembershipRules } from './members/membership.ts'
 import { type Changed, Settings } from './members/settings.ts'
 import type { Founding } from './peers/balancer-link.ts'
-import type { PeerMessage, WriteOutcome } from './peers/peer-messages.ts'
-import { lackOutcome, WHY_OLDER, whyNotLeader, whyNotOpen } from './peers/refusals.ts'
+import type { PeerMessage, Release, WriteOutcome } from './peers/peer-messages.ts'
+import {
+  lackOutcome,
+  MOVED_OUTCOME,
+  WHY_OLDER,
+  whyNotLeader,
+  whyNotOpen,
+} from './peers/refusals.ts'
 import { configProtocol, mayGroup } from './raft/config.ts'
 import { DEFAULT_TIMING, Raft, type RaftTiming, type Refusal } from './raft/raft.ts'
 import type { RaftLogState } from './raft/raft-log.ts'
@@ -122,6 +130,8 @@ export interface NodeOptions {
   readonly send: (message: PeerMessage) => number | null
   /** Called when somebody removed this server from the cluster. */
   readonly onLeave: () => void
+  /** Called when a server is on its way to another shard. */
+  readonly onRelease: (message: Release) => void
   /** Called when the role, the leader or the members have changed. */
   readonly onChange: () => void
   /** Writes all messages to the network that were sent since the last call. */
@@ -147,10 +157,13 @@ export interface Companion {
   /** Whether some would leave if they did not wait for more. */
   readonly isAnyWaiting: boolean
   send(nowMs: number): void
+  /** A request came to this group whose key is another one's by now; see `WritesOptions.onMoved`. */
+  moved(command: Buffer, waiter: Waiter, number: number): void
 }
 
 /** What `onChange` reported last. */
 interface Announced {
+  readonly appliedConfig: Config
   readonly role: Role
   readonly term: number
   readonly leaderId: ServerId | null
@@ -257,9 +270,14 @@ export class Node {
       clock: io.clock,
       tally: this.tally,
       requestTimeoutMs: options.requestTimeoutMs,
-      propose: (command) => this.#propose(command),
+      propose: (command, epoch) => this.#propose(command, epoch),
+      epoch: () => this.machine.config.shard?.moves?.epoch ?? 0,
+      onMoved: (command, waiter, number) => {
+        if (this.companion) this.companion.moved(command, waiter, number)
+        else waiter.done(MOVED_OUTCOME) // this server is stopping
+      },
       appliedRun: (session) => this.machine.sessions.runOf(session),
-      proposeRun: (run, commands) => this.#proposeRun(run, commands),
+      proposeRun: (run, commands, epoch) => this.#proposeRun(run, commands, epoch),
       send,
       onFinished: (pace) => this.#batching.clientAnswered(pace),
       onAnswered: () => options.onAnswered?.(),
@@ -366,12 +384,16 @@ export class Node {
 
   /**
    * Creates an empty log, durably. What stands there is of an attempt to join, maybe another group,
-   * that was cut off before it counted.
+   * that was cut off before it counted; or of a shard that this server has left.
    */
   static async createLog(io: Io, directory: string, group: number, clusterId: string) {
-    const at = `${groupDirectory(directory, group, clusterId)}/log`
+    const groupAt = groupDirectory(directory, group, clusterId)
+    const at = `${groupAt}/log`
     const { disk, timers } = io
     for (const name of await disk.list(at)) await disk.remove(`${at}/${name}`)
+    const others = (await disk.list(groupAt)).filter((name) => name !== 'log')
+    for (const name of others) await disk.remove(`${groupAt}/${name}`)
+    if (others.length > 0) await disk.syncDirectory(groupAt)
     const { log } = await LogStore.open({ disk, timers, directory: at, clusterId, group })
     await log.close()
   }
@@ -441,8 +463,8 @@ export class Node {
   // ---------------------------------------------------------------- clients
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
-  write(command: Buffer, waiter: Waiter): void {
-    this.#writes.write(command, waiter, this.#batching.clientCame(waiter.client))
+  write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
+    this.#writes.write(command, waiter, this.#batching.clientCame(waiter.client), deadlineMs)
   }
 
   /**
@@ -462,6 +484,11 @@ export class Node {
     if ('refused' in id) return false
     this.#writes.proposed(id, waiter, this.#batching.clientCame(client))
     return true
+  }
+
+  /** Whether all requests of this server's clients to its own group have their answers. */
+  get isIdle(): boolean {
+    return this.#writes.isIdle && this.#reads.isIdle
   }
 
   /** A client sent a request for another group. @returns the time. */
@@ -511,10 +538,15 @@ export class Node {
       case 'readsResp':
       case 'list':
       case 'listResp':
+      case 'pull':
+      case 'pullResp':
       case 'shards':
         break
       case 'leave':
         this.#options.onLeave()
+        break
+      case 'release':
+        this.#options.onRelease(message)
         break
       case 'forward':
         this.#batching.followerCame(message.from, this.#writes.hasAnyOf(message.from))
@@ -591,15 +623,33 @@ export class Node {
    * Asks the leader to remove a server. The wish counts for a while, so it has to be repeated.
    * @returns whether the server is out, and if not, why.
    */
-  remove(id: ServerId): { readonly isOut: boolean; readonly why: string } {
+  remove(id: ServerId, isInsisted = false): { readonly isOut: boolean; readonly why: string } {
     this.#tick() // or a leader that slept would decide
     const { role, leaderId } = this.raft
     if (role !== 'leader') return { isOut: false, why: whyNotLeader(leaderId) }
-    const why = this.#members.remove(id)
+    const why = this.#members.remove(id, isInsisted)
     this.#wake()
     if (why !== null) return { isOut: false, why }
     this.#options.send({ type: 'leave', from: this.raft.id, to: id })
     return { isOut: true, why: `server ${id} is no member` }
+  }
+
+  /** Lets a server go to another shard, as the leader. @returns whether it is no member any more. */
+  letGo(id: ServerId): boolean {
+    this.#tick()
+    const isOut = this.#members.remove(id, true) === null
+    this.#wake()
+    return isOut
+  }
+
+  /** How many members answer, as far as the leader can tell. */
+  get liveMemberCount(): number {
+    return this.#members.liveCount
+  }
+
+  /** A member that the others could do best without; null if there is none. */
+  spareMember(): ServerId | null {
+    return this.#members.spare
   }
 
   get itemSizeMax(): number {
@@ -625,6 +675,40 @@ export class Node {
     this.#tick()
     this.#wake()
     return this.#settings.changeReadMode(mode)
+  }
+
+  /** Whether this shard has a key, as of the newest entry applied. */
+  hasHash(hash: number): boolean {
+    const { shard } = this.machine.config
+    return shard === undefined || hasHash(shard, hash)
+  }
+
+  /**
+   * As the leader: logs another configuration.
+   * @returns false if that can't be now. Then nothing has happened.
+   */
+  changeConfig(next: Config): boolean {
+    this.#tick()
+    const isProposed = !('refused' in this.raft.proposeConfig(next))
+    this.#wake()
+    return isProposed
+  }
+
+  /**
+   * As the leader: logs lines about keys that move (moving-lines.ts).
+   * @returns false if that can't be now. Then nothing has happened.
+   */
+  logMoving(lines: Buffer, count: number): boolean {
+    const id = this.raft.propose({ kind: 'command', command: lines, count })
+    if ('refused' in id) return false
+    this.#writes.proposedForNobody(id, count)
+    this.#wake()
+    return true
+  }
+
+  /** Whether there is memory and disk space for items that come from another shard. */
+  hasRoomFor(lines: Buffer, count: number): boolean {
+    return this.#limits.surelyTakes(lines, count)
   }
 
   /** How often the log was synced. */
@@ -694,6 +778,8 @@ export class Node {
       commitIndex: raft.log.commitIndex,
       appliedIndex: this.machine.appliedIndex,
       ...(shard ? { shards: shard.count } : {}),
+      ...(shard?.moves ? { ranges: shard.moves.ranges } : {}),
+      ...(shard?.moves?.plan ? { division: divisionOf(shard.moves.plan) } : {}),
       ...(raft.role === 'leader' ? { reads: this.readMode, ...this.#members.report() } : {}),
       ...(raft.role === 'leader' && raft.config.floor === 1 ? { isSingle: true } : {}),
     }
@@ -984,16 +1070,18 @@ export class Node {
   #announceChange(): void {
     const { role, term, leaderId, log } = this.raft
     const configIndex = log.config?.index ?? 0
+    const appliedConfig = this.machine.config
     const before = this.#announced
     if (
-      before?.role === role &&
+      before?.appliedConfig === appliedConfig &&
+      before.role === role &&
       before.term === term &&
       before.leaderId === leaderId &&
       before.configIndex === configIndex
     ) {
       return
     }
-    this.#announced = { role, term, leaderId, configIndex }
+    this.#announced = { appliedConfig, role, term, leaderId, configIndex }
     if (leaderId !== null && term !== this.#ledTerm) {
       this.#ledTerm = term
       this.#leaderCount++
@@ -1023,20 +1111,21 @@ export class Node {
   // ---------------------------------------------------------------- limits
 
   /** Proposes a command, unless there is a reason to refuse it. Once proposed it will be stored. */
-  #propose(command: Buffer): EntryId | Refusal | WriteOutcome {
-    const ready = this.#prepare(command)
+  #propose(command: Buffer, epoch?: number): EntryId | Refusal | WriteOutcome {
+    const ready = this.#prepare(command, epoch)
     if ('kind' in ready) return ready
+    if (ready === MOVED) return MOVED_OUTCOME
     if (this.#mustHold) return { refused: 'busy' }
     return this.raft.propose({ kind: 'command', command: ready })
   }
 
   /** Proposes the commands of a run together. One that is refused leaves `void` in its place. */
-  #proposeRun(run: Run, commands: readonly Buffer[]): ProposedRun {
+  #proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun {
     if (this.#mustHold) return { id: { refused: 'busy' }, refusals: [] }
     const parts: Buffer[] = [Buffer.from(runLine(run))]
     const refusals: (WriteOutcome | null)[] = []
     for (const command of commands) {
-      const ready = this.#prepare(command)
+      const ready = this.#prepare(command, epoch)
       const isRefused = 'kind' in ready
       parts.push(isRefused ? VOID : ready)
       refusals.push(isRefused ? ready : null)
@@ -1051,8 +1140,11 @@ export class Node {
     return this.#catchingUp.isHolding && this.#catchingUp.mustWait(this.#nowMs)
   }
 
-  /** @returns the command as it goes into the log, or why it may not. */
-  #prepare(command: Buffer): Buffer | WriteOutcome {
+  /**
+   * @param epoch That of the shard's ranges that the sender knew.
+   * @returns the command as it goes into the log, or why it may not.
+   */
+  #prepare(command: Buffer, epoch = Number.POSITIVE_INFINITY): Buffer | WriteOutcome {
     const spoken = configProtocol(this.raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
       return { kind: 'notStored', why: WHY_OLDER }
@@ -1062,10 +1154,12 @@ export class Node {
       const why = whyNotOpen(command, this.raft.config.shard?.count ?? 1)
       return why === null ? command : { kind: 'notStored', why }
     }
-    if (isOnceAt(command, 0)) return this.#prepareOnce(command)
+    if (isOnceAt(command, 0)) return this.#prepareOnce(command, epoch)
     const { shard } = this.raft.config
-    if (shard && (shardOfCommand(command, shard.count) ?? shard.index) !== shard.index) {
-      return { kind: 'notStored', why: 'its key is of another shard' }
+    if (shard) {
+      const hash = hashOfCommand(command)
+      // Whoever sent it hears that from the log, as it may have sent it to another leader as well.
+      if (hash !== null && !takesHash(shard, hash, epoch)) return MOVED
     }
     const timed = this.#clocks.byLogTime(command)
     // While this leader hands over, a lack of space is no reason: the next leader may have some.
@@ -1074,11 +1168,11 @@ export class Node {
   }
 
   /** Does the same for a write with a client's number. One that is applied already takes no room. */
-  #prepareOnce(bytes: Buffer): Buffer | WriteOutcome {
+  #prepareOnce(bytes: Buffer, epoch: number): Buffer | WriteOutcome {
     if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
     const once = readOnce(bytes, 0)
     if (this.machine.sessions.isApplied(once)) return bytes
-    const ready = this.#prepare(bytes.subarray(once.end))
+    const ready = this.#prepare(bytes.subarray(once.end), epoch)
     return 'kind' in ready ? ready : Buffer.concat([bytes.subarray(0, once.end), ready])
   }
 
@@ -1156,6 +1250,10 @@ export class Node {
   }
 }
 
+function divisionOf({ number, firsts, groups, ended }: Plan): Division {
+  return { number, wanted: firsts.length, groups, ended }
+}
+
 function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error))
 }
@@ -1171,7 +1269,7 @@ async function bootstrap(
   store: LogStore,
 ): Promise<void> {
   const members = [{ ...self, voter: true }]
-  const ofShard = shard ? { shard, protocol: SINCE.shards } : {}
+  const ofShard = shard ? { shard: foundedState(clusterId, shard), protocol: SINCE.shards } : {}
   const config: Config = { members, floor: isSingle ? 1 : 2, ...ofShard }
   const id = { term: 1, index: 1 }
   const payload = { kind: 'config', config } as const

@@ -37,7 +37,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-function bench(program: 'main' | 'profile' | 'client', ...args: string[]) {
+function bench(program: 'main' | 'profile' | 'client' | 'shards', ...args: string[]) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
   const env = { ...process.env, TMPDIR: temporary }
   return run(process.execPath, ['--enable-source-maps', path, ...args], { cwd: directory, env })
@@ -116,6 +116,29 @@ test.runIf(process.env.LONG)(
     expect(started).toBe(`${MEMBER_NODE_FLAGS.join(' ')}\n`.repeat(4))
     expect(stdout).toMatch(/^ +build +[\d,]+ +\d+\.\d\d x .* \d+\.\d\d +\d+\.\d\d x /m)
     expect(stdout).toMatch(/processor time of a write, 50 clients +x the other build's +\d/)
+  },
+  120_000,
+)
+
+test.runIf(process.env.LONG)(
+  'seven servers with one, three and five copies of each key, and the keys of each',
+  async () => {
+    const { stdout } = await bench('shards', '--ops', '400', '--svg', 'pictures')
+    const rows = [...stdout.matchAll(/^k = (\d) +\d+ +(.*)$/gm)].map(([, copies, keys = '']) => {
+      const counts = keys.split(/ +/).map(Number)
+      return [Number(copies), counts.length, counts.reduce((sum, count) => sum + count, 0)]
+    })
+    expect(rows.map(([copies, servers]) => [copies, servers])).toEqual([
+      [1, 7],
+      [3, 7],
+      [5, 7],
+    ])
+    // Servers that stand by have the keys as well.
+    expect([rows[0]?.[2], rows[2]?.[2]]).toEqual([200, 7 * 200])
+    for (const name of ['copies-rate.svg', 'copies-keys.svg']) {
+      expect(readFileSync(join(directory, 'pictures', name), 'utf8')).toContain('</svg>')
+    }
+    expect(readdirSync(temporary)).toEqual([])
   },
   120_000,
 )

@@ -48,8 +48,8 @@ describe('an overview', () => {
       ...[0, 0, 3].map((lag) => [1, lag]),
     ])
     expect(shards).toMatchObject([
-      { shard: 0, firstHash: 0, lastHash: 2 ** 31 - 1, leader: idOf(1), voters: 3, mayFail: 1 },
-      { shard: 1, firstHash: 2 ** 31, lastHash: 2 ** 32 - 1, leader: idOf(4), votersAlive: 3 },
+      { shard: 0, ranges: [[0, 2 ** 31 - 1]], leader: idOf(1), voters: 3, mayFail: 1 },
+      { shard: 1, ranges: [[2 ** 31, 2 ** 32 - 1]], leader: idOf(4), votersAlive: 3 },
     ])
     expect(problems).toEqual([])
   })
@@ -175,13 +175,13 @@ describe('store shards', () => {
 cluster c1: 2 shards
 the next new server joins shard 1; one in zone 10.0.0.1 joins shard 0
 
-shard 0: hashes 00000000 to 7fffffff, server 00000001 leads
+shard 0: hashes 00000000 to 7fffffff (50.0 %), server 00000001 leads
   00000001  leader    10.0.0.1:7001  zone a
   00000002  follower  10.0.0.1:7002  zone b
   00000003  follower  10.0.0.1:7003  zone c
   3 voters, 1 may fail; every server is a voter
 
-shard 1: hashes 80000000 to ffffffff, server 00000004 leads
+shard 1: hashes 80000000 to ffffffff (50.0 %), server 00000004 leads
 ! too few servers: it survives a failure only with three
   00000004  leader    10.0.0.1:7004  zone a
   00000005  follower  10.0.0.1:7005  zone 10.0.0.1
@@ -193,7 +193,7 @@ shard 1: hashes 80000000 to ffffffff, server 00000004 leads
     const plan = planOf(observation())
     expect(plan.shards).toHaveLength(1)
     expect(describePlan(plan)).toMatch(
-      /^cluster c1: one shard, which has all keys\n\nshard 0: hashes 00000000 to ffffffff, server 00000001 leads\n/,
+      /^cluster c1: one shard, which has all keys\n\nshard 0: hashes 00000000 to ffffffff \(100\.0 %\), server 00000001 leads\n/,
     )
   })
 })

@@ -102,19 +102,10 @@ test('many keys of one shard are one request', async () => {
   expect(requests()).toEqual([[], [], [`get-local ${B} ${B2}`], []])
 })
 
-test('flushAll goes to all shards, each under its own number', async () => {
+test('flushAll goes to the first shard, whose servers bring it to the others', async () => {
   const { cluster, client, requests } = await play()
   await cluster.run(client.flushAll())
-  expect(requests()).toEqual([['once 500 1 0 flush_all'], [], ['once 501 1 0 flush_all'], []])
-})
-
-test('a flushAll that one shard refuses has had an effect all the same', async () => {
-  const { cluster, servers, client } = await play()
-  for (const server of servers[1] ?? []) server.answer = () => 'SERVER_ERROR not stored: why\r\n'
-  const call = watch(client.flushAll())
-  await cluster.advance(5_100)
-  expect(call.error).toMatchObject({ code: 'unknown', definite: false })
-  expect(String(call.error)).toContain('other shards have done it')
+  expect(requests()).toEqual([['once 500 1 0 flush_all'], [], [], []])
 })
 
 test('stats are sums of what the leaders count', async () => {

@@ -79,15 +79,18 @@ test('a session belongs to a shard, and so do the numbers of its writes', async 
   for (const key of [own, other]) expect(await ask(`set ${key} 0 0 1\r\n1`)).toBe('STORED')
   const write = (shard: number, number: number, line: string) =>
     `once ${sessions[shard]} ${number} 0\r\n${line}`
+  const MOVED = 'SERVER_ERROR not stored: its key has moved to another shard 1'
   // Whichever server is asked, and however often.
   for (const talk of [ask, askOther, ask]) {
     expect(await talk(write(0, 1, `incr ${own} 1`))).toBe('2')
     expect(await talk(write(1, 1, `incr ${other} 1`))).toBe('2')
-    expect(await talk(write(0, 2, `incr ${other} 1`))).toBe('SERVER_ERROR session over')
+    expect(await talk(write(0, 2, `incr ${other} 1`))).toBe(MOVED)
   }
-  // A numbered flush is for the shard of its session.
-  expect(await ask(write(1, 2, 'flush_all'))).toBe('OK')
-  expect(await client.get([own, other])).toEqual(new Map([[own, Buffer.from('2')]]))
+  // The first shard numbers each flush_all, so a client's number for it is one of that shard's session.
+  expect(await ask(write(1, 2, 'flush_all'))).toBe('SERVER_ERROR session over')
+  expect((await client.get([own, other])).size).toBe(2)
+  expect(await askOther(write(0, 3, 'flush_all'))).toBe('OK')
+  expect((await client.get([own, other])).size).toBe(0)
 })
 
 test('a local read of a server has keys of other shards too', async () => {

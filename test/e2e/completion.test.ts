@@ -68,6 +68,8 @@ describe('bash', () => {
     expect(await offered('store', 'addlb', '--w')).toEqual([])
     expect(await offered('client', 'get', '--lbp')).toEqual(['--lbport'])
     expect(await offered('client', 'get', 'k', '--auth')).toEqual(['--auth-file'])
+    expect(await offered('client', '--pu')).toEqual(['--put'])
+    expect(await offered('client', 'get', '--pu')).toEqual([])
   })
 
   test('choices, of a flag and of an argument', async () => {

@@ -1,4 +1,5 @@
 /** A memcached client that counts, and by what it hears knows whether each write happened once. */
+import { expect } from 'vitest'
 import type { ServerProcess } from './cluster.ts'
 import { TextClient } from './text-client.ts'
 
@@ -21,6 +22,20 @@ export class Counter {
 
   constructor(name: string) {
     this.#name = name
+  }
+
+  /** Makes the keys of the counters `n0`, `n1` and so on. */
+  static async prepare({ cport }: ServerProcess, count: number): Promise<void> {
+    const client = await TextClient.connect(cport)
+    for (let k = 0; k < count; k++) {
+      for (const [key, value] of [
+        [`n${k}`, '0'],
+        [`n${k}-list`, ''],
+      ] as const) {
+        expect(await client?.set(key, value)).toBe('STORED')
+      }
+    }
+    client?.close()
   }
 
   async start({ cport }: ServerProcess): Promise<void> {

@@ -51,6 +51,26 @@ test('a load balancer and a server tell the same of all shards', async () => {
   expect(await store('shards')).toMatch(/^cluster [0-9a-f]+: 2 shards\n/)
 })
 
+test('--put and --get name the leader of the shard that has the key', async () => {
+  const client = (...args: string[]) =>
+    run(process.execPath, [commandPath('client'), ...args, '--lbport', `${cluster.lbcport}`])
+  const { members, shards = [] } = await overview()
+  const ports = cluster.servers.map(({ cport }) => cport) // these rise
+  const leaders = members
+    .filter(({ id }) => shards.some(({ leader }) => leader === id))
+    .map(({ cport }) => `server${ports.indexOf(cport) + 1}`)
+  for (const key of ['key1', 'key2', 'x'.repeat(20)]) {
+    const value = 'v'.repeat(1_024)
+    const { stdout: stored } = await client('--put', key, '--val', value)
+    const server = /^OK, (server\d)\n$/.exec(stored)?.[1]
+    expect(leaders).toContain(server)
+    expect((await client('--get', key)).stdout).toBe(`${key}, ${value}, ${server}\n`)
+  }
+  await expect(client('--get', 'none')).rejects.toMatchObject({
+    ...{ code: 1, stdout: '', stderr: 'client: no such key: none\n' },
+  })
+})
+
 lasting('a setting is changed in all shards, through whoever is asked', async () => {
   const [{ cport } = { cport: 0 }] = cluster.servers
   const atServer = ['--server', `127.0.0.1:${cport}`]

@@ -38,13 +38,11 @@ test('leaders of both shards and the load balancer die: clients of other servers
   timeout: 400_000,
 }, async ({ onTestFailed }) => {
   onTestFailed(() => console.error(cluster.log.slice(-8_000)))
-  const first = await TextClient.connect(cluster.servers[0]?.cport ?? 0)
   const counters = Array.from({ length: CLIENTS }, (_, at) => new Counter(`n${at}`))
   for (const [at, counter] of counters.entries()) {
     counter.other = counters[(at + 1) % CLIENTS] as Counter
-    expect(await first?.set(`n${at}`, '0')).toBe('STORED')
-    expect(await first?.set(`n${at}-list`, '')).toBe('STORED')
   }
+  await Counter.prepare(cluster.servers[0] as ServerProcess, CLIENTS)
   const keys = counters.flatMap((_, at) => [`n${at}`, `n${at}-list`])
   expect(new Set(keys.map((key) => shardOfKey(key, 2)))).toEqual(new Set([0, 1]))
   for (let round = 0; round < ROUNDS; round++) {
@@ -61,7 +59,6 @@ test('leaders of both shards and the load balancer die: clients of other servers
     for (const server of dying) cluster.startServer(server)
     await cluster.ready()
   }
-  first?.close()
   const last = await TextClient.connect(cluster.servers[1]?.cport ?? 0)
   for (const [at, { count }] of counters.entries()) {
     const found = await last?.get([`n${at}`, `n${at}-list`])

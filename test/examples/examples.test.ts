@@ -200,7 +200,7 @@ describe('docs', () => {
         // What goes into a file, and the prompt, which nobody says anything to here.
         if (/ > |^[^|]*client$/.test(command)) return expect(output).toBe('')
         expect(output).not.toBe('')
-        if (/\bget\b/.test(command)) expect(output).toContain('hello')
+        if (/ get /.test(command)) expect(output).toContain('hello')
       })
     }
   })

@@ -120,6 +120,9 @@ test('every file imports only what its folder may', () => {
 const SERVER_PARTS = [
   ...[
     'server.ts',
+    'seat.ts',
+    'options.ts',
+    'identify.ts',
     'offline',
     'clients',
     'shards',

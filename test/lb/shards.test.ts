@@ -120,3 +120,42 @@ test('a server that does not know the number of shards does not change it', () =
   single.register(reportOf(1, data))
   expect(single.shards.count).toBe(1)
 })
+
+test('a shard whose founder is not heard yet has a member all the same', () => {
+  const founding = new Founding(
+    3,
+    ['c1', 'c1-1', 'c1-2'].map((cluster) => ({ cluster, formedBy: null })),
+  )
+  for (let at = 1; at <= 3; at++) {
+    founding.nowMs = 2_000 + at
+    founding.register(reportOf(at))
+  }
+  expect(founding.shards.placed).toEqual(new Map([1, 2, 3].map((at) => [`s${at}`, at - 1])))
+})
+
+test('where the server that was to form a new group is gone, another one does', () => {
+  const founding = new Founding(1, [{ cluster: 'c1', formedBy: null }])
+  const data = { lastIndex: 9, commitIndex: 9, appliedIndex: 9, term: 2, lastTerm: 2, voter: true }
+  const division = { number: 1, wanted: 2, groups: ['c1', null], ended: [] }
+  const leader = { role: 'leader', leader: 's1', cluster: 'c1', ...data, division } as const
+  /** Who is told to form the second group, or that it is there. */
+  const formers = new Set<string>()
+  const pass = (seconds: number, servers: readonly Report[]) => {
+    for (let tick = 0; tick < seconds * 20; tick++) {
+      if (tick % 20 === 0)
+        for (const report of [reportOf(1, leader), ...servers]) founding.register(report)
+      founding.tick()
+      const former = founding.shards.records[1]?.formedBy
+      if (former) formers.add(former)
+    }
+  }
+  const some = (...numbers: readonly number[]) => numbers.map((at) => reportOf(at))
+  pass(5, some(2, 3, 4))
+  expect([...formers]).toEqual(['s2'])
+  pass(20, some(3, 4))
+  pass(5, some(3, 4, 5))
+  expect([...formers]).toEqual(['s2', 's4'])
+  // Who was to form it is a server as any other, should it come back.
+  pass(5, some(2, 3, 4, 5))
+  expect([...formers]).toEqual(['s2', 's4'])
+})

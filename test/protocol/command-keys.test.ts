@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { shardOfCommand } from '../../src/protocol/command-shard.ts'
+import { hashOfCommand } from '../../src/protocol/command-shard.ts'
 import { KEY_BYTES_MAX, keyWord } from '../../src/protocol/commands.ts'
-import { SHARDS_MAX, shardOfKey } from '../../src/protocol/shards.ts'
+import { hashOf } from '../../src/protocol/key-hash.ts'
 
 const KEY = fc
   .oneof(
@@ -22,15 +22,14 @@ const COMMANDS: readonly ((word: string, options: string) => string)[] = [
   (word) => `touch ${word} 1\r\n`,
 ]
 
-test('a command belongs to the shard of its key, whatever bytes that has', () => {
+test('the hash of a command is that of its key, whatever bytes that has', () => {
   fc.assert(
-    fc.property(KEY, fc.constantFrom(...COMMANDS), fc.boolean(), (key, command, isNumbered) => {
+    fc.property(KEY, fc.constantFrom(...COMMANDS), (key, command) => {
       const [word, ...mark] = keyWord(key)
       // A touch has no options, so no key that needs one.
       fc.pre(mark.length === 0 || command !== COMMANDS.at(-1))
       const text = command(word, mark.map((option) => ` ${option}`).join(''))
-      const bytes = Buffer.from(`${isNumbered ? 'once 7 8 9\r\n' : ''}${text}`, 'latin1')
-      expect(shardOfCommand(bytes, SHARDS_MAX)).toBe(shardOfKey(key, SHARDS_MAX))
+      expect(hashOfCommand(Buffer.from(text, 'latin1'))).toBe(hashOf(key))
     }),
     { numRuns: 2_000 },
   )

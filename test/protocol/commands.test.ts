@@ -32,12 +32,13 @@ const VALUES: Readonly<Record<OptionName, fc.Arbitrary<number | bigint>>> = {
   recache: EXPTIME,
   initial: UINT64,
   keep: fc.constant(0),
+  replaced: fc.constant(0),
   base64: fc.constant(0),
 }
 
 /** Of which command, in no particular order; base64 comes with the key. */
 const OPTIONS: Readonly<Record<string, readonly OptionName[]>> = {
-  set: ['unique', 'keep'],
+  set: ['unique', 'keep', 'replaced'],
   add: ['unique'],
   replace: ['unique', 'keep'],
   append: ['compare', 'unique', 'vivify'],
@@ -97,12 +98,14 @@ function spell(made: Made): { bytes: Buffer; command: Command } {
   const [word, ...mark] = keyWord(key)
   const options = [...made.options, ...mark.map((name): [OptionName, number] => [name, 0])]
   const words = options.map(([name, value]) => {
-    return ['win', 'stale', 'clear', 'keep', 'base64'].includes(name) ? name : `${name}=${value}`
+    return ['win', 'stale', 'clear', 'keep', 'replaced', 'base64'].includes(name)
+      ? name
+      : `${name}=${value}`
   })
   const map = new Map(options)
   switch (verb) {
     case 'flush_all':
-      return { bytes: canonicalLine(verb, `${exptime}`), command: { verb, exptime } }
+      return { bytes: canonicalLine(verb, `${exptime}`), command: { verb, exptime, number: 0 } }
     case 'touch':
       return { bytes: canonicalLine(verb, word, `${exptime}`), command: { verb, key, exptime } }
     case 'delete':
@@ -255,6 +258,8 @@ describe('the protocol that all members have to speak', () => {
     ['touch keep 1\r\n', 3],
     ['cas k 0 0 1 7 keep\r\nx\r\n', 7],
     ['set YSBi 0 0 1 unique=5 keep base64\r\nx\r\n', 7],
+    ['set k 0 0 1 replaced\r\nx\r\n', 9],
+    ['set YSBi 0 0 1 keep replaced base64\r\nx\r\n', 9],
     ['open client\r\n', 8],
     ['open client 1 2\r\n', 9],
   ])('%j: %i', (text, protocol) => {
@@ -267,8 +272,9 @@ describe('the protocol that all members have to speak', () => {
       fc.property(MADE, (made) => {
         const isPlain = made.options.length === 0 && !needsBase64(made.key)
         const isOld = ['set', 'add', 'cas', 'delete'].includes(made.verb)
-        const isKeeping = made.options.some(([name]) => name === 'keep')
-        const protocol = isKeeping ? 7 : isPlain && isOld ? 2 : 3
+        const has = (option: OptionName) => made.options.some(([name]) => name === option)
+        const since = has('replaced') ? 9 : has('keep') ? 7 : null
+        const protocol = since ?? (isPlain && isOld ? 2 : 3)
         expect(protocolFor(spell(made).bytes)).toBe(protocol)
       }),
     )

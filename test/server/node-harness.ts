@@ -197,6 +197,7 @@ export class Member {
         send: (message) => sent.push(message),
         onAnswered,
         onChange: () => {},
+        onRelease: () => {},
         onLeave: () => {},
         onFailure: (error) => void machine.failures.push(error),
       },

@@ -114,6 +114,7 @@ export class World {
         },
         hasAllLeft: () => !this.unsent.some(({ from }) => from === id),
         onChange: () => {},
+        onRelease: () => {},
         onLeave: () => {},
         onFailure: (error) => {
           throw error

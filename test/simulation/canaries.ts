@@ -36,12 +36,18 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-half-flushed',
     what: 'a flush_all clears the shard of the server that takes it, and no other',
-    edits: [['server/shards/shards.js', 'if (shard === null)', 'if (false)']],
+    edits: [
+      [
+        'server/shards/shards.js',
+        'this.#flushOthers(withFlushNumber(kept, outcome.index), outcome, waiterOf(client, done))',
+        'done(outcome)',
+      ],
+    ],
   },
   {
     name: 'shard-forgotten',
     what: 'a server that starts again takes all keys for its own',
-    edits: [['server/server.js', 'node.raft.config.shard ?? this.#known?.place', 'undefined']],
+    edits: [['server/seat.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
   },
   {
     name: 'shard-next-door',
@@ -80,6 +86,144 @@ export const CANARIES: readonly Canary[] = [
         'added.isReady = true;',
         'this.#waiting.splice(this.#waiting.indexOf(added), 1); return run(false);',
       ],
+    ],
+  },
+  {
+    name: 'move-late-answer',
+    what: 'what another shard says of an earlier piece counts for the one on its way',
+    edits: [
+      [
+        'server/shards/moving.js',
+        'return taken?.id === gift.id ? taken : null;',
+        'return taken ?? null;',
+      ],
+    ],
+  },
+  {
+    name: 'move-part-missing',
+    what: 'the last items of a piece are not logged where it arrives',
+    edits: [['server/shards/mover.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
+  },
+  {
+    name: 'move-gone-too-soon',
+    what: 'a shard removes the items that it gives away before the other one has them',
+    edits: [
+      [
+        'server/shards/moving.js',
+        'gift && outcomeOf(gift, group, others)',
+        'gift && (outcomeOf(gift, group, others) ?? { isTaken: true })',
+      ],
+    ],
+  },
+  {
+    name: 'move-unordered',
+    what: 'writes that wait for their keys to arrive go on in the opposite order',
+    edits: [
+      [
+        'server/shards/held-writes.js',
+        'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
+        'others.unshift(held)',
+      ],
+    ],
+  },
+  {
+    name: 'move-new-unique',
+    what: 'an item gets another CAS unique when it moves',
+    edits: [
+      [
+        'server/shards/mover.js',
+        'loadLine({ key, flags, leftMs, casUnique,',
+        'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
+      ],
+    ],
+  },
+  {
+    name: 'move-taken-twice',
+    what: 'a piece that has arrived is taken once more',
+    edits: [
+      [
+        'server/shards/moving.js',
+        'if (theirs.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+        'if (false)',
+      ],
+    ],
+  },
+  {
+    name: 'move-before-writes',
+    what: 'a member gives away items that it has not applied all writes to',
+    edits: [['server/shards/mover.js', 'if (node.canReadNow())', 'if (true)']],
+  },
+  {
+    name: 'move-still-written',
+    what: 'a shard takes writes for keys that have left it',
+    edits: [['server/node.js', '!takesHash(shard, hash, epoch)', 'false']],
+  },
+  {
+    name: 'move-still-read',
+    what: 'a shard reads keys that have left it',
+    edits: [['server/shards/reads-for-others.js', '!node.hasHash(hashOf(key))', 'false']],
+  },
+  {
+    name: 'move-overtaken',
+    what: 'a late write for a key that came back is taken, though others before it were not',
+    edits: [
+      [
+        'protocol/shards.js',
+        'return epoch >= (returned && isIn(returned.range, hash) ? returned.epoch : since);',
+        'return true;',
+      ],
+    ],
+  },
+  {
+    name: 'move-counts-as-stored',
+    what: 'a write whose key has left counts as stored',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'return MOVED_OUTCOME;',
+        "return { ...outcome, reply: 'STORED' };",
+      ],
+    ],
+  },
+  {
+    name: 'move-unique-again',
+    what: 'a shard gives CAS uniques that items had which came to it',
+    edits: [['server/keystore/state-machine.js', 'this.#firstPlace = firstPlace;', '']],
+  },
+  {
+    name: 'move-leftovers',
+    what: 'items of a piece that came in part before stay when it comes again',
+    edits: [
+      [
+        'server/shards/mover.js',
+        'if (!this.#wipe(gift.range))\n                return;\n            const nothing',
+        'const nothing',
+      ],
+    ],
+  },
+  {
+    name: 'move-past-flush',
+    what: 'a piece that moves during a flush_all keeps its items',
+    edits: [['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)']],
+  },
+  {
+    name: 'move-old-lifetime',
+    what: 'items that move are told to expire by the log time of the shard that they come from',
+    edits: [
+      [
+        'server/shards/mover.js',
+        'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
+        'expiresAtMs',
+      ],
+      ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
+    ],
+  },
+  {
+    name: 'move-recovered-owner',
+    what: 'a shard that was recovered from old data takes the keys for its own that it had then',
+    edits: [
+      ['protocol/shards.js', 'if (moves?.isUnsure)\n        return [];', ''],
+      ['protocol/shards.js', 'if (moves.isUnsure)\n        return false;', ''],
     ],
   },
   {
@@ -371,7 +515,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'copy-trusted',
     what: 'a server whose data directory was copied votes without being confirmed',
-    edits: [['server/server.js', 'if (why === null)', 'if (true)']],
+    edits: [['server/seat.js', 'if (why === null)', 'if (true)']],
   },
   {
     name: 'page-cache-trusted',

@@ -3,7 +3,7 @@
  * names itself.
  */
 import { crc32 } from 'node:zlib'
-import { type ShardPlace, shardOfKey } from '../../src/protocol/shards.ts'
+import { hashOf } from '../../src/protocol/key-hash.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
 import type { LogEntry } from '../../src/server/log/record.ts'
 import type { Node } from '../../src/server/node.ts'
@@ -12,6 +12,7 @@ import { furthest, isUpToDate } from '../../src/server/raft/term-runs.ts'
 import type { Config, EntryId } from '../../src/server/raft/types.ts'
 import { DATA, type ServerProcess, Violation } from './cluster.ts'
 import type { Host } from './host.ts'
+import { Ownership } from './ownership.ts'
 
 interface Committed {
   readonly record: string
@@ -40,7 +41,9 @@ export function voteIn(bytes: Uint8Array): GivenVote | null {
 export class Checkers {
   /** Of all shards: a server may have belonged to another one before it got an empty disk. */
   readonly #servers: readonly ServerProcess[]
-  readonly #place: ShardPlace
+  /** The id of the group; null for the first one, before there is any. */
+  readonly group: string | null
+  readonly #ownership: Ownership
   readonly #watched = new WeakSet<StateMachine>()
   /** Of each server the node that runs, or ran last. */
   readonly #lastNodes = new Map<ServerProcess, Node>()
@@ -57,13 +60,22 @@ export class Checkers {
   /** Events at which a lease held. */
   leaseCount = 0
 
-  constructor(servers: readonly ServerProcess[], place: ShardPlace = { index: 0, count: 1 }) {
+  constructor(
+    servers: readonly ServerProcess[],
+    group: string | null = null,
+    ownership = new Ownership(),
+  ) {
     this.#servers = servers
-    this.#place = place
+    this.group = group
+    this.#ownership = ownership
   }
 
   get #members(): ServerProcess[] {
-    return this.#servers.filter(({ shard }) => shard === this.#place.index)
+    return this.#servers.filter((server) => this.#isMember(server))
+  }
+
+  #isMember({ group }: ServerProcess): boolean {
+    return this.group === null || group === this.group
   }
 
   /** After each event. */
@@ -71,7 +83,7 @@ export class Checkers {
     if (this.#pending) throw this.#pending
     for (const server of this.#servers) {
       const { node, host } = server
-      if (!node || server.shard !== this.#place.index) continue
+      if (!node || !this.#isMember(server)) continue
       // It gets another one with a snapshot.
       if (!this.#watched.has(node.machine)) {
         this.#watch(host, node)
@@ -287,6 +299,7 @@ export class Checkers {
 
   #checkMembership(entry: LogEntry): void {
     if (!entry.config) return
+    this.#ownership.applied(this.group ?? '', entry.index, entry.config.shard)
     const before = this.#lastConfig
     if (before && !isSingleChange(before.config, entry.config)) {
       fail('one vote changes at a time', `configurations ${before.index} and ${entry.index}`)
@@ -296,12 +309,11 @@ export class Checkers {
 
   /** Once faults are over: every replica holds the same. */
   checkConverged(): void {
-    const { index, count } = this.#place
     for (const { node, host } of this.#members) {
       if (!node) continue
       this.#checkDigest(host, node.machine)
       for (const [key] of node.machine.items) {
-        if (shardOfKey(key, count) !== index) fail('one shard has a key', `${host.name}: ${key}`)
+        if (!node.hasHash(hashOf(key))) fail('one shard has a key', `${host.name}: ${key}`)
       }
     }
   }

@@ -183,15 +183,23 @@ export class ServerProcess extends Process {
     this.#onFailure = onFailure
   }
 
-  /** The id it was last known by; null before its first start. */
+  /** The id it was last known by; null before its first start. It has another one in each shard. */
   get id(): string | null {
-    return this.#id
+    const id = this.server?.id ?? this.#id
+    if (id !== this.#id && this.#id !== null) this.lostIds.add(this.#id)
+    this.#id = id
+    return id
+  }
+
+  /** The group it belongs to, or did last. */
+  get group(): string | null {
+    this.#group = this.server?.group ?? this.#group
+    return this.#group
   }
 
   /** Which shard it belongs to, or did last; 0 if there is one. */
   get shard(): number {
-    this.#group = this.server?.group ?? this.#group
-    return shardOfGroup(this.#group ?? '')
+    return shardOfGroup(this.group ?? '')
   }
 
   get node(): Node | null {
@@ -231,7 +239,7 @@ export class ServerProcess extends Process {
     )
     copy.host.disk = host.disk.copied(copy.host.diskOptions, isClone)
     copy.#id = this.#id
-    copy.#group = this.#group
+    copy.#group = this.group
     this.copy = copy
     copy.startAfter(world.between(0, 3_000))
   }

@@ -6,6 +6,7 @@ import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
 import { CRASH_POLICIES } from '../io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'
 import { copyDisk } from './faults/copied-disk.ts'
+import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
 import { setClocks } from './faults/set-clocks.ts'
 import type { Setting } from './faults/setting.ts'
@@ -58,6 +59,7 @@ export type FaultKind =
   | 'unanswered names'
   | 'return under load'
   | 'set clocks'
+  | 'moved keys'
 
 /** Of them at the most in a run, or nothing else would happen. */
 const TURN_CRASHES_MAX = 30
@@ -100,6 +102,8 @@ export class Faults {
   readonly #turnRatio: number
   /** Whether reads are served under leases, some of the time. */
   readonly #hasLeases: boolean
+  /** Whether the keys are divided anew again and again. */
+  readonly #movesKeys: boolean
   /** When the last one happened. */
   lastMs = 0
   #isStopped = false
@@ -112,7 +116,9 @@ export class Faults {
     clientNames: readonly string[],
     hasLeases: boolean,
     reserveBytes: number,
+    movesKeys: boolean,
   ) {
+    this.#movesKeys = movesKeys
     this.#world = world
     this.#reserveBytes = reserveBytes
     this.#network = network
@@ -195,12 +201,21 @@ export class Faults {
       'unanswered names': () => silenceNames(this.#setting),
       'return under load': () => returnUnderLoad(this.#setting),
       'set clocks': () => setClocks(this.#setting),
+      'moved keys': () => this.#movesKeys && moveKeys(this.#setting),
     }
   }
 
   start(): void {
     this.#world.after(this.#world.between(500, 4_000), () => this.#next())
     if (this.#hasLeases) this.#askForLeases()
+    if (this.#movesKeys) this.#moveKeys()
+  }
+
+  /** Where there are shards keys move nearly all the time. */
+  #moveKeys(): void {
+    if (this.#isStopped) return
+    if (moveKeys(this.#setting)) this.#count('moved keys')
+    this.#world.after(this.#world.between(200, 5_000), () => this.#moveKeys())
   }
 
   /** No more faults, and an end to those that last. */
@@ -502,8 +517,8 @@ export class Faults {
    * Whether one more voter of a shard may be without what it had: the others are a quorum that has it,
    * also if a voter less is wanted at this very moment.
    */
-  #mayLoseOne(shard: number): boolean {
-    const servers = this.#servers.filter((each) => each.shard === shard)
+  #mayLoseOne(group: string | null): boolean {
+    const servers = this.#servers.filter((each) => each.group === group)
     const configs = servers.map(({ node }) => node?.raft.config ?? EMPTY_CONFIG)
     const isComplete = configs.some(({ members }) => members.length >= servers.length)
     const voterCount = Math.min(...configs.map((config) => voterIds(config).length))
@@ -519,7 +534,7 @@ export class Faults {
   #losable(): ServerProcess | null {
     const sound = this.#servers.filter(({ isDamaged }) => !isDamaged)
     const server = sound.length === 0 ? null : this.#world.pick(sound)
-    return server && this.#mayLoseOne(server.shard) ? server : null
+    return server && this.#mayLoseOne(server.group) ? server : null
   }
 
   /** Rot: in the log before a seal, or it can't be told from a torn tail. */

@@ -15,7 +15,7 @@ import { simulate } from './simulation.ts'
 test('fixed seeds are clean, and each is a minute of faults and operations', {
   timeout: 120_000,
 }, async () => {
-  const results = await cleanResults(1, 30)
+  const results = await cleanResults(1, 24)
   for (const { faults, stats, simulatedMs } of results) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)

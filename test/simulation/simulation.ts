@@ -39,6 +39,7 @@ import { Lifetimes } from './lifetimes.ts'
 import { byKey, findViolation, type HistoryEntry, UndecidedError } from './linearizability.ts'
 import { SimNetwork } from './network.ts'
 import { describe, describeReply } from './operation.ts'
+import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
 import { Turns } from './turns.ts'
 import type { Mix } from './workload.ts'
@@ -112,7 +113,8 @@ class Simulation {
   readonly #faults: Faults
   readonly #couriers: Couriers
   /** For each shard. */
-  readonly #checkers: readonly Checkers[]
+  readonly #checkers: Checkers[] = []
+  readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #history: HistoryEntry[] = []
   #unexpected: string | null = null
   /** Servers of which there were two. */
@@ -196,6 +198,7 @@ class Simulation {
       [...clientNames, 'program'],
       world.chance(LEASE_RATIO),
       this.#limits.diskReserveBytes,
+      isDivided,
     )
     this.#clients = clientNames.map(
       (name) =>
@@ -232,25 +235,21 @@ class Simulation {
       ? new Program(world, this.#network, 'program', balancerNames, surprises, shardCount)
       : null
     this.#couriers = new Couriers(world, this.#servers)
-    this.#checkers = Array.from(
-      { length: shardCount },
-      (_, index) => new Checkers(this.#servers, { index, count: shardCount }),
-    )
-    const [checkers] = this.#checkers as [Checkers]
+    const votes = new Checkers(this.#servers)
     const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
     this.#network.onDatagram = (from, bytes) => {
       const vote = voteIn(bytes)
       if (!vote) return false
       const voter = this.#servers.find(({ host }) => host === from)
       // A copy that others took for the original counts in its place.
-      if (voter) checkers.checkVote(from, vote)
+      if (voter) votes.checkVote(from, vote)
       if (voter) this.#faults.atTurn(voter, 'vote')
       return true
     }
     world.onEvent = () => {
       this.#takeCopies()
       this.#couriers.check()
-      for (const each of this.#checkers) each.check()
+      this.#check()
       turns.check()
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
@@ -313,6 +312,15 @@ class Simulation {
     }
   }
 
+  /** Each group has checkers of its own. */
+  #check(): void {
+    for (const { group, node } of this.#servers) {
+      if (!node || this.#checkers.some((each) => each.group === group)) continue
+      this.#checkers.push(new Checkers(this.#servers, group, this.#ownership))
+    }
+    for (const each of this.#checkers) each.check()
+  }
+
   /** A copy that takes part is that server from now on; the original may live on for a while. */
   #takeCopies(): void {
     const original = this.#servers.find(({ copy }) => copy !== null)
@@ -370,6 +378,7 @@ class Simulation {
     // Where disks are slow there is always something on its way.
     for (const { host } of this.#servers) equip(host, this.#network, GOOD_HARDWARE)
     await world.runUntil(deadlineMs + CONVERGE_MS, () => this.#isConverged())
+    this.#ownership.checkComplete()
     if (!this.#isConverged()) fail('replicas agree once faults are over', '')
     for (const each of this.#checkers) each.checkConverged()
   }
@@ -378,23 +387,31 @@ class Simulation {
   async #checkLeaderStays(): Promise<void> {
     const world = this.#world
     const terms = () => this.#servers.map(({ node }) => node?.raft.term ?? 0)
-    const termMax = () =>
-      this.#shards
-        .map((servers) => Math.max(...servers.map(({ node }) => node?.raft.term ?? 0)))
-        .join()
+    /** Of each group; servers may still change from one to another. */
+    const highest = () => {
+      const found = new Map<string, number>()
+      for (const { server, node } of this.#servers) {
+        const group = server?.group ?? ''
+        found.set(group, Math.max(found.get(group) ?? 0, node?.raft.term ?? 0))
+      }
+      return found
+    }
     await world.runUntil(world.nowMs + STEADY_MS)
-    const term = termMax()
+    const before = highest()
     this.#filler?.fill()
     await world.runUntil(world.nowMs + STEADY_MS)
-    if (termMax() !== term) fail('a leader goes on once faults are over', `terms ${terms()}`)
+    const isNewer = [...highest()].some(([group, term]) => term > (before.get(group) ?? term))
+    if (isNewer) fail('a leader goes on once faults are over', `terms ${terms()}`)
   }
 
   #isConverged(): boolean {
-    return this.#shards.every((servers) => this.#isLevel(servers))
+    return this.#ownership.isComplete && this.#shards.every((servers) => this.#isLevel(servers))
   }
 
+  /** The servers of each group that there is. */
   get #shards(): ServerProcess[][] {
-    return this.#checkers.map((_, shard) => this.#servers.filter((each) => each.shard === shard))
+    const groups = new Set(this.#servers.map(({ group }) => group))
+    return [...groups].map((group) => this.#servers.filter((each) => each.group === group))
   }
 
   #isLevel(live: readonly ServerProcess[]): boolean {

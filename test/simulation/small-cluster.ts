@@ -50,6 +50,7 @@ export class SmallCluster {
     settings: Partial<Settings> = {},
     seed = 1,
     shards = 1,
+    serverCount = 3 * shards,
   ) {
     const world = new World(seed)
     const network = new SimNetwork(world)
@@ -57,7 +58,7 @@ export class SmallCluster {
     this.network = network
     this.balancer = new BalancerProcess(world, network, 'lb')
     this.balancer.shards = shards
-    this.servers = Array.from({ length: 3 * shards }, (_, at) => `s${at + 1}`).map(
+    this.servers = Array.from({ length: serverCount }, (_, at) => `s${at + 1}`).map(
       (name) =>
         new ServerProcess(
           world,

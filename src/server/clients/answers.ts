@@ -2,7 +2,15 @@
 import type { Request } from '../../protocol/requests.ts'
 import type { ClientStore } from './client-store.ts'
 
-type Kind = 'verbosity' | 'memoryLimit' | 'cluster' | 'remove' | 'itemSizeMax' | 'readMode'
+type Kind =
+  | 'verbosity'
+  | 'memoryLimit'
+  | 'cluster'
+  | 'remove'
+  | 'itemSizeMax'
+  | 'readMode'
+  | 'division'
+  | 'moveServer'
 
 export function answerAtOnce(
   request: Extract<Request, { readonly kind: Kind }>,
@@ -18,10 +26,14 @@ export function answerAtOnce(
     case 'cluster':
       return store.answer(request.question)
     case 'remove':
-      return store.remove(request.server)
+      return store.remove(request.server, request.isInsisted)
     case 'itemSizeMax':
       return store.changeItemSizeMax(request.bytes)
     case 'readMode':
       return store.changeReadMode(request.mode)
+    case 'moveServer':
+      return store.moveServer(request.server, request.shard)
+    case 'division':
+      return store.changeShardCount(request.wanted)
   }
 }

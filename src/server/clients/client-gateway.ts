@@ -11,6 +11,7 @@ import type { Node } from '../node.ts'
 import { memberOf } from '../raft/config.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
+import { type Divided, divide } from '../shards/division.ts'
 import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
@@ -45,6 +46,9 @@ export interface ClientGatewayOptions {
   readonly connectionCount: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
 }
+
+/** So long requests wait for a server that joins another shard, if need be. */
+const MOVING_MS = 10_000
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
@@ -82,15 +86,30 @@ export class ClientGateway implements ClientStore {
     return this.#options.version
   }
 
+  /** New requests wait: this server is about to join another shard. */
+  isHolding = false
+  #isMoving = false
+
+  /** This server belongs to no shard for now: requests wait until it has joined the next one. */
+  leave(): void {
+    this.#isMoving = true
+    this.node = null
+    this.shards = null
+    this.isHolding = false
+  }
+
   /** To be called once `node` is set: passes on the requests that waited for it. */
   answerEarly(): void {
-    for (const early of this.#early) early()
+    if (!this.node || this.isHolding) return
+    this.#isMoving = false
+    const all = [...this.#early]
     this.#early.clear()
+    for (const early of all) early()
   }
 
   write(command: Buffer, waiter: Waiter): void {
-    if (this.shards) return this.shards.write(command, waiter)
-    if (this.node) return this.node.write(command, waiter)
+    if (this.shards && !this.isHolding) return this.shards.write(command, waiter)
+    if (this.node && !this.isHolding) return this.node.write(command, waiter)
     const kept = Buffer.from(command)
     this.#whenJoined(
       () => this.write(kept, waiter),
@@ -99,13 +118,14 @@ export class ClientGateway implements ClientStore {
   }
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
-    if (this.shards && !this.shards.areOwn(commands)) return false
+    if (this.isHolding) return false
+    if (this.shards && !this.shards.areOwn(commands, waiter.client)) return false
     return this.node?.writeSets(commands, waiter) ?? false
   }
 
   barrier(reader: Reader): void {
-    if (this.shards) return this.shards.barrier(reader)
-    if (this.node) return this.node.barrier(reader)
+    if (this.shards && !this.isHolding) return this.shards.barrier(reader)
+    if (this.node && !this.isHolding) return this.node.barrier(reader)
     this.#whenJoined(
       () => this.barrier(reader),
       (why) => reader.done(why),
@@ -113,7 +133,7 @@ export class ClientGateway implements ClientStore {
   }
 
   canReadNow(): boolean {
-    return this.node?.canReadNow() ?? false
+    return !this.isHolding && (this.node?.canReadNow() ?? false)
   }
 
   get whyNothingHere(): string | null {
@@ -121,15 +141,20 @@ export class ClientGateway implements ClientStore {
   }
 
   get isDivided(): boolean {
-    return this.shards !== null
+    return this.shards !== null || this.#isMoving
   }
 
   isAway(key: string): boolean {
-    return this.shards?.isAway(key) ?? false
+    return this.shards?.isAway(key) ?? this.#isMoving
   }
 
   putAway(): void {
     this.shards?.putAway()
+  }
+
+  /** The shard that has a key, as far as this server knows. */
+  shardOf(key: string): number {
+    return this.shards?.shardOf(key) ?? 0
   }
 
   isTroubled(key: string): boolean {
@@ -162,9 +187,22 @@ export class ClientGateway implements ClientStore {
   /** For lists of keys, as of now. */
   get lists(): ItemLists {
     const { shards } = this
+    // A list may go on for longer than this server belongs to a shard.
+    const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
+      const { shards } = this
+      if (!shards) return this.#whenJoined(() => after(what, done), done)
+      shards.lists.after(what, (part) => {
+        const hasLeft = typeof part === 'string' && this.shards !== shards
+        if (hasLeft) after(what, done)
+        else done(part)
+      })
+    }
+    const node = () => this.node
     return {
-      ...(shards ? { ofAllShards: (what, done) => shards.lists.after(what, done) } : {}),
-      logTimeAheadMs: this.node?.logTimeAheadMs ?? 0,
+      ...(shards || this.#isMoving ? { ofAllShards: after } : {}),
+      get logTimeAheadMs() {
+        return node()?.logTimeAheadMs ?? 0
+      },
       itemsAfter: (key, looksMax) => this.node?.machine.itemsAfter(key, looksMax) ?? null,
     }
   }
@@ -197,6 +235,35 @@ export class ClientGateway implements ClientStore {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
     const { isDone, why } = this.node.changeReadMode(mode)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  changeShardCount(word: string): string {
+    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
+    const isCount = /^[1-9]\d{0,3}$/.test(word)
+    if (!isCount && word !== 'stop') {
+      return 'SERVER_ERROR name a number of shards, or stop\r\nend\r\n'
+    }
+    const { isDone, isRefused, why } = this.divide(isCount ? Number(word) : null)
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  moveServer(server: string, shard: number): string {
+    const { shards } = this
+    const { isDone, isRefused, why } = shards
+      ? shards.moveServer(server, shard)
+      : { isDone: false, isRefused: true, why: 'the cluster has one shard' }
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  /** Divides the keys anew; see `divide` in shards/division.ts. */
+  divide(wanted: number | readonly number[] | null): Divided {
+    const { node } = this
+    if (!node) return { isDone: false, why: this.#options.whyNoNode() }
+    const { shards } = this
+    const states = shards?.states ?? [node.machine.config.shard ?? null]
+    const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
+    const group = this.#options.clusterId() ?? ''
+    return divide({ node, group, liveCount, states }, wanted)
   }
 
   setVerbosity(level: number): void {
@@ -270,9 +337,9 @@ export class ClientGateway implements ClientStore {
     return `${line}\r\nend\r\n`
   }
 
-  remove(server: string): string {
+  remove(server: string, isInsisted = false): string {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isOut, why } = this.node.remove(server)
+    const { isOut, why } = this.node.remove(server, isInsisted)
     return `${isOut ? 'removed' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -305,16 +372,25 @@ export class ClientGateway implements ClientStore {
   #whenJoined(run: () => void, refuse: (why: string) => void): void {
     let isDone = false
     const tryNow = () => {
-      if (isDone || !this.node) return
+      if (isDone || !this.node || this.isHolding) return
       isDone = true
       timer.cancel()
       run()
     }
-    const timer = this.#options.io.timers.after(this.#options.requestTimeoutMs, () => {
+    const { io, requestTimeoutMs, whyNoNode } = this.#options
+    const startMs = io.clock.monotonicMs()
+    const giveUp = () => {
+      // Nothing is wrong with the cluster: no client shall hear that servers change places.
+      const leftMs = startMs + MOVING_MS - io.clock.monotonicMs()
+      if ((this.#isMoving || this.isHolding) && leftMs > 0) {
+        timer = io.timers.after(leftMs, giveUp)
+        return
+      }
       isDone = true
       this.#early.delete(tryNow)
-      refuse(this.#options.whyNoNode())
-    })
+      refuse(whyNoNode())
+    }
+    let timer = io.timers.after(requestTimeoutMs, giveUp)
     this.#early.add(tryNow)
   }
 }

@@ -74,9 +74,10 @@ export interface ClientStore {
   answer(question: 'get-servers' | 'status'): string
   /**
    * Removes a server from the cluster, now or as soon as possible.
+   * @param isInsisted Whether its shard may be left with two voters, where there were more.
    * @returns lines that say which, the last one `end`.
    */
-  remove(server: string): string
+  remove(server: string, isInsisted?: boolean): string
   /**
    * Changes the longest value that the cluster takes.
    * @returns lines that say whether it is done, the last one `end`.
@@ -87,6 +88,16 @@ export interface ClientStore {
    * @returns lines that say whether it is done, the last one `end`.
    */
   changeReadMode(mode: string): string
+  /**
+   * Lets a server of this one's shard become a member of another shard.
+   * @returns lines that say whether it has left, the last one `end`.
+   */
+  moveServer(server: string, shard: number): string
+  /**
+   * Divides the keys of the cluster anew, into so many shards.
+   * @returns lines that say whether it is done, can't be, or goes on; the last one `end`.
+   */
+  changeShardCount(wanted: string): string
   /** @throws Error with the reason, in one line. */
   openBackup(): Promise<Backup>
 }

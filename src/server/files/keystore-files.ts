@@ -239,6 +239,7 @@ export class KeystoreFiles {
       timeMs: machine.timeMs,
       wallMs: wallMsOf(machine.timeMs, this.#options.aheadMs()),
       flushAtMs: machine.flushAtMs,
+      flushes: machine.flushes.done + machine.flushes.next > 0 ? machine.flushes : undefined,
       config,
     }
     const view = machine.items.view()

@@ -11,6 +11,7 @@
  */
 import type { Disk } from '../../io/io.ts'
 import { commandsIn, isCanonical } from '../../protocol/commands.ts'
+import { isKnownMovingLine } from '../../protocol/moving-lines.ts'
 import { isRunLine } from '../../protocol/session-lines.ts'
 import { decodePlace, PLACE } from '../copied-directories/place.ts'
 import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../files/restore.ts'
@@ -312,7 +313,8 @@ function lackingBefore({ base, before }: Beginning): string {
 
 function checkEntry({ body, config }: LogEntry): string | null {
   if (config || isPlainOwn(body)) return null
-  const unknown = commandsIn(body).find((part) => !isCanonical(part) && !isRunLine(part))
+  const isKnown = (part: Buffer) => isCanonical(part) || isRunLine(part) || isKnownMovingLine(part)
+  const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
   const text = unknown.toString('latin1', 0, 20)
   return `this version does not know what it says: ${JSON.stringify(text)}`

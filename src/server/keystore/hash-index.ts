@@ -9,6 +9,7 @@
  * that they are no work for the garbage collector.
  */
 
+import { ALL_HASHES } from '../../protocol/hash-ranges.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { Frames } from './frames.ts'
 import type { ItemKey } from './item-key.ts'
@@ -165,13 +166,14 @@ export class HashIndex {
    * @param after The key before them, which need not be there any more; null for the first keys.
    * @returns fewer than `countMax` only if no more keys follow.
    */
-  locationsAfter(after: string | null, countMax: number): number[] {
+  locationsAfter(after: string | null, countMax: number, range = ALL_HASHES): number[] {
     const locations: number[] = []
-    const first = after === null ? 0 : hashOf(after)
-    for (let hash = first; hash < 2 ** 32; ) {
+    const [, last] = range
+    const first = after === null ? range[0] : hashOf(after)
+    for (let hash = first; hash <= last; ) {
       const { slots, depth } = this.#pageOf(hash)
       for (const slot of this.#slotsAfter(slots, hash, hash === first ? after : null)) {
-        if (locations.length === countMax) return locations
+        if (locations.length === countMax || (slots[slot] as number) > last) return locations
         locations.push(slots[slot + 1] as number)
       }
       const width = 2 ** (32 - depth)

@@ -6,6 +6,7 @@
  * segment: each change also does a little of the cleaning up. The items that the store has depend
  * only on the calls made; where in memory they are may differ between servers.
  */
+import { ALL_HASHES, type HashRange } from '../../protocol/hash-ranges.ts'
 import {
   Arena,
   FoundItem,
@@ -217,11 +218,23 @@ export class ItemStore {
    * The next items in an order that never changes, for walks over all items that go on while others
    * write: see `ItemsPart`. They are good only as long as nothing changes.
    * @param after The key before them, which need not be there any more; null for the first items.
+   * @param range Only items with such hashes. `after` has one of them as well.
    * @returns fewer than `countMax` only if no more items follow.
    */
-  itemsAfter(after: string | null, countMax: number): (readonly [key: string, StoredItem])[] {
-    const locations = this.#index.locationsAfter(after, countMax)
+  itemsAfter(
+    after: string | null,
+    countMax: number,
+    range = ALL_HASHES,
+  ): (readonly [key: string, StoredItem])[] {
+    const locations = this.#index.locationsAfter(after, countMax, range)
     return locations.map((location) => [this.#arena.key(location), this.#arena.stored(location)])
+  }
+
+  /** Keys whose hashes are in this range, in the order of `itemsAfter`. */
+  keysIn(range: HashRange, countMax: number): string[] {
+    return this.#index
+      .locationsAfter(null, countMax, range)
+      .map((location) => this.#arena.key(location))
   }
 
   /**

@@ -33,13 +33,20 @@ export interface KeystorePart {
   readonly itemCount: number
 }
 
+/** A part of which only some items are taken. */
+export interface CountedPart extends KeystorePart {
+  readonly isOwn: (key: string) => boolean
+  /** How many those are. */
+  readonly itemCount: number
+}
+
 /**
- * @param parts One of each shard, in their order. Each is removed once its items are in the new file.
+ * @param parts One of each shard at least. Each is removed once its items are in the new file.
  * @returns the new file's size in bytes.
  */
 export async function joinKeystores(
   disk: Disk,
-  parts: readonly KeystorePart[],
+  parts: readonly CountedPart[],
   path: string,
 ): Promise<number> {
   const joined = joinedHeader(parts.map(({ header }) => header))
@@ -60,6 +67,7 @@ export async function joinKeystores(
     for (const part of parts) {
       // Each read waits until the items from the one before are written.
       await readKeystore(readOnlyDisk(disk, flush), part.path, (key, item, header) => {
+        if (!part.isOwn(key)) return
         const expiresAtMs = expiryOf(item.expiresAtMs, header, joined)
         piece.add(itemLine(key, { ...item, expiresAtMs }), item.value)
       })

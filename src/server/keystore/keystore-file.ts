@@ -27,6 +27,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, MARKS_MAX } from './arena.ts'
 import { copyBytes, viewOf } from './copier.ts'
+import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'
 /** Is added to an item's marks if its key is in base64. */
@@ -61,6 +62,8 @@ export interface KeystoreHeader {
   readonly wallMs?: number | undefined
   /** Log time at which all items stored before it are removed; 0 if no flush is pending. */
   readonly flushAtMs: number
+  /** Absent if there were none with numbers. */
+  readonly flushes?: Flushes | undefined
   /** The configuration in force at that entry. */
   readonly config: Config
 }
@@ -166,9 +169,9 @@ function* encode(
 
 /** @param count How many items and sessions follow. */
 export function firstLine(header: KeystoreHeader, count: number): Buffer {
-  const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs } = header
+  const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
   // Earlier versions ignore fields of the configuration that they don't know, such as `wallMs`.
-  const config = { ...header.config, wallMs }
+  const config = { ...header.config, wallMs, flushes }
   if (format === 1 && flushAtMs !== 0) throw noRoomFor('a pending flush')
   const flush = format === 1 ? [] : [flushAtMs]
   const fields = [format, clusterId, group, index, term, timeMs, ...flush, count]
@@ -314,8 +317,9 @@ class Reader {
     if (format === 1) numbers.splice(4, 0, 0)
     if (numbers.length !== 6) throw this.#damaged('first line damaged')
     const [group = 0, index = 0, term = 0, timeMs = 0, flushAtMs = 0, count = 0] = numbers
-    const { wallMs, ...config } = JSON.parse(configJson) as Config & Pick<KeystoreHeader, 'wallMs'>
-    const times = { timeMs, wallMs, flushAtMs }
+    const { wallMs, flushes, ...config } = JSON.parse(configJson) as Config &
+      Pick<KeystoreHeader, 'wallMs' | 'flushes'>
+    const times = { timeMs, wallMs, flushAtMs, flushes }
     return { header: { format, clusterId, group, index, term, ...times, config }, count }
   }
 

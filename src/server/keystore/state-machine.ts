@@ -16,6 +16,7 @@ import {
   type Command,
   commandEnd,
   type DeleteCommand,
+  type FlushCommand,
   type GetCommand,
   GROUP_COMMANDS_MAX,
   ITEM_SIZE_MAX,
@@ -23,7 +24,17 @@ import {
   parseCommand,
   type StoreCommand,
 } from '../../protocol/commands.ts'
+import { ALL_HASHES } from '../../protocol/hash-ranges.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
+import {
+  isMoved,
+  isMovingLine,
+  itemToLoad,
+  MOVED_NUMBER,
+  MOVED_REPLY,
+  rangeToWipe,
+  WIPED_MAX,
+} from '../../protocol/moving-lines.ts'
 import { PlainCommand } from '../../protocol/plain-commands.ts'
 import type { CommandReply, ItemReply } from '../../protocol/replies.ts'
 import {
@@ -76,7 +87,16 @@ export interface MachineState {
   readonly index: number
   readonly timeMs: number
   readonly flushAtMs: number
+  readonly flushes?: Flushes | undefined
   readonly config: Config
+}
+
+/** Where there are shards each `flush_all` has a number, and counts once in each of them. */
+export interface Flushes {
+  /** That of the newest one that was carried out. */
+  readonly done: number
+  /** That of the one that is pending; 0 if none is. */
+  readonly next: number
 }
 
 /**
@@ -85,16 +105,19 @@ export interface MachineState {
  */
 const SWEEPS_MAX = 2
 
+const NO_FLUSHES: Flushes = { done: 0, next: 0 }
 const EMPTY = Buffer.alloc(0)
 const NOTHING: CommandReply = { line: '' }
 const END: CommandReply = { line: 'END' }
 const OK: CommandReply = { line: 'OK' }
 const STORED: CommandReply = { line: 'STORED' }
+const REPLACED: CommandReply = { line: 'REPLACED' }
 const NOT_STORED: CommandReply = { line: 'NOT_STORED' }
 const EXISTS: CommandReply = { line: 'EXISTS' }
 const NOT_FOUND: CommandReply = { line: 'NOT_FOUND' }
 const DELETED: CommandReply = { line: 'DELETED' }
 const TOUCHED: CommandReply = { line: 'TOUCHED' }
+const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
 const OPENED: CommandReply = { line: 'OPEN' }
 const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
 const VOID_REPLY: CommandReply = { line: VOIDED }
@@ -125,10 +148,14 @@ export class StateMachine {
   #timeS = 0
   /** Log time at which all items stored before it are removed; 0 if no flush is pending. */
   #flushAtMs = 0
+  #flushes: Flushes = NO_FLUSHES
   #config = EMPTY_CONFIG
+  #configIndex = 0
   #itemSizeMax = ITEM_SIZE_MAX
   /** Whether an entry may have more than one command. */
   #hasGroups = false
+  /** Is added to all places, so that they are above the CAS uniques of items that came from other shards. */
+  #firstPlace = 0
 
   get appliedIndex(): number {
     return this.#appliedIndex
@@ -143,12 +170,21 @@ export class StateMachine {
     return this.#flushAtMs
   }
 
+  get flushes(): Flushes {
+    return this.#flushes
+  }
+
   /**
    * The configuration in force at the newest entry applied. The log may have newer ones, and may no
    * longer have this one.
    */
   get config(): Config {
     return this.#config
+  }
+
+  /** An entry from which on that configuration is in force. */
+  get configIndex(): number {
+    return this.#configIndex
   }
 
   get items(): ItemStore {
@@ -187,9 +223,10 @@ export class StateMachine {
    * The next part of a walk over all items.
    * @param after The `last` of the part before; null for the first part.
    * @param looksMax How many items in memory to look at: for some minutes all may be expired.
+   * @param range Only keys with such hashes are looked at.
    */
-  itemsAfter(after: string | null, looksMax: number): ItemsPart {
-    const looked = this.#items.itemsAfter(after, looksMax)
+  itemsAfter(after: string | null, looksMax: number, range = ALL_HASHES): ItemsPart {
+    const looked = this.#items.itemsAfter(after, looksMax, range)
     return {
       items: looked.filter(([, { expiresAtMs }]) => !isExpired(expiresAtMs, this.#timeMs)),
       last: looked.length < looksMax ? null : (looked.at(-1)?.[0] ?? null),
@@ -202,12 +239,13 @@ export class StateMachine {
   }
 
   /** Takes over the state of a keystore file, except for the items: see `restoreItem`. */
-  restore({ index, timeMs, flushAtMs, config }: MachineState): void {
+  restore({ index, timeMs, flushAtMs, flushes, config }: MachineState): void {
     this.#appliedIndex = index
     this.#timeMs = timeMs
     this.#timeS = Math.floor(timeMs / 1000)
     this.#flushAtMs = flushAtMs
-    this.#configure(config)
+    this.#flushes = flushes ?? NO_FLUSHES
+    this.#configure(config, index)
   }
 
   /** @param accessedS The time to note as the item's last use, in Unix seconds. */
@@ -228,7 +266,7 @@ export class StateMachine {
       throw new Error(`entry ${entry.index} applied after ${this.#appliedIndex}`)
     }
     if (entry.timeMs !== this.#timeMs) this.#advanceTime(entry.timeMs)
-    if (entry.config) this.#configure(entry.config)
+    if (entry.config) this.#configure(entry.config, entry.index)
     const { memory, bodyStart, end } = entry
     let reply = NOTHING
     let replyPlace = 0
@@ -293,7 +331,7 @@ export class StateMachine {
    * are members of earlier versions, each entry has only one command, and its index is the place.
    */
   #placeOf(index: number, count: number): number {
-    return this.#hasGroups ? index * GROUP_COMMANDS_MAX + count : index
+    return this.#firstPlace + (this.#hasGroups ? index * GROUP_COMMANDS_MAX + count : index)
   }
 
   /** Reads plain commands into `#plains`, up to the first other command. @returns how many. */
@@ -357,6 +395,8 @@ export class StateMachine {
 
   #applyOther(command: Buffer, place: number): CommandReply {
     if (isVoid(command)) return VOID_REPLY
+    if (isMoved(command)) return MOVED_AWAY
+    if (isMovingLine(command)) return this.#applyMoving(command)
     if (!isOpen(command)) return this.#applyCommand(parseCommand(command), place)
     if (command.length === OPEN.length) {
       return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
@@ -374,12 +414,31 @@ export class StateMachine {
     if (before) return before
     const command = bytes.subarray(once.end)
     if (isOpen(command) || isVoid(command)) return { reply: NOT_A_COMMAND, place }
-    const isPlain = this.#readPlain(command, 0, command.length) === 1
-    const reply = isPlain
-      ? this.#applyPlain(this.#plains[0] as PlainCommand, place)
-      : this.#applyCommand(parseCommand(command), place)
+    const reply = this.#applyNumbered(command, place)
     this.sessions.noteOnce(once, { reply, place })
     return { reply, place }
+  }
+
+  #applyNumbered(command: Buffer, place: number): CommandReply {
+    if (isMoved(command)) return { line: MOVED_NUMBER }
+    const isPlain = this.#readPlain(command, 0, command.length) === 1
+    return isPlain
+      ? this.#applyPlain(this.#plains[0] as PlainCommand, place)
+      : this.#applyCommand(parseCommand(command), place)
+  }
+
+  /** Removes or adds items of a piece that is on its way from one shard to another. */
+  #applyMoving(command: Buffer): CommandReply {
+    const range = rangeToWipe(command)
+    if (range) {
+      for (const key of this.#items.keysIn(range, WIPED_MAX)) this.#items.delete(key)
+      return OK
+    }
+    const { key, flush, leftMs, flags, casUnique, marks, value } = itemToLoad(command)
+    if (flush < this.#flushes.done) return NOT_STORED // it would have been flushed here
+    const expiresAtMs = leftMs === 0 ? 0 : this.#timeMs + leftMs
+    this.#put(key, { flags, expiresAtMs, casUnique, marks, value })
+    return STORED
   }
 
   #applyCommand(command: Command, place: number): CommandReply {
@@ -394,7 +453,7 @@ export class StateMachine {
       case 'touch':
         return this.#applyTouch(command.key, command.exptime)
       case 'flush_all':
-        return this.#applyFlush(command.exptime)
+        return this.#applyFlush(command, place)
       default:
         return this.#applyStore(command, place)
     }
@@ -419,8 +478,9 @@ export class StateMachine {
       case 'prepend':
         return this.#applyJoin(command, item)
     }
+    const reply = options.has('replaced') && this.look(key) ? REPLACED : STORED
     this.#put(key, item)
-    return STORED
+    return reply
   }
 
   #applyCas({ key, casUnique: expected, options }: StoreCommand, item: Item): CommandReply {
@@ -535,11 +595,27 @@ export class StateMachine {
    * Replaces a pending flush. An exptime of 0 or less removes all items now. A time that is already
    * over does nothing more than to cancel the pending flush.
    */
-  #applyFlush(exptime: number): CommandReply {
-    const atMs = exptime <= 0 ? 0 : expiryOf(exptime, this.#timeMs)
+  #applyFlush({ exptime, number: given }: FlushCommand, place: number): CommandReply {
+    const { done, next } = this.#flushes
+    const number = given || (this.#config.shard?.index === 0 ? place : 0)
+    // It was here before, or a later one was.
+    if (given > 0 && given <= (exptime <= 0 ? done : Math.max(done, next))) return OK
+    if (exptime <= 0) {
+      this.#flush(number)
+      return OK
+    }
+    const atMs = expiryOf(exptime, this.#timeMs)
     this.#flushAtMs = atMs > this.#timeMs ? atMs : 0
-    if (exptime <= 0) this.#items.clear()
+    this.#flushes = { done, next: this.#flushAtMs === 0 ? 0 : number }
     return OK
+  }
+
+  /** Removes all items. A pending flush stays if it is a later one. */
+  #flush(number: number): void {
+    const { done, next } = this.#flushes
+    this.#items.clear()
+    if (next <= number) this.#flushAtMs = 0
+    this.#flushes = { done: Math.max(number, done), next: next <= number ? 0 : next }
   }
 
   // ---------------------------------------------------------------- helpers
@@ -592,10 +668,15 @@ export class StateMachine {
     }
   }
 
-  #configure(config: Config): void {
+  #configure(config: Config, index: number): void {
     this.#config = config
+    this.#configIndex = index
     this.#itemSizeMax = config.itemSizeMax ?? ITEM_SIZE_MAX
     this.#hasGroups = mayGroup(config)
+    const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
+    this.#firstPlace = firstPlace
+    // A shard that was founded later has heard of no flush before.
+    if (plan && plan.flush > this.#flushes.done) this.#flush(plan.flush)
   }
 
   /**
@@ -610,8 +691,7 @@ export class StateMachine {
     this.#timeMs = timeMs
     this.#timeS = toSecond
     if (this.#flushAtMs !== 0 && this.#flushAtMs <= timeMs) {
-      this.#flushAtMs = 0
-      this.#items.clear()
+      this.#flush(this.#flushes.next)
     }
     if (toSecond !== fromSecond) this.sessions.expire()
     if (!this.#items.hasExpiring) return

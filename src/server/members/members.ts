@@ -47,6 +47,8 @@ export class Members {
   #registeredMs = 0
   /** Servers that somebody wants removed, and until when that counts. */
   readonly #leaving = new Map<ServerId, number>()
+  /** Those of them that may leave fewer voters than the floor. */
+  readonly #insisted = new Set<ServerId>()
   #decision: Decision | null = null
   #toldWhy = ''
 
@@ -97,12 +99,15 @@ export class Members {
   /**
    * Removes a server from the cluster, now or as soon as possible. The leader remembers the request
    * for a while.
+   * @param isInsisted Whether two voters may be left, though there were more once.
    * @returns why the server is still a member; null if it is not.
    */
-  remove(id: ServerId): string | null {
+  remove(id: ServerId, isInsisted = false): string | null {
     const { log, config } = this.#raft
     const isMember = memberOf(config, id) !== undefined
     if (isMember || this.#leaving.has(id)) this.#leaving.set(id, this.#nowMs + LEAVING_MS)
+    if (isInsisted) this.#insisted.add(id)
+    else this.#insisted.delete(id)
     if (!isMember) {
       const isCommitted = (log.config?.index ?? 0) <= log.commitIndex
       return isCommitted ? null : 'the change is not committed yet'
@@ -111,17 +116,31 @@ export class Members {
     return this.#decision?.notes.get(id) ?? this.#decision?.why ?? ''
   }
 
+  get liveCount(): number {
+    return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
+  }
+
+  /** A member that the others could do best without: one that stands by, or else another voter. */
+  get spare(): ServerId | null {
+    const others = this.#raft.config.members.filter(({ id }) => {
+      return id !== this.#raft.id && this.#healthOf(id).isLive
+    })
+    return (others.findLast(({ voter }) => !voter) ?? others.at(-1))?.id ?? null
+  }
+
   /** As the leader: proposes the next change, if one is due. */
   change(): void {
     const raft = this.#raft
     const nowMs = this.#nowMs
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
+    for (const id of this.#insisted) if (!this.#leaving.has(id)) this.#insisted.delete(id)
     const decision = nextConfig({
       config: raft.config,
       self: raft.id,
       registered: this.#registeredNow(),
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),
+      insisted: this.#insisted,
       rules: this.#options.rules,
     })
     this.#decision = decision

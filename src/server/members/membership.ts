@@ -10,7 +10,7 @@
  * 1. A member that registers from a new address gets that address in the configuration.
  * 2. A member that somebody wants removed, or that was silent for too long, is removed if the
  *    voters that stay are a live majority and no fewer than the floor. At the floor, a learner that
- *    stands by gets its vote first.
+ *    stands by gets its vote first; without one, two voters may stay if somebody insists.
  * 3. A learner that has caught up becomes a voter, up to the wanted number, if the larger set has a
  *    live majority. While one of three or five voters is missing it waits: with one more voter the
  *    majority is larger too, and needs the newcomer.
@@ -35,6 +35,8 @@ const REGISTERED_MS = 1_500
 const MEMBERS_MAX = 16
 /** Once there were three voters, the floor is three. */
 const FLOOR_MAX = 3
+/** One voter alone would lose with its disk what it acknowledged. */
+const VOTERS_MIN = 2
 
 export interface MembershipRules {
   /** A member that is silent for this long is removed or replaced. */
@@ -68,6 +70,8 @@ export interface Situation {
   readonly health: (id: ServerId) => Health
   /** Servers that somebody wants removed. */
   readonly leaving: ReadonlySet<ServerId>
+  /** Those of them that may leave fewer voters than the floor, but two at least. */
+  readonly insisted?: ReadonlySet<ServerId>
   readonly rules: MembershipRules
 }
 
@@ -146,7 +150,7 @@ class Membership {
   }
 
   #remove({ id, voter }: Member): Decision | null {
-    const { self, leaving } = this.#situation
+    const { self, leaving, insisted } = this.#situation
     const cause = leaving.has(id) ? 'shall leave' : `dead ${seconds(this.#silentMs(id))}`
     const without = this.#config.members.filter((member) => member.id !== id)
     const removed = { ...this.#config, members: without }
@@ -157,13 +161,14 @@ class Membership {
       this.#notes.set(id, `${cause}, kept: the other voters alone would have no live quorum`)
       return null
     }
-    if (rest.length >= this.#config.floor) {
+    const successor = this.#config.members.find((member) => this.#mayVote(member))
+    const isInsisted = insisted?.has(id) === true && !successor
+    if (rest.length >= (isInsisted ? VOTERS_MIN : this.#config.floor)) {
       if (id === self) {
         return { ...this.#nothing([]), why: `server ${id} ${cause}: handing over`, handOver: true }
       }
       return this.#change(removed, `server ${id} is removed: ${cause}`)
     }
-    const successor = this.#config.members.find((member) => this.#mayVote(member))
     if (successor) {
       return this.#promote(successor.id, this.#config.floor, `in place of ${id}, ${cause}`)
     }

@@ -7,7 +7,7 @@
  */
 import type { Disk, Io } from '../../io/io.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
-import { formatFor, writeKeystore } from '../keystore/keystore-file.ts'
+import { formatFor, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
 import { saveClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
@@ -34,13 +34,14 @@ export interface GroupBeginning {
   readonly nowMs: number
   /** As in the keystore file's header. */
   readonly flushAtMs: number
+  readonly flushes?: KeystoreHeader['flushes']
   readonly config: Config
 }
 
 /** @returns the first entry of the log, which has a term of its own. */
 export async function beginGroup(
   io: Io,
-  { directory, clusterId, group, last, timeMs, nowMs, flushAtMs, config }: GroupBeginning,
+  { directory, clusterId, group, last, timeMs, nowMs, flushAtMs, flushes, config }: GroupBeginning,
   items: ItemStore,
 ): Promise<EntryId> {
   const { disk, timers } = io
@@ -49,7 +50,7 @@ export async function beginGroup(
   await clear(disk, `${at}/log`)
   const format = formatFor(config)
   const base: EntryId = { term: last.term, index: last.index + INDEX_GAP }
-  const header = { format, clusterId, group, ...base, timeMs, flushAtMs, config }
+  const header = { format, clusterId, group, ...base, timeMs, flushAtMs, flushes, config }
   const view = items.view()
   await writeKeystore(disk, at, header, view).finally(() => view.close())
   const logOptions = { disk, timers, directory: `${at}/log`, clusterId, group, covered: base }

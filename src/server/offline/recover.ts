@@ -19,6 +19,7 @@ import { loadIdentity, saveIdentity } from '../log/identity.ts'
 import { VoteDamagedError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
+import { movesOf } from '../shards/moving.ts'
 import { readShardFile, writeShardFile } from '../shards/shard-file.ts'
 import { beginGroup } from './begin-group.ts'
 
@@ -73,7 +74,13 @@ export async function recover(
     const newClusterId = nextEpoch(clusterId, serverId)
     const lastTerm = restored.raftLog.termRuns.at(-1)?.term ?? restored.raftLog.base?.term ?? 0
     if (isForced) {
-      const alone: Config = { ...config, members: [{ ...member, voter: true }], floor: 2 }
+      const members = [{ ...member, voter: true }]
+      const { shard } = config
+      const isDivided = shard !== undefined && shard.count > 1
+      const unsure = isDivided
+        ? { shard: { ...shard, moves: { ...movesOf(shard), isUnsure: true } } }
+        : {}
+      const alone: Config = { ...config, ...unsure, members, floor: 2 }
       await applyAll(restored)
       const beginning = {
         directory,
@@ -84,6 +91,7 @@ export async function recover(
         timeMs: lastTimeMs,
         nowMs: Math.max(lastTimeMs, logTimeAt(await readClock(disk, directory), readingOf(io))),
         flushAtMs: restored.machine.flushAtMs,
+        flushes: restored.machine.flushes,
       }
       const { term } = await beginGroup(io, beginning, restored.machine.items)
       const shards = await readShardFile(io, directory, clusterId)

@@ -80,7 +80,9 @@ export async function restoreBackup(
     const { header } = restored[0] as Begun
     const { clusterId: from, index, config } = header
     const timeMs = wallTimeOf(header, header.timeMs)
-    return { clusterId, servers: restored, from, part: config.shard ?? null, index, timeMs }
+    const { shard } = config
+    const part = shard && shard.count > 1 ? shard : null
+    return { clusterId, servers: restored, from, part, index, timeMs }
   } finally {
     for (const lock of locks) await lock.release()
   }

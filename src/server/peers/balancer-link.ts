@@ -20,10 +20,15 @@ import {
 import { isSuccessor } from '../../protocol/cluster-id.ts'
 
 const REGISTER_MS = 1_000
+/** A server that has just started registers more often until it has a cluster: its clients wait. */
+const REGISTER_NEW_MS = 100
+const NEW_MS = 5_000
 /** A load balancer that is silent for this long is reported as not answering. */
 const SILENT_MS = 3_000
 
 export interface BalancerLinkOptions {
+  /** The shard that it shall join, if somebody has said so. */
+  readonly joins?: number | undefined
   readonly io: Io
   readonly logger: Logger
   readonly balancers: readonly Address[]
@@ -86,6 +91,7 @@ export class BalancerLink {
 
   constructor(options: BalancerLinkOptions) {
     this.#options = options
+    this.#joins = options.joins
     this.#runsSinceMs = this.#reportedMs = options.io.clock.passedMs()
     const heardMs = options.io.clock.monotonicMs()
     this.#balancers = options.balancers.map((address) => ({
@@ -108,8 +114,9 @@ export class BalancerLink {
     if (this.#isStopped) return
     const { io, send } = this.#options
     this.#timer?.cancel()
-    this.#timer = io.timers.after(REGISTER_MS, () => this.register())
     const server = this.#report()
+    const isNew = server.cluster === null && (server.runsMs ?? 0) < NEW_MS
+    this.#timer = io.timers.after(isNew ? REGISTER_NEW_MS : REGISTER_MS, () => this.register())
     for (const [place, balancer] of this.#balancers.entries()) {
       send({ type: 'register', server, place }, balancer.address)
       this.#watch(balancer)
@@ -217,7 +224,7 @@ export class BalancerLink {
       return this.#options.onSuperseded(refused)
     }
     if (own === null && shard) {
-      if (this.#joins === undefined && this.#decides(balancer)) this.#joins = shard.index
+      if (this.#decides(balancer)) this.#joins = shard.index
       if (this.#joins !== shard.index) return // it will know better with a later report
     }
     this.#wait(balancer, own === null ? message.waits : undefined)

@@ -11,6 +11,7 @@
  */
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
 import { encodeFrame, type Frame } from '../../protocol/frames.ts'
+import { isRange } from '../../protocol/hash-ranges.ts'
 import {
   type Check,
   hasShape,
@@ -34,6 +35,7 @@ import type { Append } from '../raft/types.ts'
 import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
 import { LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
 import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
+import { isShardStateOrNull } from './shard-state-shape.ts'
 import { VERDICTS } from './twins.ts'
 
 const FORWARDS_MAX = 100_000
@@ -99,6 +101,9 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
         leader: isNameOrNull,
         configIndex: isCount,
         members: listOf(shaped({ ...ADDRESS, voter: isBoolean }), MEMBERS_MAX),
+        state: isShardStateOrNull,
+        stateIndex: isCount,
+        flush: isCount,
       }),
       SHARDS_MAX,
     ),
@@ -106,7 +111,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
 }
 
 /** Messages that servers of other shards send as well, with the id of their own group. */
-const OF_ANY_SHARD = new Set(['hello', 'shards', 'list', 'listResp'])
+const OF_ANY_SHARD = new Set(['hello', 'shards', 'list', 'listResp', 'pull', 'pullResp'])
 
 const isKey: Check = (value) => typeof value === 'string' && value.length <= KEY_BYTES_MAX
 const isKeyOrNull: Check = (value) => value === null || isKey(value)
@@ -122,6 +127,7 @@ const FRAMES: Readonly<Record<string, Shape>> = {
   },
   timeoutNow: { term: isCount },
   leave: {},
+  release: { step: oneOf('prepare', 'ready', 'done'), shard: optional(isCount) },
   confirm: { term: isCount, commitIndex: isCount, round: isCount },
   confirmResp: { term: isCount, round: isCount },
   readIndex: { term: isCount, id: isCount },
@@ -137,11 +143,12 @@ const FRAMES: Readonly<Record<string, Shape>> = {
     state: (state) => state === 'more' || state === 'done' || state === 'damaged',
     offset: isCount,
   },
-  list: { id: isCount, after: isKeyOrNull, looksMax: isCount, isLocal: isBoolean },
+  list: { id: isCount, range: isRange, after: isKeyOrNull, looksMax: isCount, isLocal: isBoolean },
   listResp: {
     id: isCount,
     failure: (value) => value === null || isText(value),
     last: isKeyOrNull,
+    end: isCount,
     items: listOf(
       shaped({
         ...{ key: isKey, flags: isCount, expiresAtMs: isCount, cas: isText },
@@ -149,6 +156,16 @@ const FRAMES: Readonly<Record<string, Shape>> = {
       }),
       LISTED_MAX,
     ),
+  },
+  pull: { gift: isCount, after: isKeyOrNull },
+  pullResp: {
+    giver: isName,
+    gift: isCount,
+    after: isKeyOrNull,
+    failure: (value) => value === null || isText(value),
+    last: isKeyOrNull,
+    flush: isCount,
+    place: isCount,
   },
   forwardResp: { results: listOf(shaped({ id: isCount }), FORWARDS_MAX) },
 }
@@ -240,6 +257,7 @@ export class PeerCodec {
   #decodeFrameObject(header: string, payload: Buffer): PeerMessage | null {
     const object = this.#decode(parseObject(header), FRAMES)
     if (object?.type === 'append') return { ...object, entries: [] } as unknown as PeerMessage
+    if (object?.type === 'pullResp') return { ...object, lines: Buffer.from(payload) } as never
     if (object?.type === 'snap') return { ...object, piece: payload } as unknown as PeerMessage
     if (object?.type === 'forwardResp') {
       const encoded = object.results as { id: number; outcome: unknown }[]
@@ -297,7 +315,9 @@ function payloadOf(message: PeerMessage): Buffer[] {
     case 'reads':
       return [Buffer.from(message.keys.join(''), 'latin1')]
     case 'readsResp':
-      return message.items.flatMap((item) => item?.value ?? [])
+      return message.items.flatMap((item) => (item && item !== 'moved' ? item.value : []))
+    case 'pullResp':
+      return [message.lines]
     case 'forwardResp':
       return message.results.flatMap(({ outcome }) => broughtValue(outcome) ?? [])
   }
@@ -324,6 +344,8 @@ function withoutPayload(message: PeerMessage): object {
       }
     case 'snap':
       return { ...message, piece: undefined }
+    case 'pullResp':
+      return { ...message, lines: undefined }
   }
   return message
 }

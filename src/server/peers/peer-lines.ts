@@ -9,11 +9,12 @@
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index>
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
- *     runs <term> <session> <heard> <again: 0 or 1> [<id> <bytes>]…         likewise, with a session
+ *     runs <term> <session> <heard> <how> <epoch> [<id> <bytes>]…     likewise, in a session; `how` is the sum
+ *                                                   of 1 (sent again) and 2 (outcomes are to have values)
  *     forwardResp, and a line for each: <id> <index> <reply>, or <id> <JSON of another outcome>
  *     runsResp <session>, and the same lines
  *     reads <id> [<key's bytes>]…                                         the keys are the payload
- *     readsResp <id> [- or <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>]…
+ *     readsResp <id> [- or + (moved) or <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>]…
  *                                                                       the values are the payload
  *     notRead <id> <why>
  *
@@ -28,6 +29,7 @@ import type {
   ForwardResp,
   PeerMessage,
   Reads,
+  ReadsResp,
   SentItem,
   WriteOutcome,
 } from './peer-messages.ts'
@@ -42,7 +44,10 @@ export interface Route {
 const FORWARD_RESP = 'forwardResp'
 const RUNS_RESP = 'runsResp '
 const NOT_READ = 'notRead '
+const AGAIN = 1
+const NEEDS_VALUES = 2
 const SPACE = 32
+const PLUS = 43
 const DASH = 45
 const ZERO = 48
 const NINE = 57
@@ -75,7 +80,11 @@ export function lineOf(message: PeerMessage): string | null {
     case 'forward': {
       const { term, session } = message
       let line = `forward ${term}`
-      if (session) line = `runs ${term} ${session.id} ${session.heard} ${session.isAgain ? 1 : 0}`
+      if (session) {
+        const { id, heard, isAgain, needsValues, epoch } = session
+        const how = (isAgain ? AGAIN : 0) + (needsValues ? NEEDS_VALUES : 0)
+        line = `runs ${term} ${id} ${heard} ${how} ${epoch}`
+      }
       for (const { id, command } of message.requests) line += ` ${id} ${command.length}`
       return line
     }
@@ -99,7 +108,7 @@ export function lineOf(message: PeerMessage): string | null {
       const { id, failure, items } = message
       if (failure !== null) return `${NOT_READ}${id} ${failure}`
       let line = `readsResp ${id}`
-      for (const item of items) line += item ? ` ${fieldsOf(item)}` : ' -'
+      for (const item of items) line += item === 'moved' ? ' +' : item ? ` ${fieldsOf(item)}` : ' -'
       return line
     }
   }
@@ -170,7 +179,9 @@ function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): Peer
     case 'forward':
       return readForward(words, { type, from, to, term }, payload)
     case 'runs': {
-      const session = { id: words.count(), heard: words.count(), isAgain: words.count() === 1 }
+      const [id, heard, how, epoch] = [words.count(), words.count(), words.count(), words.count()]
+      const isAgain = (how & AGAIN) !== 0
+      const session = { id, heard, isAgain, needsValues: (how & NEEDS_VALUES) !== 0, epoch }
       return readForward(words, { type: 'forward', from, to, term, session }, payload)
     }
     case 'reads':
@@ -195,13 +206,12 @@ function readReads(words: Words, head: Omit<Reads, 'keys'>, payload: Buffer): Re
 }
 
 /** Values are copied: they are needed for longer than the message. */
-function readItems(words: Words, payload: Buffer): (SentItem | null)[] | null {
-  const items: (SentItem | null)[] = []
+function readItems(words: Words, payload: Buffer): ReadsResp['items'] | null {
+  const items: ReadsResp['items'][number][] = []
   let end = 0
   while (!words.isAtEnd) {
-    if (words.isAt(DASH)) {
-      words.word()
-      items.push(null)
+    if (words.isAt(DASH) || words.isAt(PLUS)) {
+      items.push(words.word() === '-' ? null : 'moved')
       continue
     }
     const [flags, leftMs, casUnique] = [words.count(), words.count(), parseCas(words.word())]

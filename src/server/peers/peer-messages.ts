@@ -1,7 +1,9 @@
 /** The messages between servers, besides those of Raft. `peer-codec.ts` turns them into bytes. */
 import type { ServerAddress } from '../../protocol/balancer.ts'
 import type { CasUnique } from '../../protocol/cas-unique.ts'
+import type { HashRange } from '../../protocol/hash-ranges.ts'
 import type { ItemReply } from '../../protocol/replies.ts'
+import type { ShardState } from '../../protocol/shards.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import type { Condition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -21,10 +23,16 @@ const FRAMES_SINCE: Readonly<Record<string, number>> = {
   readsResp: SINCE.shards,
   list: SINCE.shards,
   listResp: SINCE.shards,
+  pull: SINCE.shards,
+  release: SINCE.shards,
+  pullResp: SINCE.shards,
 }
 
 /** What a server may say to one of another shard, after its hello. */
-const BETWEEN_SHARDS = new Set(['forward', 'forwardResp', 'reads', 'readsResp', 'list', 'listResp'])
+const BETWEEN_SHARDS = new Set([
+  ...['forward', 'forwardResp', 'reads', 'readsResp'],
+  ...['list', 'listResp', 'pull', 'pullResp'],
+])
 
 export function isBetweenShards({ type }: PeerMessage): boolean {
   return BETWEEN_SHARDS.has(type)
@@ -49,7 +57,13 @@ export type WriteOutcome =
       readonly index: number
     }
   /** It never will be applied. If the store `lacks` something, `why` is memcached's own line. */
-  | { readonly kind: 'notStored'; readonly why: string; readonly lacks?: Lack | undefined }
+  | {
+      readonly kind: 'notStored'
+      readonly why: string
+      readonly lacks?: Lack | undefined
+      /** Its key is another shard's by now, which has to be asked. No server tells another one that. */
+      readonly hasMoved?: true
+    }
   /** It may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly why: string }
   /** It was not even proposed, as the server asked does not lead in that term. */
@@ -80,6 +94,10 @@ export interface SenderSession {
   readonly heard: number
   /** Whether another leader, or this one, may have them already. */
   readonly isAgain: boolean
+  /** Whether outcomes are to bring what gets have read. A member of the group that has its data knows that. */
+  readonly needsValues: boolean
+  /** The epoch of the receiver's ranges that the sender knew when these came (protocol/shards.ts). */
+  readonly epoch: number
 }
 
 /** Writes that a follower's clients sent. The payload is the commands, one after the other. */
@@ -141,9 +159,40 @@ export interface ReadsResp {
   readonly failure: string | null
   /**
    * What was read, for each key in order; null if there is no such item. Where values are long the
-   * last keys are left out, but never all.
+   * last keys are left out, but never all. `moved` stands for a key that the shard does not have.
    */
-  readonly items: readonly (SentItem | null)[]
+  readonly items: readonly (SentItem | null | 'moved')[]
+}
+
+/** Asks the shard that gives a piece away for the next of its items. */
+export interface Pull {
+  readonly type: 'pull'
+  readonly from: ServerId
+  readonly to: ServerId
+  readonly gift: number
+  /** The key before the first one; null to begin. */
+  readonly after: string | null
+}
+
+/** The payload is the items, as lines for the log (moving-lines.ts). */
+export interface PullResp {
+  readonly type: 'pullResp'
+  readonly from: ServerId
+  readonly to: ServerId
+  /** The group that gives it: others may have a gift with the same id. */
+  readonly giver: string
+  readonly gift: number
+  /** As in the question. */
+  readonly after: string | null
+  /** Why there is nothing; null if there is. */
+  readonly failure: string | null
+  /** The last key; null if these are all. */
+  readonly last: string | null
+  /** The number of the newest `flush_all` that was carried out there. */
+  readonly flush: number
+  /** The highest place that any command there can have had. */
+  readonly place: number
+  readonly lines: Buffer
 }
 
 /** So many items are listed in one answer at most. */
@@ -162,6 +211,8 @@ export interface ListQuestion {
 /** Asks a server of another shard for the next part of a list. */
 export interface List extends ListQuestion {
   readonly type: 'list'
+  /** Keys with hashes in this range; the shard has to have all of them. */
+  readonly range: HashRange
   readonly from: ServerId
   readonly to: ServerId
   readonly id: number
@@ -176,6 +227,8 @@ export interface ListResp {
   readonly failure: string | null
   /** The last key that was looked at; null if none follows. */
   readonly last: string | null
+  /** The end of the range that was asked for. */
+  readonly end: number
   readonly items: readonly {
     readonly key: string
     readonly flags: number
@@ -198,6 +251,12 @@ export interface ShardView {
   readonly leader: ServerId | null
   readonly configIndex: number
   readonly members: readonly ShardMember[]
+  /** Which keys it has, as committed and applied; null if that is not known. */
+  readonly state: ShardState | null
+  /** The log's index as of which that is so. */
+  readonly stateIndex: number
+  /** The number of the newest `flush_all` that it has carried out. */
+  readonly flush: number
 }
 
 export interface ShardMember extends ServerAddress {
@@ -219,6 +278,19 @@ export interface Leave {
   readonly type: 'leave'
   readonly from: ServerId
   readonly to: ServerId
+}
+
+/**
+ * Lets a server go to another shard. The leader asks it to answer what its clients have asked (`prepare`), it
+ * says when that is done (`ready`), and hears when it is no member any more (`done`).
+ */
+export interface Release {
+  readonly type: 'release'
+  readonly from: ServerId
+  readonly to: ServerId
+  readonly step: 'prepare' | 'ready' | 'done'
+  /** With `done`: which shard it is to join, if somebody has said so. */
+  readonly shard?: number | undefined
 }
 
 /** A piece of a snapshot, which is the payload; an empty one is an offer. */
@@ -335,8 +407,11 @@ export type PeerMessage =
   | ReadsResp
   | List
   | ListResp
+  | Pull
+  | PullResp
   | ShardNews
   | Leave
+  | Release
   | Snap
   | SnapResp
   | ConditionReport

@@ -7,6 +7,13 @@ import type { Lack, WriteOutcome } from './peer-messages.ts'
 
 export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every server to this version`
 
+/** Its key has left this shard: another one has to be asked. Clients hear that only if none answers in time. */
+export const MOVED_OUTCOME: WriteOutcome = {
+  kind: 'notStored',
+  why: 'its key is on its way to another shard',
+  hasMoved: true,
+}
+
 /** The outcome of a write for which there is no room, in memcached's own words. */
 export function lackOutcome(lacks: Lack): WriteOutcome {
   const why = lacks === 'disk' ? 'out of disk space' : 'out of memory storing object'

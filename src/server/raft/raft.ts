@@ -88,6 +88,9 @@ export interface RaftTiming {
   readonly gatherBytes: number
 }
 
+/** So long after it was sent a datagram may still arrive, for this purpose. */
+const LATE_DATAGRAM_MS = 10
+
 export const DEFAULT_TIMING: RaftTiming = {
   heartbeatMs: 100,
   electionTimeoutMs: 600,
@@ -182,6 +185,8 @@ export class Raft<E extends Entry> {
   /** When this server last heard from a leader, and from which. */
   #leaderContactMs = Number.NEGATIVE_INFINITY
   #leaderContactId: ServerId | null = null
+  /** The last leader whose connection closed, and when. */
+  #closedLeader: { readonly id: ServerId; readonly atMs: number } | null = null
   #electionDeadlineMs: number
   /** Since when the driver has been making term and vote durable; null if it is not. */
   #savingSinceMs: number | null = null
@@ -569,6 +574,7 @@ export class Raft<E extends Entry> {
       this.#leaderContactMs = Number.NEGATIVE_INFINITY
     }
     if (this.#role !== 'follower' || id !== this.#leaderId) return
+    this.#closedLeader = { id, atMs: this.#nowMs }
     this.#leaderId = null
     const delayMs = this.#random() * this.#timing.closedLeaderDelayMs
     const freeMs = Math.max(this.#nowMs, this.#withheldUntilMs)
@@ -608,7 +614,7 @@ export class Raft<E extends Entry> {
         return this.#handleAppend(message)
       case 'heartbeat':
       case 'confirm':
-        if (this.#role === 'leader') return
+        if (this.#role === 'leader' || this.#isLate(message)) return
         this.#hearLeader(message.from)
         this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
         return this.#answerHeartbeat(message.from, message.round, message.type, this.#busy)
@@ -971,6 +977,12 @@ export class Raft<E extends Entry> {
   /** Follower: `writing` while entries that the leader has sent are not yet durable. */
   get #busy(): Busy | undefined {
     return this.#matchedIndex > this.log.stableIndex ? 'writing' : undefined
+  }
+
+  /** Whether a datagram may be older than the end of its sender's connection, and so no sign of life. */
+  #isLate({ type, from }: Heartbeat): boolean {
+    const { id, atMs } = this.#closedLeader ?? {}
+    return type === 'heartbeat' && from === id && this.#nowMs < (atMs ?? 0) + LATE_DATAGRAM_MS
   }
 
   #hearLeader(from: ServerId): void {

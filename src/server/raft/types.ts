@@ -3,7 +3,7 @@
  * the work that the core's driver (`Node` in node.ts) has to do.
  */
 
-import type { ShardPlace } from '../../protocol/shards.ts'
+import type { ShardState } from '../../protocol/shards.ts'
 
 export type ServerId = string
 
@@ -63,10 +63,11 @@ export interface Config {
    */
   readonly reads?: 'lease'
   /**
-   * Which shard of its cluster this group is: it has only that part of the keys. It stays as it was
-   * founded. Absent: it has all keys.
+   * Which shard of its cluster this group is, and which keys it has. Like the members it counts from
+   * the moment it is in the log: a leader puts no command behind it whose key is another shard's.
+   * Absent: it has all keys.
    */
-  readonly shard?: ShardPlace
+  readonly shard?: ShardState
 }
 
 /** Term and vote. They must be durable before the messages of the same `Ready` are sent. */

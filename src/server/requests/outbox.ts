@@ -9,10 +9,12 @@
  * effect once. So a write has an unknown outcome only if its time is over, or the session is.
  */
 
+import { MOVED_REPLY } from '../../protocol/moving-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/session-lines.ts'
 import type { Sessions } from '../keystore/sessions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Forward, WriteOutcome } from '../peers/peer-messages.ts'
+import { MOVED_OUTCOME } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 
@@ -41,6 +43,8 @@ const CONFIRM_MS = 1_000
 /** A write on its way. */
 export interface Outgoing {
   readonly command: Buffer
+  /** That of the group's ranges when it came. */
+  readonly epoch: number
   readonly isGet: boolean
   /** Whether its client has an answer. */
   readonly isDone: boolean
@@ -56,6 +60,8 @@ interface SentRun<T> {
   readonly writes: (T | null)[]
   leftCount: number
   readonly bytes: number
+  /** The lowest of its writes. */
+  readonly epoch: number
   isSent: boolean
   /** Whether the present leader has it or will get it, as far as is known. */
   isOut: boolean
@@ -67,8 +73,7 @@ export type Leadership = Pick<Raft<LogEntry>, 'id' | 'term' | 'leaderId'>
 export interface OutboxOptions<T> {
   readonly raft: Leadership
   /**
-   * Whether answers bring along what gets have read. This server is not a member then, and applies
-   * nothing itself.
+   * Whether answers are to bring along what gets have read. This server does not have the group's data then.
    */
   readonly bringsValues: boolean
   /** An id that no other request to a leader has. */
@@ -215,15 +220,18 @@ export class Outbox<T extends Outgoing> {
     const runs: SentRun<T>[] = []
     let writes: T[] = []
     let bytes = 0
+    let epoch = Number.MAX_SAFE_INTEGER
     const end = () => {
       if (writes.length === 0) return
       const sent = { isSent: false, isOut: false }
-      const run = { number: ++this.#lastRun, writes, leftCount: writes.length, bytes, ...sent }
+      const number = ++this.#lastRun
+      const run = { number, writes, leftCount: writes.length, bytes, epoch, ...sent }
       this.#runBytes += bytes
       this.#runs.set(run.number, run)
       runs.push(run)
       writes = []
       bytes = 0
+      epoch = Number.MAX_SAFE_INTEGER
     }
     for (const write of this.#queue) {
       if (write.isDone) continue
@@ -231,6 +239,7 @@ export class Outbox<T extends Outgoing> {
       if (writes.length === RUN_COMMANDS_MAX || bytes + length > RUN_BYTES_MAX) end()
       writes.push(write)
       bytes += length
+      epoch = Math.min(epoch, write.epoch)
     }
     end()
     this.#queue = []
@@ -262,7 +271,9 @@ export class Outbox<T extends Outgoing> {
       }),
     )
     const { id: from, leaderId, term } = this.#options.raft
-    const session = { id: this.#session as number, heard: this.#heardRun, isAgain }
+    const epoch = runs.reduce((lowest, run) => Math.min(lowest, run.epoch), Number.MAX_SAFE_INTEGER)
+    const about = { id: this.#session as number, heard: this.#heardRun }
+    const session = { ...about, isAgain, needsValues: this.#options.bringsValues, epoch }
     // Counted before: where this server leads by now it answers at once.
     for (const write of this.#writesOf(runs)) write.openCount++
     for (const run of runs) run.isSent = run.isOut = true
@@ -421,6 +432,7 @@ type Applied = Extract<WriteOutcome, { kind: 'applied' }>
 
 function outcomeFor({ isGet }: Outgoing, outcome: Applied): WriteOutcome {
   const { reply, item } = outcome
+  if (reply === MOVED_REPLY) return MOVED_OUTCOME
   if (reply === VOIDED) return { kind: 'notStored', why: 'the leader had no room for it' }
   const isValueLost = isGet && item && item.valueBytes > 0 && !item.value
   const why = 'what it read is not kept any more'

@@ -80,6 +80,10 @@ export class Reads {
     this.#new.push(read)
   }
 
+  get isIdle(): boolean {
+    return this.#new.length === 0 && this.#asked.size === 0 && this.#unapplied.length === 0
+  }
+
   /** Whether there are reads for which no index was asked yet. */
   get isAnyNew(): boolean {
     return this.#new.length > 0

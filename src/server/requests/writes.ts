@@ -26,7 +26,7 @@ import type {
   WriteOutcome,
 } from '../peers/peer-messages.ts'
 import { refusalText } from '../peers/refusals.ts'
-import { configProtocol, memberOf } from '../raft/config.ts'
+import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
@@ -63,6 +63,19 @@ export class ClientState extends ClientPace {
   /** The term in which they were forwarded. */
   term = 0
   #elsewhere: ClientState[] | null = null
+  /** The version of the routes by which those that are under way were sent (shards/routes.ts). */
+  routes = 0
+
+  /** Whether a `flush_all` of it is under way, which goes to one shard after the other. */
+  isFlushing = false
+
+  /** How many of its writes are under way, to any shard, besides those that this server has proposed. */
+  get openCount(): number {
+    let count = this.waitingCount + this.numberedCount + this.forwardedCount
+    if (this.isFlushing) count++
+    if (this.#elsewhere) for (const other of this.#elsewhere) count += other?.openCount ?? 0
+    return count
+  }
 
   /** The state of this connection's writes to another shard, which keep an order of their own. */
   at(shard: number): ClientState {
@@ -93,6 +106,8 @@ export function waiterOf(client: ClientState, done: Waiter['done'], count = 1): 
 interface Write {
   /** Writes are numbered from the start of this server. */
   readonly number: number
+  /** That of the group's ranges when it came (protocol/shards.ts). */
+  readonly epoch: number
   /** The id under which it is forwarded, a new one each time. */
   id: number
   command: Buffer
@@ -121,6 +136,7 @@ interface RemoteWrite {
   readonly count: 1
   /** The session that its run belongs to; 0 if it is in none. */
   readonly session: number
+  readonly needsValue: boolean
   /** Why something else stands in its place in the log, if that is not answered yet. */
   readonly refusal: WriteOutcome | null
 }
@@ -166,12 +182,21 @@ export interface WritesOptions {
   readonly firstId: number
   /**
    * Proposes a command if there is room for it.
+   * @param epoch That of the group's ranges that its sender knew.
    * @returns the command's entry; or why it was refused for now; or its final outcome.
    */
-  readonly propose: (command: Buffer) => EntryId | Refusal | WriteOutcome
+  readonly propose: (command: Buffer, epoch?: number) => EntryId | Refusal | WriteOutcome
+  /** The epoch of the group's ranges, as far as this server knows; absent if all keys are the group's. */
+  readonly epoch?: () => number
+  /**
+   * Is given writes whose keys are another shard's by now.
+   * @param command Valid only during the call.
+   * @param number Those that came later have a higher one.
+   */
+  readonly onMoved?: (command: Buffer, waiter: Waiter, number: number) => void
   /** The newest run of a session that is applied here. */
   readonly appliedRun: (session: number) => number
-  readonly proposeRun: (run: Run, commands: readonly Buffer[]) => ProposedRun
+  readonly proposeRun: (run: Run, commands: readonly Buffer[], epoch: number) => ProposedRun
   /** @returns the stream on which the message leaves; null if it certainly does not leave. */
   readonly send: (message: PeerMessage) => number | null
   /** A write of this client has its outcome. */
@@ -240,12 +265,12 @@ export class Writes {
   // ---------------------------------------------------------------- clients
 
   /** @param command A canonical command; valid only during the call. */
-  write(command: Buffer, waiter: Waiter, nowMs: number): void {
-    this.#came(waiter, nowMs)
+  write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
+    this.#came(waiter, nowMs, deadlineMs)
     if (this.#raft.role !== 'leader' || this.mustFollow(waiter.client)) {
       return this.#dispatch(this.#keep(command, waiter))
     }
-    const why = this.#propose(command, waiter)
+    const why = this.#propose(command, waiter, this.#count)
     if (why !== null) this.#wait(this.#keep(command, waiter), why)
   }
 
@@ -256,6 +281,11 @@ export class Writes {
   proposed(id: EntryId, waiter: Waiter, nowMs: number): void {
     this.#came(waiter, nowMs)
     this.#trackOwn(id, waiter)
+  }
+
+  /** Takes note of commands that nobody waits for: they may share an entry with writes. */
+  proposedForNobody(id: EntryId, count: number): void {
+    this.#track(id, { count })
   }
 
   /**
@@ -274,15 +304,16 @@ export class Writes {
     return configProtocol(this.#raft.config) >= SINCE.sessions
   }
 
-  #came(waiter: Waiter, nowMs: number): void {
+  #came(waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     // Rounded up, because V8 needs an object for a number that is not whole.
-    waiter.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
+    waiter.deadlineMs = deadlineMs ?? Math.ceil(nowMs) + this.#options.requestTimeoutMs
     waiter.arrivedUs = this.#options.tally.at(nowMs)
   }
 
   #keep(command: Buffer, waiter: Waiter): Write {
     const write: Write = {
       number: this.#count++,
+      epoch: this.#options.epoch?.() ?? 0,
       id: 0,
       command: Buffer.from(command),
       waiter,
@@ -307,7 +338,7 @@ export class Writes {
     if (this.mustFollow(client)) {
       this.#wait(write, 'writes before it on its connection wait for a leader')
     } else if (role === 'leader') {
-      const why = this.#propose(command, waiter)
+      const why = this.#propose(command, waiter, write.number, write.epoch)
       if (why === null) this.#release(write)
       else this.#wait(write, why)
     } else if (leaderId === null) {
@@ -341,10 +372,10 @@ export class Writes {
   }
 
   /** @returns why it can't be proposed now; null if it was, or has its outcome already. */
-  #propose(command: Buffer, waiter: Waiter): string | null {
-    const id = this.#options.propose(command)
+  #propose(command: Buffer, waiter: Waiter, number: number, epoch?: number): string | null {
+    const id = this.#options.propose(command, epoch)
     if ('refused' in id) return refusalText(id.refused)
-    if ('kind' in id) this.#tell(waiter, id)
+    if ('kind' in id) this.#end(command, waiter, number, id)
     else this.#trackOwn(id, waiter)
     return null
   }
@@ -354,8 +385,19 @@ export class Writes {
     if (outcome.kind === 'notStored' && outcome.lacks === 'disk' && write.isNumbered) {
       this.#diskLack = { outcome, untilMs: this.#options.clock.monotonicMs() + DISK_LACK_MS }
     }
+    const { command, waiter, number } = write
     this.#release(write)
-    this.#tell(write.waiter, outcome)
+    this.#end(command, waiter, number, outcome)
+  }
+
+  /** Tells the outcome; or gives the write back, if its key is another shard's by now. */
+  #end(command: Buffer, waiter: Waiter, number: number, outcome: WriteOutcome): void {
+    const { onMoved, onFinished } = this.#options
+    if (!onMoved || outcome.kind !== 'notStored' || !outcome.hasMoved) {
+      return this.#tell(waiter, outcome)
+    }
+    onFinished(waiter.client)
+    onMoved(command, waiter, number)
   }
 
   #tell(waiter: Waiter, outcome: WriteOutcome): void {
@@ -389,6 +431,11 @@ export class Writes {
     write.isNumbered = false
     write.isForwarded = false
     write.sentTo = null
+  }
+
+  /** Whether all writes of this server's clients have their outcomes. */
+  get isIdle(): boolean {
+    return this.#writes.count === 0 && this.#proposals.count === 0
   }
 
   // ---------------------------------------------------------------- time
@@ -613,7 +660,8 @@ export class Writes {
           const kind = entry.refused === 'handingOver' ? 'refused' : 'notStored'
           this.#answer(from, id, { kind, why })
         } else {
-          this.#trackRemote(entry, { from, id, count: 1, session: 0, refusal: null })
+          const write = { from, id, count: 1, session: 0, needsValue: false } as const
+          this.#trackRemote(entry, { ...write, refusal: null })
         }
       }
     }
@@ -629,13 +677,13 @@ export class Writes {
    * they would be in vain.
    */
   #receiveRuns({ from, requests }: Forward, session: SenderSession, isLeader: boolean): void {
-    const { id: sessionId, heard, isAgain } = session
+    const { id: sessionId, heard, isAgain, needsValues, epoch } = session
     const refuse = (why: string, refused: Forward['requests']) => {
       for (const { id } of refused) this.#answer(from, id, { kind: 'refused', why }, sessionId)
     }
     if (!isLeader) return refuse('the leader asked does not lead any more', requests)
     if (requests.length === 0) {
-      this.#options.proposeRun({ session: sessionId, run: heard, heard, count: 0 }, [])
+      this.#options.proposeRun({ session: sessionId, run: heard, heard, count: 0 }, [], epoch)
       return
     }
     for (let start = 0; start < requests.length; ) {
@@ -648,12 +696,12 @@ export class Writes {
       }
       const commands = requests.slice(start, end).map(({ command }) => command)
       const line = { session: sessionId, run, heard, count: commands.length }
-      const { id: entry, refusals } = this.#options.proposeRun(line, commands)
+      const { id: entry, refusals } = this.#options.proposeRun(line, commands, epoch)
       if ('refused' in entry) return refuse(refusalText(entry.refused), requests.slice(start))
       this.#lastRuns.set(sessionId, Math.max(run, lastRun ?? 0))
       for (const [at, refusal] of refusals.entries()) {
         const id = requests[start + at]?.id ?? 0
-        const write = { from, id, count: 1, session: sessionId } as const
+        const write = { from, id, count: 1, session: sessionId, needsValue: needsValues } as const
         this.#trackRemote(entry, { ...write, refusal: isAgain ? refusal : null })
         // It was sent to nobody else, so its client may know at once.
         if (refusal && !isAgain) this.#answer(from, id, refusal, sessionId)
@@ -680,11 +728,8 @@ export class Writes {
     return this.#remoteCounts.has(id)
   }
 
-  /** Answers the server that forwarded a write. A member has the item's value itself. */
-  #answer(to: ServerId, id: number, answered: WriteOutcome, session = 0): void {
-    const hasItem = answered.kind === 'applied' && answered.item !== undefined
-    const isMember = hasItem && memberOf(this.#raft.config, to) !== undefined
-    const outcome = isMember ? withoutValue(answered) : answered
+  /** Answers the server that forwarded a write. */
+  #answer(to: ServerId, id: number, outcome: WriteOutcome, session = 0): void {
     let bySession = this.#results.get(to)
     if (!bySession) {
       bySession = new Map()
@@ -724,7 +769,7 @@ export class Writes {
     this.#track(id, waiter)
   }
 
-  #track({ index, term }: EntryId, write: Waiter | RemoteWrite): void {
+  #track({ index, term }: EntryId, write: Proposed['writes'][number]): void {
     this.#proposedCount += write.count
     const before = this.#proposals.get(index)
     if (before?.term === term) {
@@ -801,8 +846,9 @@ export class Writes {
 }
 
 /** What the server that has sent a write is told. */
-function outcomeFor({ session }: RemoteWrite, outcome: WriteOutcome): WriteOutcome {
-  if (session === 0 || outcome.kind === 'applied') return outcome
+function outcomeFor({ session, needsValue }: RemoteWrite, outcome: WriteOutcome): WriteOutcome {
+  if (outcome.kind === 'applied') return needsValue ? outcome : withoutValue(outcome)
+  if (session === 0) return outcome
   // Whatever became of this entry, the same run may be in another one.
   return { kind: 'unknown', why: 'leadership changed before it was confirmed' }
 }

@@ -20,6 +20,7 @@ const SILENT_MS = 3_500
 export interface GossipOptions {
   readonly io: Io
   readonly self: ServerId
+  /** How many shards there are may change. */
   readonly place: ShardPlace
   /** This server's own shard. */
   readonly node: Node
@@ -34,24 +35,35 @@ export interface GossipOptions {
 
 export class Gossip {
   readonly #options: GossipOptions
-  readonly #others: readonly number[]
   #timer: Timer | null = null
   /** When the leader of each shard was last heard, or became known. */
   readonly #heard: { leader: ServerId | null; atMs: number }[] = []
+  /** When each server of another shard was last heard. */
+  readonly #heardMs = new Map<ServerId, number>()
   /** Whether this server led its shard when others were told last. */
   #isLeader = false
   /** Counts the times at which members were told something, so that all have their turn. */
   #turn = 0
 
   constructor(options: GossipOptions) {
-    const { index, count } = options.place
     this.#options = options
-    this.#others = [...Array(count).keys()].filter((shard) => shard !== index)
     this.#tell()
   }
 
   stop(): void {
     this.#timer?.cancel()
+  }
+
+  get #others(): number[] {
+    const { index, count } = this.#options.place
+    return [...Array(count).keys()].filter((shard) => shard !== index)
+  }
+
+  /** How many members of other shards answer. */
+  get liveCount(): number {
+    const sinceMs = this.#options.io.clock.monotonicMs() - SILENT_MS
+    const members = this.#options.table.views.flatMap((view) => view.members)
+    return members.filter(({ id }) => (this.#heardMs.get(id) ?? 0) >= sinceMs).length
   }
 
   /** What this server knows of all shards, in their order. */
@@ -68,7 +80,11 @@ export class Gossip {
     const members = config.members.map(({ id, cip, cport, sip, sport, voter }) => {
       return { id, cip, cport, sip, sport, voter }
     })
-    return { group, term, leader, configIndex: log.config?.index ?? 0, members }
+    const { config: applied, configIndex: stateIndex, flushes } = node.machine
+    const { done: flush } = flushes
+    const configIndex = log.config?.index ?? 0
+    const state = applied.shard ?? null
+    return { group, term, leader, configIndex, members, state, stateIndex, flush }
   }
 
   // ---------------------------------------------------------------- hearing
@@ -88,6 +104,7 @@ export class Gossip {
 
   /** If that server leads a shard, it is not gone. */
   heardOf(id: ServerId): void {
+    this.#heardMs.set(id, this.#options.io.clock.monotonicMs())
     const heard = this.#heard.find((each) => each?.leader === id)
     if (heard) heard.atMs = this.#options.io.clock.monotonicMs()
   }
@@ -96,7 +113,9 @@ export class Gossip {
   setNeighbours(neighbours: readonly Neighbour[]): void {
     const { table, onAddresses } = this.#options
     const isNews = neighbours.map((neighbour) => table.hint(neighbour)).includes(true)
-    if (isNews) onAddresses(table.views)
+    if (!isNews) return
+    onAddresses(table.views)
+    for (const shard of this.#others) this.tellAll(shard, true)
   }
 
   #forgetSilentLeaders(): void {
@@ -142,7 +161,9 @@ export class Gossip {
 
   /** @param asks Whether they are to tell what they know. */
   tellAll(shard: number, asks: boolean): void {
-    for (const { id } of this.#options.table.view(shard)?.members ?? []) this.#send(id, asks)
+    const { table, place, self } = this.#options
+    const view = shard === place.index ? table.toldOfOwn : table.view(shard)
+    for (const { id } of view?.members ?? []) if (id !== self) this.#send(id, asks)
   }
 
   /** @param others What it tells of other shards than this one. */

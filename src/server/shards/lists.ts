@@ -1,19 +1,23 @@
 /**
  * Lists the keys of all shards, a part at a time.
  *
- * Items come in the order of their hashes, and each shard has a range of these: so the lists of the
- * shards follow one another, and the last key of a part tells where the next one begins, on any server.
+ * Items come in the order of their hashes, and each shard has ranges of these: so the lists of all ranges
+ * follow one another, and the last key of a part tells where the next one begins, on any server. While
+ * keys move from one shard to another, the list waits for them.
  *
  * In: what clients of this server ask, and what servers of other shards do. Out: parts of lists. What
  * another shard has is asked of its leader, or of another voter if that does not answer.
  */
 import type { Io, Timer } from '../../io/io.ts'
 import { parseCas } from '../../protocol/cas-unique.ts'
-import { type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
+import { HASHES, type HashRange } from '../../protocol/hash-ranges.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import { rangesOf } from '../../protocol/shards.ts'
 import type { StoredItem } from '../keystore/arena.ts'
 import type { Node } from '../node.ts'
 import {
   LISTED_MAX,
+  type List,
   type ListQuestion,
   type ListResp,
   type PeerMessage,
@@ -45,8 +49,11 @@ export type OnListed = (result: ListedPart | string) => void
 export interface ListsOptions {
   readonly io: Io
   readonly self: ServerId
-  readonly place: ShardPlace
   readonly node: Node
+  /** Whether this server has the data of that shard itself. */
+  readonly isHere: (shard: number | null) => boolean
+  /** Which shard has this hash, and up to which one it has all. */
+  readonly rangeFrom: (hash: number) => { readonly shard: number | null; readonly last: number }
   readonly requestTimeoutMs: number
   /** What is known of another shard. */
   readonly view: (shard: number) => ShardView | null
@@ -55,10 +62,12 @@ export interface ListsOptions {
 }
 
 interface Asked {
-  readonly shard: number
+  /** From where on; whose that is may change while somebody is asked. */
+  readonly first: number
   readonly what: ListQuestion
   readonly untilMs: number
-  readonly done: OnListed
+  /** @param end The hash up to which the part has everything, unless it names a last key. */
+  readonly done: (result: ListedPart | string, end: number) => void
   /** How often somebody was asked. */
   count: number
   /** Why the last of them could not list anything. */
@@ -82,43 +91,45 @@ export class Lists {
    * if they have to be the newest, a barrier has to come before the list.
    */
   after({ after, looksMax, isLocal }: ListQuestion, done: OnListed): void {
-    const { count } = this.#options.place
     const items: ListedPart['items'][number][] = []
-    const goOn = (shard: number, after: string | null) => {
+    const goOn = (first: number, after: string | null) => {
       const what = { after, looksMax: looksMax - items.length, isLocal }
-      this.#ofShard(shard, what, (part) => {
+      this.#from(first, what, (part, end) => {
         if (typeof part === 'string') return done(part)
         items.push(...part.items)
-        const isEnd = part.last === null && shard + 1 === count
+        const isEnd = part.last === null && end === HASHES - 1
         const isFull = items.length >= looksMax
         if (part.last !== null || isEnd) return done({ items, last: part.last })
         if (isFull) return done({ items, last: items.at(-1)?.[0] ?? null })
-        goOn(shard + 1, null)
+        goOn(end + 1, null)
       })
     }
-    goOn(after === null ? 0 : shardOfKey(after, count), after)
+    goOn(after === null ? 0 : hashOf(after), after)
   }
 
-  #ofShard(shard: number, what: ListQuestion, done: OnListed): void {
-    const { io, place, node, requestTimeoutMs } = this.#options
-    if (shard === place.index) return done(node.machine.itemsAfter(what.after, what.looksMax))
+  #from(first: number, what: ListQuestion, done: Asked['done']): void {
+    const { io, requestTimeoutMs } = this.#options
     const untilMs = io.clock.monotonicMs() + requestTimeoutMs
     const id = this.#nextId++
-    this.#asked.set(id, { shard, what, untilMs, done, count: 0, failure: null, timer: null })
+    this.#asked.set(id, { first, what, untilMs, done, count: 0, failure: null, timer: null })
     this.#ask(id)
   }
 
   #ask(id: number): void {
     const asked = this.#asked.get(id)
     if (!asked) return
-    const { io, self, view, send, flush, requestTimeoutMs } = this.#options
-    const { shard, what, untilMs } = asked
+    const { io, self, view, send, flush, requestTimeoutMs, rangeFrom, isHere } = this.#options
+    const { first, what, untilMs } = asked
+    const { shard, last } = rangeFrom(first)
+    const range: HashRange = [first, last]
+    if (isHere(shard) && this.#has(range)) return this.#end(id, this.#own(what, range), last)
     const leftMs = untilMs - io.clock.monotonicMs()
     if (leftMs <= 0) {
       const late = `shard ${shard} did not answer within ${requestTimeoutMs} ms`
-      return this.#end(id, asked.failure === null ? late : `shard ${shard}: ${asked.failure}`)
+      const why = asked.failure === null ? late : `shard ${shard}: ${asked.failure}`
+      return this.#end(id, shard === null ? 'some keys are on their way to another shard' : why)
     }
-    const { leader = null, members = [] } = view(shard) ?? {}
+    const { leader = null, members = [] } = (shard !== null && view(shard)) || {}
     // Others may have joined just now, and have next to nothing.
     const voters = members.filter(({ voter }) => voter).map((member) => member.id)
     const inOrder = [
@@ -126,20 +137,21 @@ export class Lists {
       ...voters.filter((each) => each !== leader),
     ]
     const to = inOrder[asked.count++ % Math.max(1, inOrder.length)]
-    const hasLeft = to !== undefined && send({ type: 'list', from: self, to, id, ...what }) !== null
+    const hasLeft =
+      to !== undefined && send({ type: 'list', from: self, to, id, range, ...what }) !== null
     const againMs = hasLeft ? PATIENCE_MS : RETRY_MS
     asked.timer = io.timers.after(Math.min(againMs, leftMs), () => this.#ask(id))
     if (hasLeft) flush()
   }
 
-  #end(id: number, result: ListedPart | string): void {
+  #end(id: number, result: ListedPart | string, end = 0): void {
     const asked = this.#asked.get(id)
     this.#asked.delete(id)
     asked?.timer?.cancel()
-    asked?.done(result)
+    asked?.done(result, end)
   }
 
-  receive({ id, failure, last, items }: ListResp): void {
+  receive({ id, failure, last, end, items }: ListResp): void {
     const asked = this.#asked.get(id)
     if (!asked) return
     if (failure !== null) {
@@ -159,31 +171,41 @@ export class Lists {
       }
       return [key, item] as const
     })
-    this.#end(id, { items: listed, last })
+    this.#end(id, { items: listed, last }, end)
   }
 
   /** Answers a server of another shard, from what this server has. */
-  answer({
-    from,
-    id,
-    after,
-    looksMax,
-    isLocal,
-  }: ListQuestion & { from: ServerId; id: number }): void {
+  answer({ from, id, range, after, looksMax, isLocal }: Omit<List, 'type' | 'to'>): void {
     const { node, self, send, flush } = this.#options
-    const head = { type: 'listResp', from: self, to: from, id } as const
-    const list = (failure: string | null) => {
+    const head = { type: 'listResp', from: self, to: from, id, end: range[1] } as const
+    const what = { after, looksMax: Math.min(looksMax, LISTED_MAX), isLocal }
+    const list = (why: string | null) => {
+      const failure = why ?? (this.#has(range) ? null : 'these keys have moved')
       if (failure !== null) send({ ...head, failure, last: null, items: [] })
-      else send({ ...head, failure, ...this.#ownAfter(after, Math.min(looksMax, LISTED_MAX)) })
+      else send({ ...head, failure, ...this.#ownForOthers(what, range) })
       flush()
     }
     if (isLocal || node.canReadNow()) list(null)
     else node.barrier(readerOf(list))
   }
 
-  #ownAfter(after: string | null, looksMax: number): Pick<ListResp, 'last' | 'items'> {
-    const { machine, logTimeAheadMs } = this.#options.node
-    const { items, last } = machine.itemsAfter(after, looksMax)
+  #has(range: HashRange): boolean {
+    const { shard } = this.#options.node.machine.config
+    return (
+      shard === undefined ||
+      rangesOf(shard).some(([first, last]) => {
+        return first <= range[0] && range[1] <= last
+      })
+    )
+  }
+
+  #own({ after, looksMax }: ListQuestion, range: HashRange): ListedPart {
+    return this.#options.node.machine.itemsAfter(after, looksMax, range)
+  }
+
+  #ownForOthers(what: ListQuestion, range: HashRange): Pick<ListResp, 'last' | 'items'> {
+    const { logTimeAheadMs } = this.#options.node
+    const { items, last } = this.#own(what, range)
     const listed = items.map(([key, { flags, casUnique, isFetched, accessedS, ...item }]) => ({
       ...{ key, flags, isFetched, accessedS, cas: String(casUnique), bytes: item.value.length },
       expiresAtMs: item.expiresAtMs === 0 ? 0 : Math.round(item.expiresAtMs - logTimeAheadMs),

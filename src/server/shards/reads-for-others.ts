@@ -1,6 +1,7 @@
 /** Reads items of this server's shard for servers of other ones, in the order in which they ask. */
+import { hashOf } from '../../protocol/key-hash.ts'
 import type { Node } from '../node.ts'
-import type { Reads, ReadsResp, SentItem } from '../peers/peer-messages.ts'
+import type { Reads, ReadsResp } from '../peers/peer-messages.ts'
 import { readerOf } from '../requests/reads.ts'
 
 /** An answer has no more values once they are this long together. */
@@ -34,10 +35,15 @@ export class ReadsForOthers {
   }
 }
 
-function itemsOf({ machine, wallS }: Node, keys: readonly string[]): (SentItem | null)[] {
-  const items: (SentItem | null)[] = []
+function itemsOf(node: Node, keys: readonly string[]): ReadsResp['items'] {
+  const { machine, wallS } = node
+  const items: ReadsResp['items'][number][] = []
   let bytes = 0
   for (const key of keys) {
+    if (!node.hasHash(hashOf(key))) {
+      items.push('moved')
+      continue
+    }
     const item = machine.get(key, wallS)
     bytes += item?.value.length ?? 0
     if (bytes > ANSWER_BYTES && items.length > 0) break

@@ -19,6 +19,7 @@ const WAITING_MAX = 100_000
  */
 const PATIENCE_MS = 1_000
 
+/** What was found, by key. Keys that are missing have to be asked for again, maybe of another shard. */
 export type FoundItems = ReadonlyMap<string, SentItem | null>
 
 export interface RemoteRead {
@@ -65,6 +66,10 @@ export class RemoteReads {
     this.#keyCount += read.keys.length
     this.#open.add(read)
     this.#new.push(read)
+  }
+
+  get isIdle(): boolean {
+    return this.#open.size === 0
   }
 
   get isAnyNew(): boolean {
@@ -122,7 +127,7 @@ export class RemoteReads {
       const found = new Map<string, SentItem | null>()
       for (const key of read.keys) {
         const item = items[start++]
-        if (item !== undefined) found.set(key, item)
+        if (item !== undefined && item !== 'moved') found.set(key, item)
       }
       this.#end(read, found)
     }

@@ -24,6 +24,10 @@ export interface RemoteShardOptions {
   readonly self: ServerId
   readonly tally: Tally
   readonly requestTimeoutMs: number
+  /** That of its ranges, as far as is known. */
+  readonly epoch: () => number
+  /** See `WritesOptions`. */
+  readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
   /** What is known of the shard. */
   readonly view: () => ShardView | null
   readonly send: (message: PeerMessage) => number | null
@@ -77,6 +81,8 @@ export class RemoteShard {
       appliedRun: () => 0,
       proposeRun: () => ({ id: neverHere(), refusals: [] }),
       send,
+      epoch: options.epoch,
+      onMoved: options.onMoved,
       onFinished: () => {},
       onAnswered: options.onAnswered,
       onResult: () => {},
@@ -89,13 +95,17 @@ export class RemoteShard {
   }
 
   /** @param command A canonical command; valid only during the call. */
-  write(command: Buffer, waiter: Waiter, nowMs: number): void {
-    this.#writes.write(command, waiter, nowMs)
+  write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
+    this.#writes.write(command, waiter, nowMs, deadlineMs)
   }
 
   /** @param done Gets what was found, for some of the keys at least; or why nothing was read. */
   read(keys: readonly string[], nowMs: number, done: (result: FoundItems | string) => void): void {
     this.#reads.add({ keys, deadlineMs: nowMs + this.#options.requestTimeoutMs, done })
+  }
+
+  get isIdle(): boolean {
+    return this.#writes.isIdle && this.#reads.isIdle
   }
 
   /** Whether something would leave with the next `send`. */
@@ -118,7 +128,12 @@ export class RemoteShard {
   receive(message: ForwardResp | ReadsResp): void {
     if (message.type === 'readsResp') {
       if (!this.#reads.answered(message, this.#nowMs)) this.#wake()
-    } else this.#writes.receiveOutcomes(message, NOTHING_APPLIED)
+    } else {
+      this.#writes.receiveOutcomes(message, NOTHING_APPLIED)
+      // This server's own shard may be so quiet that nothing else would send what is due by now.
+      if (this.#writes.isAnyToForward) this.#wake()
+      else this.#arm()
+    }
     this.#options.onSettled()
   }
 

@@ -19,6 +19,8 @@ export interface KnownShards {
 }
 
 /** @returns null if the server's cluster has one shard, or the file is lost or damaged. */
+const NOTHING_SURE = { state: null, stateIndex: 0, flush: 0 }
+
 export async function readShardFile(
   { disk }: Io,
   directory: string,
@@ -28,7 +30,9 @@ export async function readShardFile(
   const match = LINE.exec(readCheckedLine(bytes?.toString() ?? '', seedOf(group)) ?? '')
   if (!match) return null
   const [, index, count, views = '[]'] = match
-  return { place: { index: Number(index), count: Number(count) }, views: JSON.parse(views) }
+  // What keys they had then is old: others would take it for news.
+  const known = (JSON.parse(views) as ShardView[]).map((view) => ({ ...view, ...NOTHING_SURE }))
+  return { place: { index: Number(index), count: Number(count) }, views: known }
 }
 
 export async function writeShardFile(

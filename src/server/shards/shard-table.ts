@@ -7,14 +7,14 @@
  */
 import type { Address } from '../../io/io.ts'
 import type { Neighbour } from '../../protocol/balancer.ts'
-import { isSuccessor } from '../../protocol/cluster-id.ts'
-import { shardOfGroup } from '../../protocol/shards.ts'
+import { isSuccessor, originOf } from '../../protocol/cluster-id.ts'
+import { type Plan, SHARDS_MAX, shardOfGroup } from '../../protocol/shards.ts'
 import type { ShardView } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 
 export class ShardTable {
   readonly #own: number
-  readonly #views: (ShardView | null)[]
+  readonly #views: (ShardView | null)[] = []
   /** Of all that are or were members of other shards: a message may come after its sender has left. */
   readonly #shardOf = new Map<ServerId, number>()
   /**
@@ -23,10 +23,51 @@ export class ShardTable {
    */
   readonly #goneTerms: number[] = []
 
+  #plan: Pick<Plan, 'groups' | 'ended'> = { groups: [], ended: [] }
+  readonly #sure = new Set<number>()
+  /** What others say of the server's own shard. It needs that only until it is a member that has the data. */
+  #toldOfOwn: ShardView | null = null
+
   /** @param own The server's own shard, of which it knows more than others can tell. */
-  constructor(own: number, count: number) {
+  constructor(own: number) {
     this.#own = own
-    this.#views = Array.from({ length: count }, () => null)
+  }
+
+  /** Groups that have ended are known no more, and others may have taken their places. */
+  setPlan(plan: Pick<Plan, 'groups' | 'ended'>): void {
+    this.#plan = plan
+    for (const [shard, view] of this.#views.entries()) {
+      if (!view || this.#isPlanned(shard, view)) continue
+      this.#views[shard] = null
+      delete this.#goneTerms[shard]
+    }
+  }
+
+  #isPlanned(shard: number, { group }: ShardView): boolean {
+    const { groups, ended } = this.#plan
+    const origin = originOf(group)
+    return (groups[shard] ?? origin) === origin && !ended.includes(origin)
+  }
+
+  /** Whether a leader of that shard has told itself which keys that has, and knew all that was committed. */
+  isSure(shard: number): boolean {
+    return this.#sure.has(shard)
+  }
+
+  get toldOfOwn(): ShardView | null {
+    return this.#toldOfOwn
+  }
+
+  #learnOfOwn(told: ShardView): void {
+    const known = this.#toldOfOwn
+    if (!known || !isSameGroup(told, known)) this.#toldOfOwn = told
+    else {
+      const { term, leader } = told.leader !== null && told.term >= known.term ? told : known
+      const { configIndex, members } = told.configIndex > known.configIndex ? told : known
+      const { state, stateIndex } = told.stateIndex > known.stateIndex ? told : known
+      const { group, flush } = told
+      this.#toldOfOwn = { group, term, leader, configIndex, members, state, stateIndex, flush }
+    }
   }
 
   /** null if nothing is known of that shard, or it is the server's own. */
@@ -35,7 +76,7 @@ export class ShardTable {
   }
 
   get views(): readonly ShardView[] {
-    return this.#views.filter((view) => view !== null)
+    return this.#views.filter((view) => view != null)
   }
 
   /** The shard that a server belongs to; null if that is not known, or it is this server's own. */
@@ -48,6 +89,8 @@ export class ShardTable {
 
   /** The server that leads this shard, as far as is known, can't be reached or says that it does not. */
   leaderGone(shard: number): void {
+    if (shard === this.#own && this.#toldOfOwn)
+      this.#toldOfOwn = { ...this.#toldOfOwn, leader: null }
     const known = this.view(shard)
     if (!known || known.leader === null) return
     this.#goneTerms[shard] = Math.max(known.term, this.#goneTerms[shard] ?? 0)
@@ -60,7 +103,14 @@ export class ShardTable {
    */
   learn(view: ShardView, teller: ServerId | null = null): boolean {
     const shard = shardOfGroup(view.group)
-    if (shard === this.#own || shard >= this.#views.length) return false
+    if (shard >= SHARDS_MAX || !this.#isPlanned(shard, view)) return false
+    if (shard === this.#own) {
+      this.#learnOfOwn(view)
+      return false
+    }
+    if (view.leader !== null && view.leader === teller && view.configIndex === view.stateIndex) {
+      this.#sure.add(shard)
+    }
     const known = this.view(shard)
     const isOver = view.leader !== teller && view.term >= (known?.term ?? 0)
     if (isOver && teller !== null && teller === known?.leader) this.leaderGone(shard)
@@ -72,18 +122,25 @@ export class ShardTable {
     // A configuration is certain, and what load balancers say is not.
     if (told.configIndex > 0) for (const { id } of told.members) this.#shardOf.set(id, shard)
     const known = this.view(shard)
-    if (known && known.group !== told.group && !isSuccessor(told.group, known.group)) return false
-    if (!known || known.group !== told.group) {
+    // As long as the plan has no name for the shard, another server may have founded it anew.
+    const isAnew = !this.#plan.groups[shard] && known?.leader === null && told.leader !== null
+    const isOther = known && known.group !== told.group
+    if (isOther && !isAnew && !isSuccessor(told.group, known.group)) return false
+    if (!known || isOther) {
       this.#views[shard] = told
       return true
     }
     // Who knows no leader knows nothing: others may still follow one, also of an earlier term.
     const isLed = told.leader !== null && (told.term >= known.term || known.leader === null)
     const isMoved = told.configIndex > known.configIndex
-    if (!isLed && !isMoved) return false
+    const flush = Math.max(told.flush, known.flush)
+    if (!isLed && !isMoved && told.stateIndex <= known.stateIndex && flush === known.flush)
+      return false
     const { term, leader } = isLed ? told : known
     const { configIndex, members } = isMoved ? told : known
-    this.#views[shard] = { group: known.group, term, leader, configIndex, members }
+    const { state, stateIndex } = told.stateIndex > known.stateIndex ? told : known
+    const { group } = known
+    this.#views[shard] = { group, term, leader, configIndex, members, state, stateIndex, flush }
     return isMoved
   }
 
@@ -94,13 +151,18 @@ export class ShardTable {
     if (known && known.configIndex > 0) return false
     if (known?.members.some(({ id }) => id === address.id)) return false
     const members = [...(known?.members ?? []), { ...address, voter: true }]
-    if (!known) return this.learn({ group, term: 0, leader: null, configIndex: 0, members })
+    const nothing = { term: 0, leader: null, configIndex: 0, state: null, stateIndex: 0, flush: 0 }
+    if (!known) return this.learn({ group, members, ...nothing })
     this.#views[shard] = { ...known, members }
     return true
   }
 
   addresses(): Map<ServerId, Address> {
-    const members = this.views.flatMap((view) => view.members)
+    const members = [...this.views, this.#toldOfOwn].flatMap((view) => view?.members ?? [])
     return new Map(members.map(({ id, sip, sport }) => [id, { host: sip, port: sport }]))
   }
+}
+
+function isSameGroup(one: ShardView, other: ShardView): boolean {
+  return originOf(one.group) === originOf(other.group)
 }

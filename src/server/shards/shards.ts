@@ -5,26 +5,42 @@
  * about other shards' keys are passed on; what they have read is at hand while the client's connection
  * makes its reply, as if it stood in this server's own memory.
  */
-import type { Address, Io } from '../../io/io.ts'
+import type { Address, Io, Timer } from '../../io/io.ts'
 import type { ServerAddress } from '../../protocol/balancer.ts'
-import { shardOfCommand } from '../../protocol/command-shard.ts'
-import { hashOfBytes } from '../../protocol/key-hash.ts'
+import { originOf } from '../../protocol/cluster-id.ts'
+import { goalOf, hashOfCommand } from '../../protocol/command-shard.ts'
+import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
+import { MOVED_NUMBER } from '../../protocol/moving-lines.ts'
 import { PlainCommand } from '../../protocol/plain-commands.ts'
-import { isOpen } from '../../protocol/session-lines.ts'
-import { type ShardPlace, shardOfHash, shardOfKey } from '../../protocol/shards.ts'
+import { isOnceAt, isOpen, SESSION_OVER, withoutNumber } from '../../protocol/session-lines.ts'
+import {
+  foundedState,
+  hasHash,
+  rangesOf,
+  type ShardPlace,
+  type ShardState,
+} from '../../protocol/shards.ts'
 import { FoundItem, type StoredItem } from '../keystore/arena.ts'
 import type { Companion, Node } from '../node.ts'
 import type { PeerMessage, SentItem, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
 import { whyNotOpen } from '../peers/refusals.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from '../requests/gathering.ts'
-import { type Reader, readerOf } from '../requests/reads.ts'
-import { type Waiter, waiterOf } from '../requests/writes.ts'
+import type { Reader } from '../requests/reads.ts'
+import { readerOf } from '../requests/reads.ts'
+import { type ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
+import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
+import type { Divided } from './division.ts'
 import { Gossip } from './gossip.ts'
+import { HeldWrites } from './held-writes.ts'
 import { InOrder } from './in-order.ts'
 import { Lists } from './lists.ts'
+import { Mover } from './mover.ts'
+import { newestPlan } from './moving.ts'
 import { ReadsForOthers } from './reads-for-others.ts'
+import { Releases } from './releases.ts'
 import { RemoteShard } from './remote-shard.ts'
+import { Routes } from './routes.ts'
 import { ShardTable } from './shard-table.ts'
 
 export interface ShardsOptions {
@@ -45,62 +61,261 @@ export interface ShardsOptions {
   readonly onAddresses: (views: readonly ShardView[]) => void
   readonly onAnswered: () => void
   readonly onSettled: () => void
+  /** Its shard has ended, or was founded in vain: the server has to join another one. */
+  readonly onEnded: () => void
 }
 
 /** What reads of other shards' keys have found, until the replies are made. */
 interface AtHand {
   readonly items: Map<string, StoredItem | null>
-  /** Why nothing can be read, by shard; also of this server's own. */
-  readonly failures: Map<number, string>
+  /** Why these keys can't be read; also of this server's own shard. */
+  readonly failures: Map<string, string>
+  /** Whether this server's own shard can be read as well, as it was at that version of the routes. */
+  readonly isOwnRead: boolean
+  readonly version: number
 }
 
+/** A write that was passed on to another shard. */
+interface PassedOn extends Waiter {
+  readonly original: Waiter
+}
+
+/** While keys are on their way to another shard, those who wait for them look again after so long. */
+const LOOK_MS = 5
+/** So long a `flush_all` waits for news of a shard that is being founded. */
+const FOUNDED_MS = 1_000
+/** How often a leader looks whether keys or servers are to go to another shard. */
+const TICK_MS = 100
+
 export class Shards implements Companion {
-  readonly place: ShardPlace
+  /** Its count changes when the keys are divided anew. */
+  readonly place: { readonly index: number; count: number }
   readonly #options: ShardsOptions
   readonly #table: ShardTable
   readonly gossip: Gossip
   /** Lists of keys. */
   readonly lists: Lists
   readonly #readsForOthers: ReadsForOthers
-  /** null in the place of this server's own. */
-  readonly #remotes: readonly (RemoteShard | null)[]
+  readonly #routes = new Routes()
+  readonly #mover: Mover
+  readonly #releases: Releases
+  readonly #held: HeldWrites
+  /** Reads of keys that are on their way to another shard. */
+  #waitingReads: (() => void)[] = []
+  #lookTimer: Timer | null = null
+  #tickTimer: Timer | null = null
+  /**
+   * Whether this server has its shard's data. One that has joined with clients connected, as it was another
+   * shard's before, has not: until then it passes on requests for its own shard, too.
+   */
+  #hasData: boolean
+  #isTrying = false
+  /** null in the place of this server's own, unless it had no data at first. */
+  readonly #remotes: (RemoteShard | null)[] = []
+  /** The groups that these are for, without their recoveries. */
+  readonly #remoteGroups: (string | null)[] = []
   /** For the reads that are being made; null while none is. */
   #atHand: AtHand | null = null
   /** Of each client, as several shards may answer its reads in any order. */
   readonly #reads = new WeakMap<ClientPace, InOrder>()
+  readonly #anyReads: AnyReadsOptions
   readonly #found = new FoundItem()
   readonly #plain = new PlainCommand()
   /** Of writes that came while their shard had no leader, and wait. */
   readonly #heldBytes: number[] = []
 
   constructor(options: ShardsOptions) {
-    const { io, self, place, node, requestTimeoutMs } = options
-    const { send, flush, onAnswered, onSettled } = options
+    const { io, self, node, requestTimeoutMs } = options
+    const place = { ...options.place }
+    const { send, flush } = options
     this.#options = options
     this.place = place
     this.#readsForOthers = new ReadsForOthers(node)
-    this.#table = new ShardTable(place.index, place.count)
+    this.#table = new ShardTable(place.index)
     for (const view of options.views) this.#table.learn({ ...view, leader: null })
+    this.#hasData = node.raft.log.lastIndex > 0
     this.gossip = new Gossip({
       ...{ io, self: self.id, place, node, send, table: this.#table },
       group: options.group,
       onAddresses: options.onAddresses,
       onLeaders: () => {
         for (const remote of this.#remotes) remote?.viewChanged()
+        this.changed()
       },
     })
-    this.#remotes = Array.from({ length: place.count }, (_, shard) => {
-      if (shard === place.index) return null
-      return new RemoteShard({
-        ...{ io, shard, self: self.id, requestTimeoutMs, send, flush, onAnswered, onSettled },
-        tally: node.tally,
-        view: () => this.#table.view(shard),
-        askWhoLeads: () => this.gossip.tellAll(shard, true),
-      })
+    this.#held = new HeldWrites({
+      bytesMax: options.heldBytesMax,
+      send: (command, waiter, deadlineMs) => this.#route(command, waiter, deadlineMs),
+      refuse: (waiter, why) => waiter.done({ kind: 'notStored', why }),
     })
-    const view = (shard: number) => this.#table.view(shard)
-    this.lists = new Lists({ io, place, node, requestTimeoutMs, send, flush, view, self: self.id })
+    const { group } = options
+    this.#mover = new Mover({
+      ...{ io, self: self.id, node, group, send, flush },
+      serverCount: () =>
+        this.#releases.onTheirWay + this.#sizes.reduce((sum, size) => sum + size, 0),
+      others: () => {
+        // Who was recovered from old data gets its keys by what the others have, and so has to be sure of that.
+        const needsSure = node.machine.config.shard?.moves?.isUnsure === true
+        return this.gossip.views.map((view, index) => {
+          return index === place.index || (needsSure && !this.#table.isSure(index)) ? null : view
+        })
+      },
+      membersOf: (of) => {
+        const view = this.gossip.views.find((known) => known?.group === of)
+        return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
+      },
+    })
+    this.#releases = new Releases({
+      ...{ clock: io.clock, self: self.id, node, send, flush, own: place.index },
+      // Of this shard's own servers only those can go, or stay for others, that live.
+      sizes: () => {
+        return this.#sizes.map((size, shard) =>
+          shard === place.index ? node.liveMemberCount : size,
+        )
+      },
+    })
+    this.#anyReads = {
+      ...{ node, routes: this.#routes, requestTimeoutMs },
+      isHere: (shard) => this.#isHere(shard),
+      readFrom: (shard, keys, nowMs, done) => this.#remoteOf(shard)?.read(keys, nowMs, done),
+      later: (goOn) => {
+        this.#waitingReads.push(goOn)
+        this.#lookSoon()
+      },
+      nowMs: () => io.clock.monotonicMs(),
+    }
+    const view = (shard: number) => this.#viewOf(shard)
+    this.lists = new Lists({
+      ...{ io, node, requestTimeoutMs, send, flush, view, self: self.id },
+      isHere: (shard) => shard !== null && this.#isHere(shard),
+      rangeFrom: (hash) => this.#routes.rangeFrom(hash),
+    })
     node.companion = this
+    this.changed()
+    this.#tick()
+  }
+
+  #tick(): void {
+    this.#tickTimer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
+    this.#mover.look()
+    this.#releases.look()
+    if (!this.#hasData) this.#tryToRead()
+  }
+
+  /** How many members each shard has, as far as is known. */
+  get #sizes(): number[] {
+    return this.gossip.views.map((view) => view?.members.length ?? 0)
+  }
+
+  #isHere(shard: number): boolean {
+    return shard === this.place.index && this.#hasData
+  }
+
+  /** Once anything can be read here, all requests for this shard are answered here. */
+  #tryToRead(): void {
+    const { node } = this.#options
+    if (this.#isTrying || !node.machine.config.shard) return
+    this.#isTrying = true
+    const tried = (failure: string | null) => {
+      this.#isTrying = false
+      if (failure !== null || this.#hasData) return
+      this.#hasData = true
+      // What was passed on has to be answered before anything behind it is written here.
+      this.#routes.allChanged()
+      this.#goOn()
+    }
+    node.barrier(readerOf(tried))
+  }
+
+  /** What is known of the shard, from its own members at best. */
+  #viewOf(shard: number): ShardView | null {
+    if (shard !== this.place.index) return this.#table.view(shard)
+    const { term, leaderId: leader } = this.#options.node.raft
+    const told = this.#table.toldOfOwn
+    return told && (leader === null ? told : { ...told, term, leader })
+  }
+
+  /** For each shard what it says of its keys; null if that is not known. */
+  get states(): (ShardState | null)[] {
+    const { node, group } = this.#options
+    const { index, count } = this.place
+    return Array.from({ length: Math.max(count, index + 1) }, (_, shard) => {
+      if (shard !== index) return this.#table.view(shard)?.state ?? null
+      const { config, configIndex } = node.machine
+      const { state = null, stateIndex = 0 } = this.#table.toldOfOwn ?? {}
+      if (!this.#hasData && state && stateIndex > configIndex) return state
+      return config.shard ?? foundedState(group, { index, count })
+    })
+  }
+
+  /** This server's shard may have other keys than before, or others may, or other leaders. */
+  changed(): void {
+    const { index } = this.place
+    const { states } = this
+    const plan = newestPlan(states)
+    if (plan) {
+      this.#table.setPlan(plan)
+      this.place.count = plan.groups.length
+      const own = originOf(this.#options.group)
+      const isOther = (plan.groups[index] ?? own) !== own
+      if (plan.ended.includes(own) || isOther) this.#options.onEnded()
+    }
+    const isChanged = this.#routes.update(states.slice(0, this.place.count))
+    if (isChanged) this.#goOn()
+    this.#mover.look()
+    this.#releases.look()
+  }
+
+  /** null for this server's own shard. */
+  #remoteOf(shard: number): RemoteShard | null {
+    if (this.#isHere(shard)) return null
+    const { io, self, node, requestTimeoutMs, send, flush, onAnswered, onSettled } = this.#options
+    const view = this.#viewOf(shard)
+    const group = view && originOf(view.group)
+    const before = this.#remotes[shard]
+    const isOther = before && group !== null && (this.#remoteGroups[shard] ?? group) !== group
+    if (before && !isOther) {
+      this.#remoteGroups[shard] ??= group
+      return before
+    }
+    // Sessions with a group that has ended mean nothing to the one in its place.
+    before?.stop()
+    const remote = new RemoteShard({
+      ...{ io, shard, self: self.id, requestTimeoutMs, send, flush, onAnswered, onSettled },
+      tally: node.tally,
+      view: () => this.#viewOf(shard),
+      askWhoLeads: () => this.gossip.tellAll(shard, true),
+      epoch: () => this.#routes.epochOf(shard),
+      onMoved: (command, waiter, number) => {
+        const { original, deadlineMs } = waiter as PassedOn
+        node.clientAnswered(original.client)
+        original.deadlineMs = deadlineMs
+        this.moved(command, original, number)
+      },
+    })
+    this.#remotes[shard] = remote
+    this.#remoteGroups[shard] = group
+    return remote
+  }
+
+  /** Whether all requests of this server's clients have their answers. */
+  get isIdle(): boolean {
+    const areIdle = this.#remotes.every((remote) => remote?.isIdle ?? true)
+    return areIdle && !this.#held.isAny && this.#waitingReads.length === 0
+  }
+
+  /** Lets a member of this shard join another one, as the leader. */
+  moveServer(server: ServerId, shard: number): Divided {
+    if (!(shard < this.place.count)) {
+      return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
+    }
+    if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
+    return this.#releases.let(server, shard)
+  }
+
+  /** A server of this shard has answered its clients, and can go to another one. */
+  get releases(): Releases {
+    return this.#releases
   }
 
   get isAnyWaiting(): boolean {
@@ -114,7 +329,11 @@ export class Shards implements Companion {
 
   stop(): void {
     this.gossip.stop()
+    this.#tickTimer?.cancel()
+    this.#lookTimer?.cancel()
     this.#options.node.companion = null
+    this.#held.refuseAll('this server is stopping')
+    for (const goOn of this.#waitingReads.splice(0)) goOn()
     for (const remote of this.#remotes) remote?.stop()
     this.lists.stop()
   }
@@ -123,9 +342,15 @@ export class Shards implements Companion {
 
   /** Whether a key is another shard's, and its item not at hand. */
   isAway(key: string): boolean {
-    if (this.#atHand?.items.has(key)) return false
-    const shard = this.#shardOf(key)
-    return shard !== this.place.index && !this.#atHand?.failures.has(shard)
+    const hash = hashOf(key)
+    const isHere = this.#options.node.hasHash(hash)
+    if (!this.#atHand) {
+      return !isHere || !this.#hasData || this.#routes.shardOf(hash) !== this.place.index
+    }
+    const { items, failures, isOwnRead, version } = this.#atHand
+    // A key that has arrived since may have an item that is not applied here yet.
+    const isRead = isOwnRead && isHere && !this.#routes.hasChanged(hash, version)
+    return !items.has(key) && !failures.has(key) && !isRead
   }
 
   /** Nothing is at hand any more for the reader that is being told. */
@@ -133,24 +358,25 @@ export class Shards implements Companion {
     this.#atHand = null
   }
 
-  #shardOf(key: string): number {
-    return shardOfKey(key, this.place.count)
+  /** The shard that has a key; null while it is on its way to another one. */
+  shardOf(key: string): number | null {
+    return this.#routes.shardOf(hashOf(key))
   }
 
   /** Whether it may take long until a request for this key is answered. */
   isTroubled(key: string): boolean {
-    return this.#isTroubled(this.#shardOf(key))
+    const shard = this.#routes.shardOf(hashOf(key))
+    return shard === null || this.#isTroubled(shard)
   }
 
   #isTroubled(shard: number): boolean {
-    const remote = this.#remotes[shard]
+    const remote = this.#remoteOf(shard)
     return remote ? remote.isTroubled : this.#options.node.raft.leaderId === null
   }
 
   /** Why a key that was asked for can't be read; null if it can. */
   failureOf(key: string): string | null {
-    const failures = this.#atHand?.failures
-    return (failures && failures.size > 0 && failures.get(this.#shardOf(key))) || null
+    return this.#atHand?.failures.get(key) ?? null
   }
 
   /** An item of another shard, if it is at hand; undefined if the key is this shard's own. */
@@ -171,10 +397,76 @@ export class Shards implements Companion {
     const { count } = this.place
     const why = isOpen(command) ? whyNotOpen(command, count) : null
     if (why !== null) return waiter.done({ kind: 'notStored', why })
-    const shard = shardOfCommand(command, count)
-    if (shard === null) return this.#writeToAll(command, waiter)
-    const held = this.#isTroubled(shard) ? this.#held(shard, command, waiter) : waiter
-    if (held) this.#writeTo(shard, command, held)
+    const { io, requestTimeoutMs } = this.#options
+    this.#route(command, waiter, Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs)
+  }
+
+  /** Gives a write to the shard that it is for, now or once that is known. */
+  #route(command: Buffer, waiter: Waiter, deadlineMs: number): void {
+    const { client } = waiter
+    const goal = goalOf(command)
+    const hash = 'hash' in goal ? goal.hash : null
+    const shard = 'hash' in goal ? this.#routes.shardOf(goal.hash) : goal.shard
+    if (client.openCount === 0) client.routes = this.#routes.version
+    // Earlier writes for this key may be with another shard, and may come back.
+    const mayOvertake = hash !== null && this.#routes.hasChanged(hash, client.routes)
+    const isOnItsWay = hash !== null && shard === null
+    const isForAll = hash === null && shard === null
+    // Until this server had its shard's data it passed on what clients numbered, too.
+    const isPassedOn =
+      hash === null &&
+      shard === this.place.index &&
+      this.#remotes[shard]?.isIdle === false &&
+      client.at(shard).openCount > 0
+    const mustWait = client.isFlushing || (isForAll && client.openCount > 0)
+    const isBehind = isPassedOn && this.#hasData
+    if (this.#held.has(client) || mustWait || mayOvertake || isOnItsWay || isBehind) {
+      this.#held.hold(command, waiter, deadlineMs, Number.POSITIVE_INFINITY)
+      this.#lookSoon()
+    } else if (shard === null) this.#flushAll(command, waiter)
+    else if (shard >= this.place.count) {
+      waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // it went with its shard
+    } else {
+      const told = isOnceAt(command, 0) ? this.#tellingShard(command, waiter) : waiter
+      const counted = this.#isTroubled(shard) ? this.#counted(shard, command, told) : told
+      if (counted) this.#writeTo(shard, command, counted, deadlineMs)
+    }
+  }
+
+  /** Tells a client whose numbered write has another shard by now which one that is. */
+  #tellingShard(command: Buffer, waiter: Waiter): Waiter {
+    const hash = hashOfCommand(withoutNumber(command))
+    const done = (outcome: WriteOutcome) => {
+      const isMoved = outcome.kind === 'applied' && outcome.reply === MOVED_NUMBER
+      const shard = isMoved && hash !== null ? this.#routes.shardOf(hash) : null
+      if (shard === null) waiter.done(outcome)
+      else waiter.done({ ...outcome, reply: `${MOVED_NUMBER} ${shard}` } as WriteOutcome)
+    }
+    return waiterOf(waiter.client, done, waiter.count)
+  }
+
+  /** A write has come back, as its key is another shard's by now. */
+  moved(command: Buffer, waiter: Waiter, number: number): void {
+    this.#held.hold(command, waiter, waiter.deadlineMs, number)
+    this.#lookSoon()
+  }
+
+  #lookSoon(): void {
+    this.#lookTimer ??= this.#options.io.timers.after(LOOK_MS, () => this.#goOn())
+  }
+
+  /** Sends on what waits for keys to arrive at their shard. */
+  #goOn(): void {
+    this.#lookTimer?.cancel()
+    this.#lookTimer = null
+    const { io, flush, onSettled } = this.#options
+    const nowMs = io.clock.monotonicMs()
+    for (const goOn of this.#waitingReads.splice(0)) goOn()
+    if (this.#held.isAny) this.#held.goOn(nowMs)
+    if (this.#held.isAny || this.#waitingReads.length > 0) this.#lookSoon()
+    this.send(nowMs)
+    flush()
+    onSettled()
   }
 
   /**
@@ -182,7 +474,7 @@ export class Shards implements Companion {
    * nothing more waits, or requests for other shards would find no room.
    * @returns null if the write was refused.
    */
-  #held(shard: number, { length }: Buffer, waiter: Waiter): Waiter | null {
+  #counted(shard: number, { length }: Buffer, waiter: Waiter): Waiter | null {
     const heldBytes = this.#heldBytes[shard] ?? 0
     if (heldBytes > 0 && heldBytes + length > this.#options.heldBytesMax) {
       const why = `shard ${shard} has no leader, and too many requests wait for one`
@@ -197,90 +489,110 @@ export class Shards implements Companion {
     return waiterOf(waiter.client, done, waiter.count)
   }
 
-  #writeTo(shard: number, command: Buffer, waiter: Waiter): void {
+  #writeTo(shard: number, command: Buffer, waiter: Waiter, deadlineMs?: number): void {
     const { node } = this.#options
-    const remote = this.#remotes[shard]
-    if (!remote) return node.write(command, waiter)
+    const remote = this.#remoteOf(shard)
+    if (!remote) return node.write(command, waiter, deadlineMs)
     const { client, count } = waiter
     const done = (outcome: WriteOutcome) => {
       node.clientAnswered(client)
       waiter.done(outcome)
     }
-    remote.write(command, waiterOf(client.at(shard), done, count), node.clientCame(client))
+    const passedOn: PassedOn = { ...waiterOf(client.at(shard), done, count), original: waiter }
+    remote.write(command, passedOn, node.clientCame(client), deadlineMs)
   }
 
-  /** Whether all of these plain sets are this shard's own. */
-  areOwn(commands: Buffer): boolean {
+  /** Whether all of these plain sets are this shard's own, if this server leads it. */
+  areOwn(commands: Buffer, client: ClientState): boolean {
     const plain = this.#plain
+    const { shard } = this.#options.node.raft.config
+    if (!shard || this.#held.has(client) || client.openCount > 0) return false
     for (let at = 0; at < commands.length; at = plain.end) {
       if (!plain.readFirst(commands, at, commands.length)) return false
       const hash = hashOfBytes(commands, plain.keyStart, plain.keyEnd)
-      if (shardOfHash(hash, this.place.count) !== this.place.index) return false
+      if (!hasHash(shard, hash)) return false
     }
     return true
   }
 
-  #writeToAll(command: Buffer, waiter: Waiter): void {
-    const outcomes: WriteOutcome[] = []
+  /**
+   * A `flush_all` gets its number from the first shard, and then each other one carries it out once. So it
+   * also counts for keys that move meanwhile.
+   */
+  #flushAll(command: Buffer, waiter: Waiter): void {
+    const { client } = waiter
+    const kept = Buffer.from(command)
     const done = (outcome: WriteOutcome) => {
-      outcomes.push(outcome)
-      if (outcomes.length === this.place.count) waiter.done(outcomeOfAll(outcomes))
+      client.isFlushing = false
+      waiter.done(outcome)
     }
-    for (const shard of this.#remotes.keys()) {
-      this.#writeTo(shard, command, waiterOf(waiter.client, done))
+    const doneFirst = (outcome: WriteOutcome) => {
+      if (outcome.kind !== 'applied' || outcome.reply !== 'OK') return done(outcome)
+      this.#flushOthers(withFlushNumber(kept, outcome.index), outcome, waiterOf(client, done))
+    }
+    client.isFlushing = true
+    this.#writeTo(0, command, waiterOf(client, doneFirst))
+  }
+
+  /** False for one that is only being founded. */
+  #hasKeys(shard: number): boolean {
+    const { states } = this
+    const state = states[shard]
+    if (newestPlan(states)?.groups[shard] === null) return false
+    return !state || rangesOf(state).length > 0 || state.moves?.isUnsure === true
+  }
+
+  #flushOthers(command: Buffer, outcome: WriteOutcome, waiter: Waiter): void {
+    const outcomes = [outcome]
+    const { count } = this.place
+    if (count === 1) return waiter.done(outcome)
+    const soonMs = this.#options.io.clock.monotonicMs() + FOUNDED_MS
+    for (let shard = 1; shard < count; shard++) {
+      const done = (answered: WriteOutcome) => {
+        // After all this time it still has no keys. Those that come will bring the flush with them.
+        const counts = answered.kind === 'applied' || this.#hasKeys(shard)
+        outcomes.push(counts ? answered : outcome)
+        if (outcomes.length === count) waiter.done(outcomeOfAll(outcomes))
+      }
+      const deadlineMs = this.#hasKeys(shard) ? undefined : soonMs
+      this.#writeTo(shard, command, waiterOf(waiter.client, done), deadlineMs)
     }
   }
 
   /**
    * Tells the reader once its keys can be read, or why none of them can. Items of other shards are at
-   * hand while it is told. Where values are long the last ones may be missing, and have to be asked for
-   * again. Readers of one client are told in their order (`turn`). Who was overtaken finds no items at hand:
-   * they may be older than what the client was answered meanwhile.
+   * hand while it is told. Some may be missing, because values are long or keys have moved, and have to be
+   * asked for again. Readers of one client are told in their order (`turn`). Who was overtaken finds no
+   * items at hand: they may be older than what the client was answered meanwhile.
    */
   barrier(reader: Reader): void {
-    const { node } = this.#options
-    const { index } = this.place
-    const keysOf = new Map<number, string[]>()
-    for (const key of reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])) {
-      const shard = this.#shardOf(key)
-      const keys = keysOf.get(shard)
-      if (keys) keys.push(key)
-      else keysOf.set(shard, [key])
-    }
-    const isOwn = keysOf.delete(index) || keysOf.size === 0
+    const { node, onAnswered } = this.#options
     const { pace } = reader
-    const shardCount = keysOf.size + (isOwn ? 1 : 0)
-    const atHand: AtHand = { items: new Map(), failures: new Map() }
-    const found = new Map<string, SentItem | null>()
-    let left = shardCount
+    const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
+    let failure: string | null = null
+    const read = new AnyRead(this.#anyReads, keys, pace, node.clientCame(pace), (why) => {
+      failure = why
+      node.clientAnswered(pace)
+      told.ready()
+      onAnswered()
+    })
     const told = this.#readsOf(pace).add((isOvertaken) => {
-      const [failure = null] = atHand.failures.values()
-      if (atHand.failures.size === shardCount) return reader.done(failure)
+      if (failure !== null) return reader.done(failure)
       const { timeMs } = node.machine // as it is now: the answers may have taken long
-      for (const [key, item] of isOvertaken ? [] : found) {
-        atHand.items.set(key, item && storedItem(item, timeMs))
+      const items = new Map<string, StoredItem | null>()
+      for (const [key, item] of isOvertaken ? [] : read.found) {
+        // Where the key has moved since, the client may have read it there by now.
+        if (this.#routes.hasChanged(hashOf(key), read.version)) continue
+        items.set(key, item && storedItem(item, timeMs))
       }
       const before = this.#atHand
-      this.#atHand = atHand
+      const { failures, isOwnRead, version } = read
+      this.#atHand = { items, failures, isOwnRead, version }
       reader.done(null)
       this.#atHand = before
     }, reader.turn)
-    const done = (shard: number, failure: string | null) => {
-      if (failure !== null) atHand.failures.set(shard, failure)
-      if (--left > 0) return
-      node.clientAnswered(pace)
-      told()
-      this.#options.onAnswered()
-    }
-    const nowMs = node.clientCame(pace)
-    if (isOwn) node.barrier(readerOf((why) => done(index, why), pace))
-    for (const [shard, keys] of keysOf) {
-      this.#remotes[shard]?.read(keys, nowMs, (result) => {
-        if (typeof result === 'string') return done(shard, result)
-        for (const [key, item] of result) found.set(key, item)
-        done(shard, null)
-      })
-    }
+    read.onAgain = told.again
+    read.start()
   }
 
   #readsOf(pace: ClientPace): InOrder {
@@ -311,13 +623,17 @@ export class Shards implements Companion {
       case 'listResp':
         this.lists.receive(message)
         return true
+      case 'pull':
+        this.#mover.answer(message)
+        return true
+      case 'pullResp':
+        this.#mover.receive(message)
+        return true
       case 'readsResp':
       case 'forwardResp': {
         const shard = this.#table.shardOf(message.from)
-        if (shard !== null) {
-          this.gossip.heardOf(message.from)
-          this.#remotes[shard]?.receive(message)
-        }
+        if (shard !== null) this.gossip.heardOf(message.from)
+        this.#remotes[shard ?? this.place.index]?.receive(message)
         return shard !== null
       }
     }
@@ -331,28 +647,29 @@ export class Shards implements Companion {
   /** A long message of this server is still coming in. @returns false if it is one of this shard. */
   receiving(id: ServerId): boolean {
     const shard = this.#table.shardOf(id)
-    if (shard !== null) this.#remotes[shard]?.receiving(id)
+    this.#remotes[shard ?? this.place.index]?.receiving(id)
     return shard !== null
   }
 
   /** What was sent to this server may be lost. @returns false if it is one of this shard. */
   outgoingLost(id: ServerId): boolean {
     const shard = this.#lost(id)
-    if (shard !== null) this.#remotes[shard]?.outgoingLost(id)
+    this.#remotes[shard ?? this.place.index]?.outgoingLost(id)
     return shard !== null
   }
 
   /** What this server would have sent may be lost. @returns false if it is one of this shard. */
   incomingClosed(id: ServerId): boolean {
     const shard = this.#lost(id)
-    if (shard !== null) this.#remotes[shard]?.incomingClosed(id)
+    this.#remotes[shard ?? this.place.index]?.incomingClosed(id)
     return shard !== null
   }
 
   /** If it leads a shard it may lead on: that is what the members are asked. @returns its shard. */
   #lost(id: ServerId): number | null {
     const shard = this.#table.shardOf(id)
-    if (shard !== null && this.#table.view(shard)?.leader === id) this.#table.leaderGone(shard)
+    const view = shard === null ? this.#table.toldOfOwn : this.#table.view(shard)
+    if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)
     return shard
   }
 }
@@ -360,6 +677,12 @@ export class Shards implements Companion {
 /** @param timeMs This shard's log time, by which the item's lifetime is told to the client. */
 function storedItem({ leftMs, ...item }: SentItem, timeMs: number): StoredItem {
   return { ...item, expiresAtMs: leftMs === 0 ? 0 : timeMs + leftMs }
+}
+
+/** @param command A `flush_all`, maybe with a client's number, which belongs to the first shard. */
+function withFlushNumber(command: Buffer, number: number): Buffer {
+  const line = withoutNumber(command)
+  return Buffer.concat([line.subarray(0, line.length - 2), Buffer.from(` ${number}\r\n`)])
 }
 
 /** What came of a command that all shards were given. */

@@ -1,7 +1,9 @@
 /** Puts together what a server knows of all shards, for whoever asks it for the status. Pure. */
-import { clusterOfGroup, shardOfGroup } from '../../protocol/shards.ts'
+import { clusterOfGroup, rangesOf, shardOfGroup } from '../../protocol/shards.ts'
 import type { ClusterStatus, MemberStatus, ShardStatus } from '../../protocol/status.ts'
 import type { ShardMember, ShardView } from '../peers/peer-messages.ts'
+import { progressOf } from './division.ts'
+import { newestPlan } from './moving.ts'
 
 /**
  * @param own What the server knows of its own shard.
@@ -15,7 +17,8 @@ export function statusOfAll(
 ): ClusterStatus {
   const ownShard = shardOfGroup(own.cluster ?? '')
   const shards = views.map((view, shard): ShardStatus => {
-    const place = { shard, group: view?.group ?? null }
+    const ranges = view?.state ? { ranges: rangesOf(view.state) } : {}
+    const place = { shard, group: view?.group ?? null, ...ranges }
     const members = view?.members.map(({ id }) => id) ?? []
     if (shard === ownShard) {
       const { leader, whyNoLeader, membership } = own
@@ -26,6 +29,8 @@ export function statusOfAll(
     return { ...place, leader, whyNoLeader, membership: null, members }
   })
   const [first] = shards
+  const states = views.map((view) => view?.state ?? null)
+  const { isDone, why: moving } = progressOf(newestPlan(states), states)
   const others = views.flatMap((view, shard) => {
     if (!view || shard === ownShard) return []
     return view.members.map((member) => statusOf(member, view))
@@ -38,6 +43,7 @@ export function statusOfAll(
     membership: first?.membership ?? null,
     members: [...own.members.map((member) => withZone(member, zone)), ...others],
     shards,
+    ...(isDone ? {} : { moving }),
   }
 }
 

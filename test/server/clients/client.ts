@@ -167,6 +167,14 @@ export class ReplicaStore implements ClientStore {
     return `item size ${bytes}\r\nend\r\n`
   }
 
+  moveServer(server: string, shard: number): string {
+    return `waiting ${server} ${shard}\r\nend\r\n`
+  }
+
+  changeShardCount(wanted: string): string {
+    return `waiting ${wanted}\r\nend\r\n`
+  }
+
   changeReadMode(mode: string): string {
     return `read mode ${mode}\r\nend\r\n`
   }

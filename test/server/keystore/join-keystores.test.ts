@@ -46,7 +46,11 @@ async function join(...shards: readonly Shard[]) {
     parts.push({ path: `shard${index}/keystore`, header, itemCount: items.length })
   }
   await disk.makeDirectory('backups')
-  const bytes = await joinKeystores(disk, parts, 'backups/all')
+  const bytes = await joinKeystores(
+    disk,
+    parts.map((part) => ({ ...part, isOwn: () => true })),
+    'backups/all',
+  )
   expect(disk.bytes('backups/all').length).toBe(bytes)
   for (const { path } of parts) expect(await disk.readFile(path)).toBeNull()
   const found = new Map<string, Item>()

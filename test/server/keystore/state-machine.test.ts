@@ -219,6 +219,15 @@ describe('commands that begin with what is there', () => {
     expect(machine.get('k')?.expiresAtMs).toBe(0)
   })
 
+  test('a set may tell whether there was an item', () => {
+    expect(apply('set k 0 1 3 replaced\r\none\r\n')).toBe('STORED')
+    expect(apply('set k 0 1 3 replaced\r\ntwo\r\n')).toBe('REPLACED')
+    expect(valueAt('k')).toBe('two')
+    pass(1_000)
+    expect(apply('set k 0 0 5 replaced\r\nthree\r\n')).toBe('STORED')
+    expect(apply('set k 0 0 4\r\nfour\r\n')).toBe('STORED')
+  })
+
   test('where there is none, or no more, to keep an expiry gives the one that is named', () => {
     set('k', 'one', 1)
     pass(1_000)

@@ -19,6 +19,7 @@ interface Row {
   /** Who has been silent for how many seconds: `a:4 b:31`. */
   readonly silent?: string
   readonly leaving?: string
+  readonly insisted?: string
   readonly notes?: Readonly<Record<string, string>>
   readonly next: string | null
   readonly why: string
@@ -389,6 +390,37 @@ const ROWS: readonly Row[] = [
     notes: { b: 'shall leave, kept: removing it would leave 2 voters' },
   },
   {
+    title: 'below the floor if somebody insists',
+    config: 'a b c floor 3',
+    registered: 'a b c',
+    caughtUp: '',
+    leaving: 'b',
+    insisted: 'b',
+    next: 'a c floor 3',
+    why: 'server b is removed: shall leave',
+  },
+  {
+    title: 'a learner gets its vote first, also if somebody insists',
+    config: 'a b c -d floor 3',
+    registered: 'a b c d',
+    caughtUp: 'd',
+    leaving: 'b',
+    insisted: 'b',
+    next: 'a b c d floor 3',
+    why: 'server d becomes a voter: in place of b, shall leave',
+  },
+  {
+    title: 'one voter is never left alone',
+    config: 'a b floor 3',
+    registered: 'a b',
+    caughtUp: '',
+    leaving: 'b',
+    insisted: 'b',
+    next: null,
+    why: ALL_VOTE,
+    notes: { b: 'shall leave, kept: removing it would leave 1 voter' },
+  },
+  {
     title: 'a leader that shall leave hands over first',
     config: 'a b c d floor 3',
     registered: 'a b c d',
@@ -601,5 +633,6 @@ function situationOf(row: Partial<Row>): Situation {
   })
   const config = configOf(row.config ?? 'a floor 2')
   const leaving = new Set(words(row.leaving ?? ''))
-  return { config, self: 'a', registered, health, leaving, rules: DEFAULT_RULES }
+  const insisted = new Set(words(row.insisted ?? ''))
+  return { config, self: 'a', registered, health, leaving, insisted, rules: DEFAULT_RULES }
 }

@@ -58,6 +58,10 @@ const DATAGRAMS: readonly PeerMessage[] = [
   },
 ]
 
+const LIST = { id: 5, range: [0, 99] } as const
+const LISTED_TO = { id: 5, end: 99 } as const
+const PULLED = { giver: 'c-1', last: 'l', flush: 3, place: 9, lines: Buffer.from('load') }
+
 const FRAMES: readonly PeerMessage[] = [
   {
     type: 'hello',
@@ -75,10 +79,28 @@ const FRAMES: readonly PeerMessage[] = [
   { type: 'appendResp', ...route, matchIndex: 44 },
   { type: 'appendResp', ...route, matchIndex: 0, reject: { index: 41, hint: last } },
   { type: 'timeoutNow', ...route },
-  { type: 'list', from: 'a', to: 'b', id: 5, after: 'k\xff\0', looksMax: 128, isLocal: false },
-  { type: 'list', from: 'a', to: 'b', id: 5, after: null, looksMax: 1, isLocal: true },
-  { type: 'listResp', from: 'a', to: 'b', id: 5, failure: 'no leader', last: null, items: [] },
-  { type: 'listResp', from: 'a', to: 'b', id: 5, failure: null, last: 'k\n', items: [LISTED] },
+  { type: 'list', from: 'a', to: 'b', ...LIST, after: 'k\xff\0', looksMax: 128, isLocal: false },
+  { type: 'list', from: 'a', to: 'b', ...LIST, after: null, looksMax: 1, isLocal: true },
+  {
+    type: 'listResp',
+    from: 'a',
+    to: 'b',
+    ...LISTED_TO,
+    failure: 'no leader',
+    last: null,
+    items: [],
+  },
+  {
+    type: 'listResp',
+    from: 'a',
+    to: 'b',
+    ...LISTED_TO,
+    failure: null,
+    last: 'k\n',
+    items: [LISTED],
+  },
+  { type: 'pull', from: 'a', to: 'b', gift: 7, after: null },
+  { type: 'pullResp', from: 'a', to: 'b', gift: 7, after: 'k', failure: null, ...PULLED },
   { type: 'confirm', ...route, commitIndex: 41, round: 3 },
   { type: 'confirmResp', ...route, round: 3 },
   { type: 'readIndex', ...route, id: 9 },
@@ -110,7 +132,7 @@ const FRAMES: readonly PeerMessage[] = [
 ]
 
 test('runs of a session, and the answers to them', () => {
-  const session = { id: 25_600, heard: 3, isAgain: true }
+  const session = { id: 25_600, heard: 3, isAgain: true, needsValues: true, epoch: 7 }
   const requests = [{ id: 1_024, command: SET }]
   const results = [{ id: 1_024, outcome: { kind: 'applied', reply: 'STORED', index: 42 } as const }]
   const messages: readonly PeerMessage[] = [

@@ -1,10 +1,11 @@
 /** Lists of the keys of all shards, among three servers of which a test carries the messages. */
 import { beforeEach, expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { rangeOf, shardOfHash, shardOfKey } from '../../../src/protocol/shards.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import type { Node } from '../../../src/server/node.ts'
 import type { PeerMessage, ShardView } from '../../../src/server/peers/peer-messages.ts'
+import { EMPTY_CONFIG } from '../../../src/server/raft/config.ts'
 import type { Reader } from '../../../src/server/requests/reads.ts'
 import { type ListedPart, Lists } from '../../../src/server/shards/lists.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
@@ -25,6 +26,8 @@ let failures: Map<number, string>
 /** Server `s0` has shard 0, and so on; each other shard also has a member `t1`, `t2`. */
 function createServer(index: number): Lists {
   const machine = new StateMachine()
+  const config = { ...EMPTY_CONFIG, shard: { index, count: COUNT } }
+  machine.restore({ index: 0, timeMs: 0, flushAtMs: 0, config })
   for (const key of KEYS) {
     if (shardOfKey(key, COUNT) !== index) continue
     const times = {
@@ -40,7 +43,11 @@ function createServer(index: number): Lists {
   const clock = { monotonicMs: () => nowMs }
   const io = { clock, timers, random: { float: () => 0.5 } } as unknown as Io
   return new Lists({
-    ...{ io, node, self: `s${index}`, place: { index, count: COUNT } },
+    ...{ io, node, self: `s${index}`, isHere: (shard) => shard === index },
+    rangeFrom: (hash) => {
+      const shard = shardOfHash(hash, COUNT)
+      return { shard, last: rangeOf({ index: shard, count: COUNT })[1] }
+    },
     requestTimeoutMs: TIMEOUT_MS,
     view: (shard) => viewOf(shard),
     send: (message) => sent.push(message),
@@ -55,7 +62,8 @@ function viewOf(shard: number): ShardView {
     { id: `t${shard}`, ...at, voter: true },
     { id: `s${shard}`, ...at, voter: true },
   ]
-  return { group: `c-${shard}`, term: 1, leader: `s${shard}`, configIndex: 1, members }
+  const known = { group: `c-${shard}`, term: 1, leader: `s${shard}`, configIndex: 1, members }
+  return { ...known, state: null, stateIndex: 0, flush: 0 }
 }
 
 /** Hands over what was sent, as it comes out of JSON. */

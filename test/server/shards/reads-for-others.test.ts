@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Node } from '../../../src/server/node.ts'
 import type { Reader } from '../../../src/server/requests/reads.ts'
+import type { ReadsAnswer } from '../../../src/server/shards/reads-for-others.ts'
 import { ReadsForOthers } from '../../../src/server/shards/reads-for-others.ts'
 
 test('a question that came later is not answered from an older state', () => {
@@ -11,6 +12,7 @@ test('a question that came later is not answered from an older state', () => {
     canReadNow: () => isLeased,
     barrier: (reader: Reader) => void waiting.push(reader),
     wallS: 0,
+    hasHash: () => true,
     machine: {
       timeMs: 0,
       get: () => ({ value: Buffer.alloc(0), expiresAtMs: 0, casUnique }),
@@ -20,7 +22,11 @@ test('a question that came later is not answered from an older state', () => {
   const seen: string[] = []
   const ask = (id: number) => {
     const question = { type: 'reads', from: 'a', to: 'b', id, keys: ['k'] } as const
-    reads.answer(question, ({ items }) => void seen.push(`${id}: ${items[0]?.casUnique}`))
+    const note = ({ items }: ReadsAnswer) => {
+      const [item] = items
+      seen.push(`${id}: ${item && item !== 'moved' ? item.casUnique : item}`)
+    }
+    reads.answer(question, note)
   }
   ask(1) // not all that is committed is applied yet
   isLeased = true

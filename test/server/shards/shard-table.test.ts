@@ -7,12 +7,13 @@ const member = (id: string, sport = 6001) => {
 }
 
 function view(changes: Partial<ShardView> = {}): ShardView {
-  return { group: 'c-1', term: 2, leader: 'a', configIndex: 5, members: [member('a')], ...changes }
+  const known = { group: 'c-1', term: 2, leader: 'a', configIndex: 5, members: [member('a')] }
+  return { ...known, state: null, stateIndex: 0, flush: 0, ...changes }
 }
 
 /** Of a server of shard 0. */
 function tableWith(...told: readonly ShardView[]): ShardTable {
-  const table = new ShardTable(0, 2)
+  const table = new ShardTable(0)
   for (const each of told) table.learn(each)
   return table
 }
@@ -73,7 +74,7 @@ describe('the members', () => {
   })
 
   test('that a load balancer names count until the shard tells its own', () => {
-    const table = new ShardTable(0, 2)
+    const table = new ShardTable(0)
     const { voter: _, ...address } = member('b')
     expect(table.hint({ ...address, cluster: 'c-1' })).toBe(true)
     expect(table.hint({ ...address, cluster: 'c-1' })).toBe(false)
@@ -93,8 +94,10 @@ describe('a recovered shard', () => {
 })
 
 test('nothing is taken for news about the own shard, or one that there is not', () => {
-  const table = new ShardTable(0, 2)
+  const table = new ShardTable(0)
   expect(table.learn(view({ group: 'c' }))).toBe(false)
+  table.setPlan({ groups: ['c', 'c-1'], ended: ['c-2'] })
   expect(table.learn(view({ group: 'c-2' }))).toBe(false)
+  expect(table.learn(view({ group: 'c-1-5f' }))).toBe(false)
   expect(table.views).toEqual([])
 })

@@ -29,7 +29,8 @@ test.each(['get', 'gat 0'])(
     const keys = keysOf(1, 180)
     const value = 'v'.repeat(5_000)
     const sets = keys.map((key) => `set ${key} 0 0 ${value.length}\r\n${value}\r\n`)
-    expect(await cluster.ask(sets.join(''))).toBe('STORED\r\n'.repeat(keys.length))
+    const stored = 'STORED\r\n'.repeat(keys.length)
+    expect(await cluster.ask(sets.join(''), undefined, stored)).toBe(stored)
     const reply = await cluster.ask(
       `${command} ${keys.join(' ')}\r\n`,
       cluster.leaderOf(0) as ServerProcess,

@@ -1,0 +1,113 @@
+/**
+ * `client --put KEY --val VALUE` and `client --get KEY`: the flags and the words that stores with a
+ * manager and storage nodes have.
+ *
+ * The replies name a server, such as `server3`: the one that leads the servers which have the key.
+ */
+import { shardOf } from '../../src/client/placing.ts'
+import type { ClusterStatus } from '../../src/protocol/status.ts'
+import { printable } from '../../src/server/inspect/printable.ts'
+import { type Command, type Context, callOptions, keyAndValue } from './commands.ts'
+import { UsageError } from './outcome.ts'
+import { done, noSuchKey, type Reply, valueJson } from './reply.ts'
+
+export interface PutGetFlags {
+  readonly put?: string
+  readonly val?: string
+  readonly get?: string
+}
+
+export const PUT_GET_HELP = `\
+With --put or --get it stores or reads one key, and names a server:
+  client --put key1 --val value1    prints OK, server3
+  client --get key1                 prints key1, value1, server3
+That server leads those that have the key. server3 is the third of the cluster's members in the
+order of their ports. If none is known to lead just then, the reply ends before its name.`
+
+const PUT: Command = {
+  name: '--put',
+  params: '<key> <value>',
+  options: [],
+  help: 'store a value',
+  example: '--put key1 --val value1',
+  run: async (context, args) => {
+    const [key, value] = keyAndValue(args)
+    await context.client.put(key, value, callOptions(context))
+    const server = await ownerOf(key, context)
+    return [done(['OK', ...namesOf(server)].join(', '), { key, stored: true, server })]
+  },
+}
+
+const GET: Command = {
+  name: '--get',
+  params: '<key>',
+  options: [],
+  help: 'print a key, its value and a server',
+  example: '--get key1',
+  run: async (context, args) => {
+    const [key] = keyAndValue(args)
+    const value = await context.client.get(key, callOptions(context))
+    return [value ? found(key, value, await ownerOf(key, context)) : noSuchKey(key)]
+  },
+}
+
+/**
+ * @returns the command that the flags ask for, with its arguments; null if they ask for none.
+ * @throws UsageError if they do not fit together.
+ */
+export function commandOf({
+  put,
+  val,
+  get,
+}: PutGetFlags): { readonly command: Command; readonly words: readonly string[] } | null {
+  if (put !== undefined && get !== undefined) {
+    throw new UsageError('--put and --get are two commands: give one of them')
+  }
+  if (put === undefined && val !== undefined) {
+    throw new UsageError('--val is the value of a key: name the key with --put')
+  }
+  if (put !== undefined && val === undefined) {
+    throw new UsageError(`--put ${put} has no value: give it with --val`)
+  }
+  if (put !== undefined && val !== undefined) return { command: PUT, words: [put, val] }
+  return get === undefined ? null : { command: GET, words: [get] }
+}
+
+/**
+ * The server that leads those that have the key.
+ * @returns null if none is known to. The call has succeeded by then, so this is no failure.
+ */
+async function ownerOf(key: string, { status }: Context): Promise<string | null> {
+  const cluster = await status().catch(() => null)
+  return cluster && serverNameOf(cluster, key)
+}
+
+export function serverNameOf(
+  { members, leader, shards = [] }: ClusterStatus,
+  key: string,
+): string | null {
+  const owner = shards.length > 1 ? shards[shardOf(key, shards)]?.leader : leader
+  const inOrder = [...members].sort(
+    (a, b) => a.cport - b.cport || a.cip.localeCompare(b.cip, 'en', { numeric: true }),
+  )
+  const at = inOrder.findIndex(({ id }) => id === owner)
+  return at === -1 ? null : `server${at + 1}`
+}
+
+function found(key: string, value: Buffer, server: string | null): Reply {
+  const before = Buffer.from(`${key}, `)
+  const behind = namesOf(server)
+    .map((name) => `, ${name}`)
+    .join('')
+  return {
+    isDone: true,
+    text: `${printable(before)}${printable(value)}${behind}`,
+    bytes: Buffer.concat([before, value, Buffer.from(behind)]),
+    value,
+    json: { key, found: true, ...valueJson(value), server },
+  }
+}
+
+function namesOf(server: string | null): string[] {
+  return server === null ? [] : [server]
+}

@@ -1,0 +1,19 @@
+/** Finds the shard that has a key, by what is known of the cluster. Pure. */
+import { isIn } from '../protocol/hash-ranges.ts'
+import { hashOf as hashOfBytes } from '../protocol/key-hash.ts'
+import { shardOfHash } from '../protocol/shards.ts'
+import type { ShardStatus } from '../protocol/status.ts'
+
+/** The hash is that of the key's bytes. */
+export function hashOf(key: string): number {
+  const isAscii = Buffer.byteLength(key) === key.length
+  return hashOfBytes(isAscii ? key : Buffer.from(key).toString('latin1'))
+}
+
+/** @param shards None, if there is one. */
+export function shardOf(key: string, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {
+  if (shards.length < 2) return 0
+  const hash = hashOf(key)
+  const found = shards.findIndex(({ ranges }) => ranges?.some((range) => isIn(range, hash)))
+  return found === -1 ? shardOfHash(hash, shards.length) : found
+}

@@ -1,0 +1,54 @@
+/** Verifies what servers say about the keys that their shards have. */
+import { isRange, RANGES_MAX } from '../../protocol/hash-ranges.ts'
+import {
+  type Check,
+  hasShape,
+  isBoolean,
+  isCount,
+  isName,
+  isNameOrNull,
+  listOf,
+  optional,
+  type Shape,
+  shaped,
+} from '../../protocol/shape.ts'
+import { ENDED_MAX, SHARDS_MAX } from '../../protocol/shards.ts'
+
+const isRanges = listOf(isRange, RANGES_MAX)
+const orNull =
+  (check: Check): Check =>
+  (value) =>
+    value === null || check(value)
+
+const isGift = shaped({ id: isCount, range: isRange, to: isName })
+const isPlan = shaped({
+  number: isCount,
+  firsts: listOf(isCount, SHARDS_MAX),
+  groups: listOf(isNameOrNull, SHARDS_MAX),
+  ended: listOf(isName, ENDED_MAX),
+  flush: isCount,
+  isHeld: isBoolean,
+  settings: shaped({ itemSizeMax: optional(isCount), reads: optional((mode) => mode === 'lease') }),
+})
+const isTakenOne = shaped({ id: isCount, isTaken: isBoolean })
+const isTaken: Check = (value) => {
+  return typeof value === 'object' && value !== null && Object.values(value).every(isTakenOne)
+}
+
+const MOVES: Shape = {
+  epoch: isCount,
+  ranges: isRanges,
+  had: isRanges,
+  returned: orNull(shaped({ range: isRange, epoch: isCount })),
+  since: isCount,
+  gift: orNull(isGift),
+  taken: isTaken,
+  firstPlace: isCount,
+  plan: orNull(isPlan),
+  isUnsure: optional(isBoolean),
+}
+const STATE: Shape = { index: isCount, count: isCount, moves: optional(shaped(MOVES)) }
+
+export const isShardStateOrNull: Check = (value) => {
+  return value === null || hasShape(value as Record<string, unknown>, STATE)
+}

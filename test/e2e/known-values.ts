@@ -1,0 +1,145 @@
+/** Many keys whose values are known, and clients that read, change and check them. */
+import net from 'node:net'
+import { expect } from 'vitest'
+import type { ServerProcess } from './cluster.ts'
+import { TextClient } from './text-client.ts'
+
+export interface Values {
+  readonly keyCount: number
+  readonly bytes: readonly [min: number, max: number]
+}
+
+const keyOf = (k: number) => `key-${k}`
+
+/** Its length differs from key to key, and it says which key and version it is of. */
+function expectedOf({ bytes: [min, max] }: Values, k: number, version: number): string {
+  const length = min + ((k * 7_919 + version * 104_729) % (max - min + 1))
+  return `${k}.${version};`.padEnd(length, `${version % 10}`)
+}
+
+/** Stores the first version of all of them, many at a time. */
+export async function fill({ cport }: ServerProcess, values: Values): Promise<void> {
+  const socket = net.connect({ port: cport, host: '127.0.0.1' })
+  const batch = Math.max(4, Math.floor((256 * 1_024) / values.bytes[1]))
+  for (let k = 0; k < values.keyCount; k += batch) {
+    const count = Math.min(batch, values.keyCount - k)
+    const sets = Array.from({ length: count }, (_, at) => {
+      const value = expectedOf(values, k + at, 0)
+      return `set ${keyOf(k + at)} 0 0 ${value.length}\r\n${value}\r\n`
+    })
+    const wanted = 'STORED\r\n'.repeat(count)
+    const answer = new Promise<string>((resolve) => {
+      let text = ''
+      const take = (chunk: Buffer) => {
+        text += chunk.toString('latin1')
+        if (text.length < wanted.length) return
+        socket.off('data', take)
+        resolve(text)
+      }
+      socket.on('data', take)
+    })
+    socket.write(sets.join(''))
+    expect(await answer).toBe(wanted)
+  }
+  socket.destroy()
+}
+
+/** Has every so-manieth key for itself, sets and gets them at random, and knows what it must find. */
+export class Reader {
+  readonly #values: Values
+  readonly #first: number
+  readonly #step: number
+  readonly #versions = new Map<number, number>()
+  readonly #times = { moving: [] as number[], resting: [] as number[], disturbed: [] as number[] }
+  #isStopped = false
+  #running: Promise<void> = Promise.resolve()
+  #client: TextClient | null = null
+  /** Whether a server is down, or was just now. */
+  isDisturbed = false
+  isMoving: (key: string) => boolean = () => false
+  readonly faults: string[] = []
+
+  constructor(values: Values, first: number, step: number) {
+    this.#values = values
+    this.#first = first
+    this.#step = step
+  }
+
+  async start({ cport }: ServerProcess): Promise<void> {
+    this.#client = await TextClient.connect(cport)
+    this.#isStopped = false
+    this.#running = this.#run(this.#client as TextClient)
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    await this.#running
+    this.#client?.close()
+  }
+
+  async #run(client: TextClient): Promise<void> {
+    const count = Math.floor((this.#values.keyCount - this.#first - 1) / this.#step) + 1
+    while (!this.#isStopped) {
+      const k = this.#first + this.#step * Math.floor(Math.random() * count)
+      const startMs = performance.now()
+      const wasDisturbed = this.isDisturbed
+      if (Math.random() < 0.5) await this.#set(client, k)
+      else await this.#get(client, k)
+      const isDisturbed = wasDisturbed || this.isDisturbed
+      const kind = isDisturbed ? 'disturbed' : this.isMoving(keyOf(k)) ? 'moving' : 'resting'
+      this.#times[kind].push(performance.now() - startMs)
+    }
+  }
+
+  async #set(client: TextClient, k: number): Promise<void> {
+    const version = (this.#versions.get(k) ?? 0) + 1
+    const answer = await client.set(keyOf(k), expectedOf(this.#values, k, version))
+    this.#versions.set(k, version)
+    if (answer !== 'STORED') this.#fail(`set ${keyOf(k)}: ${answer}`)
+  }
+
+  async #get(client: TextClient, k: number): Promise<void> {
+    const found = await client.get([keyOf(k)]).catch((error) => this.#fail(`get: ${error.message}`))
+    const expected = expectedOf(this.#values, k, this.#versions.get(k) ?? 0)
+    const value = found?.get(keyOf(k))
+    if (found && value !== expected) {
+      this.#fail(`${keyOf(k)} is ${value?.slice(0, 20)} and not ${expected.slice(0, 20)}`)
+    }
+  }
+
+  #fail(text: string): void {
+    this.faults.push(text)
+    this.#isStopped = true
+  }
+
+  /** Reads all keys that it has. */
+  async checkAll({ cport }: ServerProcess): Promise<void> {
+    const client = (await TextClient.connect(cport)) as TextClient
+    const own: number[] = []
+    for (let k = this.#first; k < this.#values.keyCount; k += this.#step) own.push(k)
+    const part = Math.max(1, Math.floor((64 * 1_024) / this.#values.bytes[1]))
+    while (own.length > 0) {
+      const some = own.splice(-part)
+      const found = await client.get(some.map(keyOf))
+      for (const k of some) {
+        const expected = expectedOf(this.#values, k, this.#versions.get(k) ?? 0)
+        if (found.get(keyOf(k)) !== expected) throw new Error(`${keyOf(k)} has another value`)
+      }
+    }
+    client.close()
+  }
+
+  /** How long requests took, by what happened meanwhile; and forgets that. */
+  static describe(readers: readonly Reader[]): string {
+    const kinds = ['moving', 'resting', 'disturbed'] as const
+    return kinds
+      .map((kind) => {
+        const times = readers
+          .flatMap((reader) => reader.#times[kind].splice(0))
+          .sort((a, b) => a - b)
+        const at = (part: number) => (times[Math.floor(part * (times.length - 1))] ?? 0).toFixed(0)
+        return `${kind} ${times.length}: 50 % ${at(0.5)} ms, 99.9 % ${at(0.999)} ms, all ${at(1)} ms`
+      })
+      .join('; ')
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * One shard becomes three, and then two, while clients read, write and count, and servers die one at a time.
+ *
+ * With LONG=1 there are a million keys, and after them 512 MiB of long values. Then the test prints how long
+ * requests took for keys that moved, and for those that stayed.
+ */
+import { execFile } from 'node:child_process'
+import { setTimeout as delay } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { fetchStatus } from '../../bin/fetch-status.ts'
+import { hashOf } from '../../src/protocol/key-hash.ts'
+import { shardOfHash } from '../../src/protocol/shards.ts'
+import { commandPath, eventually, io, type ServerProcess, TestCluster } from './cluster.ts'
+import { Counter } from './counter.ts'
+import { fill, Reader } from './known-values.ts'
+
+const IS_LONG = Boolean(process.env.LONG)
+const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
+const CLIENTS = 16
+
+interface Plan {
+  readonly keyCount: number
+  readonly bytes: readonly [min: number, max: number]
+  readonly serverCount: number
+  readonly counts: readonly number[]
+}
+
+async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<void> {
+  const servers = Array.from({ length: serverCount }, () => LOOPBACK)
+  const flags = ['--request-timeout', '20000', '--memory-limit', '2g']
+  const cluster = await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags)
+  onTestFinished(() => cluster.stop())
+  await cluster.leader()
+  await eventually('all servers are members, and three of them voters', async () => {
+    const members = (await cluster.status()).members.filter(({ alive }) => alive)
+    const isMember = members.length === serverCount && members.every(({ cluster: id }) => id)
+    return isMember && members.filter(({ voter }) => voter).length >= 3
+  })
+  const at = (k: number) => cluster.servers[k % serverCount] as ServerProcess
+  const values = { keyCount, bytes }
+  await fill(at(0), values)
+  const readers = Array.from({ length: CLIENTS / 2 }, (_, k) => new Reader(values, k, CLIENTS / 2))
+  const counters = Array.from({ length: CLIENTS / 2 }, (_, k) => new Counter(`n${k}`))
+  for (const [k, counter] of counters.entries()) {
+    counter.other = counters[(k + 1) % counters.length] as Counter
+  }
+  await Counter.prepare(at(0), counters.length)
+  const clients = [...readers, ...counters]
+  const places = clients.map((_, k) => at(k))
+  await Promise.all(clients.map((client, k) => client.start(places[k] as ServerProcess)))
+
+  /** Its clients go to another server first, as what is tested are the living ones. */
+  const killOne = async () => {
+    const victim = at(Math.floor(Math.random() * serverCount))
+    const next = at(cluster.servers.indexOf(victim) + 1)
+    for (const [k, client] of clients.entries()) {
+      if (places[k] !== victim) continue
+      await client.stop()
+      places[k] = next
+      await client.start(next)
+    }
+    for (const reader of readers) reader.isDisturbed = true
+    await cluster.killServer(victim)
+    await delay(1_500)
+    cluster.startServer(victim)
+    await eventually(
+      'the killed server is a member and up to date',
+      async () => {
+        const address = { host: '127.0.0.1', port: victim.cport }
+        const { members } = await fetchStatus(io, [address], 'server')
+        const self = members.find(({ cport }) => cport === victim.cport)
+        const leader = members.find(({ role }) => role === 'leader')
+        const isMember = self?.cluster != null && self.cluster === leader?.cluster
+        return isMember && (self.appliedIndex ?? 0) >= (leader?.commitIndex ?? 0) - 10_000
+      },
+      60_000,
+    )
+    for (const reader of readers) reader.isDisturbed = false
+  }
+
+  let before = 1
+  for (const count of counts) {
+    for (const reader of readers) {
+      reader.isMoving = (key) => {
+        return shardOfHash(hashOf(key), before) !== shardOfHash(hashOf(key), count)
+      }
+    }
+    let isDone = false
+    const args = [commandPath('store'), 'shards', `${count}`, '--lbport', `${cluster.lbcport}`]
+    const moving = promisify(execFile)(process.execPath, args).finally(() => {
+      isDone = true
+    })
+    const startMs = performance.now()
+    moving.catch(() => {})
+    while (!isDone) {
+      await delay(3_000 * Math.random())
+      if (!isDone) await killOne()
+    }
+    const { stdout } = await moving
+    expect(stdout).toMatch(new RegExp(`^${before} to ${count} shards on \\d+ servers: about `))
+    expect(stdout).toContain(`done: ${count} shards have equal parts`)
+    const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
+    if (IS_LONG)
+      console.log(`${before} to ${count} shards: ${seconds} s; ${Reader.describe(readers)}`)
+    before = count
+  }
+  for (const client of clients) await client.stop()
+  expect(clients.flatMap(({ faults }) => faults)).toEqual([])
+  for (const { count } of counters) expect(count).toBeGreaterThan(0)
+  for (const reader of readers) await reader.checkAll(at(1))
+}
+
+test('values of 100 bytes', { timeout: 1_200_000 }, () => {
+  return IS_LONG
+    ? moveAll({ keyCount: 1_000_000, bytes: [100, 100], serverCount: 9, counts: [3, 2] })
+    : moveAll({ keyCount: 3_000, bytes: [100, 100], serverCount: 6, counts: [2] })
+})
+
+test.runIf(IS_LONG)('512 MiB of values between 100 KiB and 1 MiB', { timeout: 1_200_000 }, () => {
+  const bytes = [100 * 1_024, 1_024 * 1_024] as const
+  return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
+})

@@ -1,0 +1,146 @@
+/** How keys move between shards: several of them, whose leaders take their steps in any order. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { ALL_HASHES, overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
+import {
+  equalFirsts,
+  groupIdOf,
+  rangesOf,
+  type ShardState,
+  takesHash,
+} from '../../../src/protocol/shards.ts'
+import {
+  type KnownShard,
+  movesOf,
+  nextStep,
+  planned,
+  wantedRange,
+  withGift,
+  withoutGift,
+} from '../../../src/server/shards/moving.ts'
+
+const COUNT = 3
+
+class Shards {
+  states: ShardState[] = Array.from({ length: COUNT }, (_, index) => ({ index, count: COUNT }))
+  /** What others know, which may be old. */
+  known = [...this.states]
+
+  #viewOf(state: ShardState): KnownShard {
+    const members = [{ voter: true }, { voter: true }]
+    return { group: groupIdOf('c', state.index), leader: 'x', members, state, flush: 0 }
+  }
+
+  step(index: number, declines: boolean): boolean {
+    const own = this.states[index] as ShardState
+    const others = this.known.map((state) => (state.index === index ? null : this.#viewOf(state)))
+    const step = nextStep({
+      ...{
+        own,
+        group: groupIdOf('c', index),
+        settings: {},
+        others,
+        itemCount: 4_000,
+        itemBytes: 0,
+      },
+      ...{ votersMin: 2, mayGive: () => true },
+    })
+    if (!step) return false
+    if (step.kind === 'change') this.states[index] = step.state
+    else {
+      const { gift, from } = step
+      const state = declines ? withoutGift(own, gift, from) : withGift(own, gift, from, 0)
+      this.states[index] = state
+    }
+    return true
+  }
+
+  tell(index: number): void {
+    this.known[index] = this.states[index] as ShardState
+  }
+
+  check(): void {
+    for (const one of this.states) {
+      for (const other of this.states) {
+        if (one === other) continue
+        const both = rangesOf(one).flatMap((a) => rangesOf(other).map((b) => overlap(a, b)))
+        expect(both.filter(Boolean)).toEqual([])
+      }
+    }
+  }
+}
+
+const firsts = fc
+  .array(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { minLength: COUNT - 1, maxLength: COUNT - 1 })
+  .map((drawn) => [0, ...drawn.sort((a, b) => a - b)])
+
+test('no hash ever has two shards, and in the end each has the one that is planned', () => {
+  const turn = fc.tuple(fc.nat(COUNT - 1), fc.constantFrom('step', 'tell', 'decline'))
+  fc.assert(
+    fc.property(fc.array(fc.tuple(firsts, fc.array(turn)), { maxLength: 4 }), (plans) => {
+      const shards = new Shards()
+      for (const [wanted, turns] of plans) {
+        shards.states[0] = planned(shards.states[0] as ShardState, wanted, 'c', 0)
+        for (const [index, what] of turns) {
+          if (what === 'tell') shards.tell(index)
+          else shards.step(index, what === 'decline')
+          shards.check()
+        }
+      }
+      for (let at = 0, idle = 0; idle < 2 * COUNT; at++) {
+        const index = at % COUNT
+        idle = shards.step(index, false) ? 0 : idle + 1
+        shards.tell(index)
+        expect(at).toBeLessThan(10_000)
+      }
+      const { plan } = movesOf(shards.states[0] as ShardState)
+      expect(widthOf(shards.states.flatMap(rangesOf))).toBe(widthOf([ALL_HASHES]))
+      for (const state of plan ? shards.states : []) {
+        const range = plan && wantedRange(plan, state.index)
+        expect(rangesOf(state)).toEqual(range ? [range] : [])
+      }
+    }),
+  )
+})
+
+test('what was sent before a piece left does not belong to a shard once the piece is back', () => {
+  const shards = new Shards()
+  shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)
+  const run = () => {
+    for (let at = 0; at < 200; at++) {
+      shards.step(at % COUNT, false)
+      shards.tell(at % COUNT)
+    }
+  }
+  run()
+  const away = shards.states[0] as ShardState
+  expect([takesHash(away, 5, 0), takesHash(away, 500, 99)]).toEqual([true, false])
+  shards.states[0] = planned(away, equalFirsts(COUNT), 'c', 0)
+  run()
+  const back = shards.states[0] as ShardState
+  const { epoch } = movesOf(back)
+  expect([takesHash(back, 500, 0), takesHash(back, 500, epoch)]).toEqual([false, true])
+})
+
+test('a shard that was recovered has what it remembers, less what others got, and what nobody has', () => {
+  const shards = new Shards()
+  const old = shards.states.map((state) => state)
+  shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)
+  for (let at = 0; at < 200; at++) {
+    shards.step(at % COUNT, false)
+    shards.tell(at % COUNT)
+  }
+  for (const index of [0, 2, 1]) {
+    const state = old[index] as ShardState
+    const isUnsure = { ...movesOf(state), isUnsure: true }
+    shards.states[index] = { ...state, moves: isUnsure }
+    shards.tell(index)
+    expect(rangesOf(shards.states[index] as ShardState)).toEqual([])
+  }
+  for (let at = 0; at < 30; at++) {
+    shards.step(at % COUNT, false)
+    shards.check()
+    shards.tell(at % COUNT)
+  }
+  expect(widthOf(shards.states.flatMap(rangesOf))).toBe(2 ** 32)
+})

@@ -1,0 +1,189 @@
+/** What went wrong once while the number of shards was changed: each test is a story of its own. */
+import { expect, test } from 'vitest'
+import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { recover } from '../../../src/server/offline/recover.ts'
+import { DATA, type ServerProcess } from '../cluster.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { divide, Keys, leaderOf } from './dividing.ts'
+
+/** Six servers, unless more are asked for. */
+async function clusterOf(shards: number, serverCount = 6): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await cluster.pass(15_000)
+  return cluster
+}
+
+/** Runs something every few milliseconds, until the function that it returns is called. */
+function often(cluster: SmallCluster, ms: number, run: () => void): () => void {
+  let isOver = false
+  const again = () => {
+    if (isOver) return
+    run()
+    cluster.world.after(ms, again)
+  }
+  again()
+  return () => {
+    isOver = true
+  }
+}
+
+test('all servers end while keys move, and those of the shard that takes them are back first', async () => {
+  const cluster = await clusterOf(1)
+  const keys = new Keys(cluster, 8_000)
+  await keys.store()
+  const takenIds = new Set<number>()
+  for (let ms = 0; ms < 60_000 && takenIds.size < 3; ms++) {
+    if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.divide(2)
+    await cluster.pass(1)
+    const { taken = {} } = leaderOf(cluster, 1)?.node?.machine.config.shard?.moves ?? {}
+    for (const { id } of Object.values(taken)) takenIds.add(id)
+  }
+  await cluster.pass(2)
+  for (const server of cluster.servers) server.kill(server.shard === 1 ? 100 : 8_000)
+  await cluster.pass(40_000)
+  expect(await keys.count()).toBe(8_000)
+})
+
+/** All servers of the first shard are lost, but for one. */
+async function recoverFirst(cluster: SmallCluster, survivor: ServerProcess): Promise<void> {
+  const others = cluster.servers.filter((server) => server !== survivor && server.shard === 0)
+  for (const server of others) server.swapDisk(5_000)
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const recovering = recover(survivor.host.boot(), logger, DATA, true)
+  await cluster.pass(1_000)
+  await recovering
+  survivor.host.kill()
+  survivor.startAfter(0)
+  await cluster.pass(90_000)
+}
+
+test('the first shard is recovered while the second one is down', async () => {
+  const cluster = await clusterOf(1)
+  const keys = new Keys(cluster, 8_000)
+  await keys.store()
+  expect(await divide(cluster, 2)).toBe('done')
+  await cluster.pass(10_000)
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  survivor.kill(1e8)
+  for (const server of cluster.servers) if (server.shard === 1) server.kill(60_000)
+  await recoverFirst(cluster, survivor)
+  expect(await keys.count()).toBe(8_000)
+})
+
+test('the first shard is recovered from data that is older than the second one', async () => {
+  const cluster = await clusterOf(1)
+  const keys = new Keys(cluster, 4_000)
+  await keys.store(3)
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  const copied = survivor.host.disk.copied(survivor.host.diskOptions, false)
+  expect(await divide(cluster, 2)).toBe('done')
+  await cluster.pass(10_000)
+  await keys.store(5)
+  survivor.restoreCopy(copied, 1e8)
+  await recoverFirst(cluster, survivor)
+  const isOfSecond = (key: string) => shardOfKey(key, 2) === 1
+  expect(await keys.count(isOfSecond, 5)).toBe(await keys.count(isOfSecond))
+  expect(await keys.count()).toBe(4_000)
+})
+
+test('a flush_all that did not reach a shard does not remove what is written minutes later', async () => {
+  const cluster = await clusterOf(2)
+  for (const server of cluster.servers) if (server.shard === 1) server.kill(8_000)
+  const talk = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
+  talk.send('flush_all\r\n')
+  await cluster.pass(30_000)
+  expect(talk.replies).toMatch(/^SERVER_ERROR outcome unknown/)
+  const keys = new Keys(cluster, 300)
+  await keys.store()
+  await cluster.pass(60_000)
+  expect(await divide(cluster, 1)).toBe('done')
+  expect(await keys.count()).toBe(300)
+})
+
+test('while a shard is being founded, flush_all and local reads are answered', async () => {
+  const cluster = await clusterOf(1)
+  const talks = cluster.servers.map((server) => cluster.connect(server))
+  const ask = () => {
+    for (const talk of talks) talk.send('get-local a\r\nflush_all\r\n')
+  }
+  expect(await divide(cluster, 2, 60, ask)).toBe('done')
+  await cluster.pass(5_000)
+  const lines = new Set(talks.flatMap(({ replies }) => replies.trim().split('\r\n')))
+  expect([...lines].sort()).toEqual(['END', 'OK'])
+})
+
+test.each(['heard of', 'named'])(
+  'the founder of a shard is lost once that was %s',
+  async (when) => {
+    const cluster = await clusterOf(1, 7)
+    let founder: ServerProcess | undefined
+    for (let ms = 0; ms < 20_000 && !founder; ms++) {
+      if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.divide(2)
+      await cluster.pass(1)
+      const { plan } = leaderOf(cluster, 0)?.node?.machine.config.shard?.moves ?? {}
+      const isNamed = typeof plan?.groups[1] === 'string'
+      const isHeard = cluster.servers.some(({ server, shard }) => {
+        return shard === 0 && server?.shards?.gossip.views[1]
+      })
+      const isDue = when === 'named' ? isNamed : isHeard
+      if (isDue) founder = cluster.servers.find(({ node, shard }) => node && shard === 1)
+    }
+    founder?.retire()
+    if ((await divide(cluster, 2)) === 'done') return
+    // The plan has its name: then one shard again, and two once more.
+    expect(await divide(cluster, 1)).toBe('done')
+    expect(await divide(cluster, 2)).toBe('done')
+  },
+)
+
+test('reads of a connection never go back while its server changes shards', async () => {
+  const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 20_000 }, 1, 3, 9)
+  await cluster.pass(15_000)
+  await new Keys(cluster, 2_000).store(1_000)
+  const counters = ['count0', 'count1', 'count2']
+  const sets = counters.map((key) => `set ${key} 0 0 1\r\n0\r\n`).join('')
+  await cluster.ask(sets, undefined, 'STORED\r\n'.repeat(3))
+  const wrong: string[] = []
+  const stops = cluster.servers.flatMap((server) => {
+    return counters.map((key) => {
+      const talk = cluster.connect(server)
+      let [seen, rest] = [0, '']
+      return often(cluster, 5, () => {
+        const replies = (rest + talk.replies).split('END\r\n')
+        talk.replies = ''
+        rest = replies.pop() ?? ''
+        for (const reply of replies) {
+          const count = Number(reply.split('\r\n')[1] ?? Number.NaN)
+          if (!(count >= seen)) wrong.push(`${server.host.name}: ${key} is ${reply} after ${seen}`)
+          seen = count
+        }
+        talk.send(`get ${key}\r\n`)
+      })
+    })
+  })
+  const writer = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
+  const increments = counters.map((key) => `incr ${key} 1\r\n`).join('')
+  stops.push(often(cluster, 4, () => writer.send(increments)))
+  expect(await divide(cluster, 2)).toBe('done')
+  await cluster.pass(3_000)
+  for (const stop of stops) stop()
+  expect(wrong).toEqual([])
+})
+
+test('two shards become one, and the data takes long: clients hear no error', async () => {
+  const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 1_000 }, 1, 2, 6)
+  await cluster.pass(15_000)
+  await new Keys(cluster, 2_000).store(2_000)
+  const talks = cluster.servers.map((server) => cluster.connect(server))
+  let turn = 0
+  const stop = often(cluster, 50, () => {
+    const key = `key${turn++ % 2_000}`
+    for (const talk of talks) talk.send(`get ${key}\r\ntouch ${key} 0\r\n`)
+  })
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(10_000)
+  stop()
+  const lines = talks.flatMap(({ replies }) => replies.split('\r\n'))
+  const others = lines.filter((line) => !/^(VALUE |v+$|END$|TOUCHED$|$)/.test(line))
+  expect([...new Set(others)]).toEqual([])
+})

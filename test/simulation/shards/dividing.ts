@@ -1,0 +1,56 @@
+/** Changes the number of shards of a small cluster, and gives it keys that can be counted. */
+import { expect } from 'vitest'
+import type { ServerProcess } from '../cluster.ts'
+import type { SmallCluster } from '../small-cluster.ts'
+
+export function leaderOf({ servers }: SmallCluster, shard: number): ServerProcess | undefined {
+  return servers.find((each) => each.shard === shard && each.node?.raft.role === 'leader')
+}
+
+/** Asks for so many shards until they are there. @returns `done`, or why they are not. */
+export async function divide(
+  cluster: SmallCluster,
+  count: number,
+  seconds = 60,
+  meanwhile = () => {},
+): Promise<string> {
+  let why = ''
+  for (let tries = 0; tries < seconds * 10; tries++) {
+    const divided = leaderOf(cluster, 0)?.server?.gateway.divide(count)
+    if (divided?.isDone) return 'done'
+    why = divided?.why ?? 'no leader'
+    meanwhile()
+    await cluster.pass(100)
+  }
+  return why
+}
+
+export class Keys {
+  readonly #cluster: SmallCluster
+  readonly #keys: readonly string[]
+
+  constructor(cluster: SmallCluster, count: number) {
+    this.#cluster = cluster
+    this.#keys = Array.from({ length: count }, (_, at) => `key${at}`)
+  }
+
+  async store(bytes = 3): Promise<void> {
+    const value = 'v'.repeat(bytes)
+    for (let at = 0; at < this.#keys.length; at += 1_000) {
+      const some = this.#keys.slice(at, at + 1_000)
+      const sets = some.map((key) => `set ${key} 0 0 ${bytes}\r\n${value}\r\n`).join('')
+      const stored = 'STORED\r\n'.repeat(some.length)
+      const answer = await this.#cluster.ask(sets, leaderOf(this.#cluster, 0), stored)
+      expect(answer === stored).toBe(true)
+    }
+  }
+
+  /** How many are there; of some, and with values of so many bytes, if that is said. */
+  async count(isCounted = (_key: string) => true, bytes?: number): Promise<number> {
+    const server = leaderOf(this.#cluster, 0)
+    const keys = this.#keys.filter(isCounted)
+    const reply = await this.#cluster.ask(`get ${keys.join(' ')}\r\n`, server, 'END\r\n')
+    const found = [...reply.matchAll(/^VALUE \S+ 0 (\d+)/gm)]
+    return found.filter(([, length]) => bytes === undefined || Number(length) === bytes).length
+  }
+}
