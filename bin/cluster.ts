@@ -4,8 +4,9 @@ import type { Whom } from '../src/client/balancer-client.ts'
 import { type Login, withLogin } from '../src/client/login.ts'
 import type { Address, Disk, Io } from '../src/io/io.ts'
 import { printableMessage } from '../src/server/inspect/printable.ts'
-import { readAuthFile, warningAbout } from './auth-file.ts'
+import { firstLogin, readAuthFile } from './auth-file.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './run.ts'
+import { warningAbout } from './secret-file.ts'
 
 export interface Cluster {
   /** The load balancers to ask, or one server instead. */
@@ -53,5 +54,5 @@ export async function clusterOf(io: Io, flags: ClusterFlags): Promise<Cluster> {
 }
 
 export async function loginOf(disk: Disk, path: string | undefined): Promise<Login | null> {
-  return path === undefined ? null : (await readAuthFile(disk, path))[0]
+  return path === undefined ? null : firstLogin(await readAuthFile(disk, path), path)
 }

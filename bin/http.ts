@@ -1,6 +1,7 @@
 /** Puts the HTTP port together: for a server, and for a load balancer. */
-import type { Login } from '../src/client/login.ts'
+
 import { withLogin } from '../src/client/login.ts'
+import type { Call } from '../src/http/call.ts'
 import { type EventLog, eventRoute } from '../src/http/events.ts'
 import { type FrontOptions, HttpFront } from '../src/http/front.ts'
 import { answerReady, LIVE, ready, readyRoute, statusRoute } from '../src/http/health.ts'
@@ -49,8 +50,6 @@ interface Parts {
 
 export interface ServerParts extends Parts {
   readonly clientMemoryBytes: number | undefined
-  /** The login of this server's own questions to the others; null where none is needed. */
-  readonly login: Login | null
 }
 
 /** Serves HTTP beside a server. */
@@ -75,8 +74,8 @@ export async function withHttp(server: Server, parts: ServerParts) {
 /** The same for a load balancer, which has no keys and sends those who ask for one to a server. */
 export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { io, client, events } = parts
-  const status = sharedStatus({
-    ...{ asked: [reachable(client)], whom: 'load balancer', io, servers: io },
+  const status = sharedStatus(io, () => {
+    return { asked: [reachable(client)], whom: 'load balancer', io, servers: io }
   })
   const hosts = () => [
     ...(parts.flags.httpHost ?? []),
@@ -117,19 +116,19 @@ function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null
 
 /** What a server answers over HTTP, and to whom. */
 export function frontOf(server: Server, parts: ServerParts): FrontParts {
-  const { io, client, login, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
+  const { io, client, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
   const { gateway } = server
   const replies = new Map<number, number>()
-  const servers = withLogin(io, login)
-  const status = sharedStatus({ asked: [reachable(client)], whom: 'server', io: servers, servers })
+  const { users } = gateway
+  /** A server may know only hashes of passwords, so it asks the others as the user who has asked it. */
+  const clusterFor = ({ login }: Call): Cluster => {
+    const servers = withLogin(io, login)
+    return { asked: [reachable(client)], whom: 'server', io: servers, servers }
+  }
+  const status = sharedStatus(io, clusterFor)
   return {
     memoryBytes: clientMemoryBytes / 2,
-    login: gateway.needsAuth
-      ? {
-          isKnown: (user, password) => gateway.isKnown(user, password),
-          refused: (from) => gateway.refusedLogin(from),
-        }
-      : undefined,
+    login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
     origins: () => originsOf(server.registered),
@@ -146,7 +145,7 @@ export interface ServerRoutesOptions {
   readonly lists: () => ItemLists
   readonly io: Pick<Io, 'clock' | 'timers'>
   readonly unixMs: () => number
-  readonly status: () => Promise<unknown>
+  readonly status: (call: Call) => Promise<unknown>
   readonly events: EventLog
   readonly metrics: () => string
 }
@@ -187,14 +186,17 @@ async function listen(
 }
 
 /** Shared, so that nobody makes a server ask all others all the time. */
-function sharedStatus(cluster: Cluster): () => Promise<Overview> {
-  const observed = shared<Observation>({
-    clock: cluster.io.clock,
+function sharedStatus(
+  { clock }: Io,
+  clusterFor: (call: Call) => Cluster,
+): (call: Call) => Promise<Overview> {
+  const observed = shared<Observation, Call>({
+    clock,
     forMs: SHARED_MS,
     rememberedMs: SAMPLE_AGE_MS,
-    make: (before) => observe(cluster, before?.samples),
+    make: (before, call) => observe(clusterFor(call), before?.samples),
   })
-  return async () => overviewOf(await observed())
+  return async (call) => overviewOf(await observed(call))
 }
 
 /** Where this process reaches its own port. */

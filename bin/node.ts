@@ -110,7 +110,7 @@ export class StoreNode {
     server.httpPort = http.port
     const { gateway } = server
     const front = frontOf(server, {
-      ...{ io, logger, events: logger, client, flags: {}, login: null },
+      ...{ io, logger, events: logger, client, flags: {} },
       ...{ httpConnectionsMax: this.#options.httpConnectionsMax, clientMemoryBytes: undefined },
     })
     const keys = shardedKeyRoutes({

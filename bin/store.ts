@@ -12,7 +12,6 @@ import { BALANCER_CONNECTIONS_MAX, Balancer } from '../src/lb/lb.ts'
 import { SCRUB_INTERVAL_MS } from '../src/server/files/scrub.ts'
 import { SEGMENT_BYTES } from '../src/server/log/log-store.ts'
 import { CONNECTIONS_MAX, Server } from '../src/server/server.ts'
-import { readAuthFile, usersOf, warningAbout } from './auth-file.ts'
 import { backUp } from './backup.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf, warnAbout } from './cluster.ts'
 import { programOf, wordsOf } from './completion.ts'
@@ -20,6 +19,7 @@ import { completionScript, SHELLS, type Shell } from './completion-scripts.ts'
 import { changeConfig, printConfig, SETTING_NAMES, type SettingName } from './config.ts'
 import { explainData } from './data-errors.ts'
 import { createProgram, VERSION } from './environment.ts'
+import { watchUsers } from './guards.ts'
 import { type HttpFlags, withBalancerHttp, withHttp } from './http.ts'
 import { ESCAPES, type LogFlags, printKeystore, printLog } from './inspect.ts'
 import { LossyOutput } from './lossy-output.ts'
@@ -328,10 +328,7 @@ addHttpFlags(
       const directory = resolve(flags.data ?? `./data/srv-${cport}`)
       const logger = new EventLog(await createLogger(`srv-${cport}`, flags.verbose), io.clock)
       const { authFile, socket, socketMode } = flags
-      const users = authFile === undefined ? null : await readAuthFile(io.disk, authFile)
-      // `store up` has said it for all of its members.
-      const warning = authFile === undefined || process.send ? null : warningAbout(authFile)
-      if (warning !== null) logger.warn({ authFile }, warning)
+      const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
       const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
       const stop = () => process.kill(process.pid, 'SIGTERM')
       const { server } = await runUntilStopped(directory, async () => {
@@ -359,7 +356,7 @@ addHttpFlags(
           connectionsMax,
           idleTimeoutMs: flags.idleTimeout * 1000,
           ...(flags.clientMemory === undefined ? {} : { clientMemoryBytes: flags.clientMemory }),
-          ...(users ? { users: usersOf(users) } : {}),
+          users,
           ...(flags.enableShutdown ? { onShutdown: stop } : {}),
           onLeave: () => {
             logger.info(
@@ -375,7 +372,6 @@ addHttpFlags(
           ...{
             httpConnectionsMax,
             clientMemoryBytes: flags.clientMemory,
-            login: users?.[0] ?? null,
           },
         })
       })

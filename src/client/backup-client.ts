@@ -1,6 +1,8 @@
 /** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
+
 import type { Address, Io, Timer } from '../io/io.ts'
-import { LoginError } from './login.ts'
+import { DENIED } from '../protocol/replies.ts'
+import { deniedBy, LoginError } from './login.ts'
 
 /** How long to connect and log in: as long as other requests to a server may take. */
 const CONNECT_MS = 3_000
@@ -56,6 +58,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
         return
       }
       const line = bytes.toString('latin1', 0, lineEnd)
+      if (line.startsWith(DENIED)) return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
       if (length === undefined) {
         return fail(line === 'ERROR' ? 'it makes no backups' : line.replace(/^SERVER_ERROR /, ''))

@@ -3,8 +3,10 @@
  *
  * Each question has a TCP connection of its own.
  */
+
 import type { Address, Io } from '../io/io.ts'
-import { LoginError } from './login.ts'
+import { DENIED } from '../protocol/replies.ts'
+import { deniedBy, LoginError } from './login.ts'
 
 /** Whom to ask. Servers answer the same questions, on their port for clients. */
 export type Whom = 'load balancer' | 'server'
@@ -62,6 +64,7 @@ export function ask(
         }
         if (text.startsWith('ERROR ')) return fail(`${where} answered ${lines[0]}`)
         finish()
+        if (text.startsWith(DENIED)) return reject(deniedBy(where, lines[0] ?? ''))
         resolve(lines.slice(0, end))
       },
       onEnd: () => fail(`${where} closed the connection without an answer: ${isPort}`),

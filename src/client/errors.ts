@@ -20,6 +20,8 @@ export const ERROR_CODES = {
   unreachable: true,
   /** A server refused this client's login, or requires one. */
   login: true,
+  /** This client's user has no right to the call, or to its key. */
+  denied: true,
   /** Other clients changed the item during each attempt of `update`. */
   conflict: true,
   /** The client was closed before the call. */

@@ -3,6 +3,7 @@
  *
  * Pure. docs/PROTOCOL.md has the lines, docs/ERRORS.md the codes.
  */
+import { DENIED } from '../protocol/replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type Request, shownKey } from './requests.ts'
 
@@ -51,6 +52,7 @@ const MEANINGS: readonly (readonly [
     'store a decimal number below 2^64 first',
   ],
   ['CLIENT_ERROR unauthenticated', 'login', false, 'give a login'],
+  [DENIED, 'denied', false, 'log in as another user, or change --auth-file of the servers'],
   ['CLIENT_ERROR', 'invalid', false, 'change the call'],
 ]
 

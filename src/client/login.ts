@@ -10,7 +10,9 @@
  * sends `version`. Otherwise the value of a `set` could be taken for a login, and the reply STORED
  * would not mean that it was stored.
  */
+
 import type { Io, Stream, StreamHandler } from '../io/io.ts'
+import { textOf } from '../protocol/latin1.ts'
 
 export interface Login {
   /** The name; it has no space. */
@@ -30,6 +32,12 @@ export class LoginError extends Error {
     super(message)
     this.isFinal = isFinal
   }
+}
+
+/** @param line By which a server has said that the user has no right to a request. */
+export function deniedBy(server: string, line: string): LoginError {
+  const why = textOf(line).replace('CLIENT_ERROR ', '')
+  return new LoginError(`${server}: ${why}: check --auth-file`, true)
 }
 
 const REPLY_BYTES_MAX = 1_024

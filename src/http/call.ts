@@ -1,5 +1,9 @@
 /** One HTTP request and its reply. */
+
+import type { User } from '../guards/rights.ts'
+import type { Credentials } from '../guards/users.ts'
 import { type HttpRequest, type HttpResponse, STALLED_MS } from '../io/http.ts'
+import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
 import { type Budget, Share } from './budget.ts'
 import { type Failure, statusOf } from './failures.ts'
@@ -33,6 +37,10 @@ export class Call {
   /** What stands in the path in the place of the route's parameter, one character for each byte. */
   readonly parameter: string
   readonly query: URLSearchParams
+  /** Who asks; null where nobody has to log in. */
+  user: User | null = null
+  /** What that user has logged in with, as latin1 text. */
+  credentials: Credentials | null = null
   readonly #common: Headers
   readonly #budgets: Budgets
   readonly #isLast: () => boolean
@@ -60,6 +68,22 @@ export class Call {
     this.#budgets = of.budgets
     this.#isLast = of.isLast
     this.#isAwaitingContinue = request.headers.expect !== undefined
+  }
+
+  /** The credentials as the library takes them, to ask other servers in that user's name. */
+  get login(): Credentials | null {
+    const { credentials } = this
+    return credentials && { user: textOf(credentials.user), password: textOf(credentials.password) }
+  }
+
+  /** Whether it came over TLS. */
+  get scheme(): 'http' | 'https' {
+    return 'encrypted' in this.request.socket ? 'https' : 'http'
+  }
+
+  /** Answers that the user has no right to this. @param why As latin1 text. */
+  deny(why: string): void {
+    this.fail('denied', textOf(why))
   }
 
   header(name: string): string | undefined {

@@ -6,6 +6,7 @@ const STATUSES = {
   invalid: 400,
   login: 401,
   forbidden: 403,
+  denied: 403,
   notFound: 404,
   method: 405,
   slow: 408,

@@ -8,6 +8,7 @@
  * hosts that this server is known by are served, which keeps out pages whose own name leads here, and
  * requests from other origins only where those are servers of the same cluster.
  */
+
 import {
   type BrokenHow,
   type HttpListener,
@@ -19,6 +20,7 @@ import {
 } from '../io/http.ts'
 import type { Address, Timers } from '../io/io.ts'
 import { ClientState } from '../server/requests/writes.ts'
+import { admit, type Login } from './admit.ts'
 import { Budget } from './budget.ts'
 import { type Budgets, Call, type Headers } from './call.ts'
 import { type Failure, statusOf } from './failures.ts'
@@ -34,8 +36,6 @@ const BEGUN_MAX = 16
 /** How long a stop waits for requests that are under way, and how often it looks. */
 const DRAIN_MS = 1_000
 const DRAIN_STEP_MS = 50
-/** A wrong password is answered so late. */
-const REFUSAL_MS = 300
 /** For browsers: what is served is data, whatever it looks like. */
 const COMMON: Headers = ['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store']
 const ALLOWED_HEADERS = 'Authorization, Content-Type, If-Match, If-None-Match, Raftcached-Flags'
@@ -63,11 +63,6 @@ export interface FrontOptions {
   readonly replies?: Map<number, number>
   /** Absent: everybody may ask. */
   readonly login?: Login | undefined
-}
-
-export interface Login {
-  isKnown(user: string, password: string): boolean
-  refused(from: Address): void
 }
 
 interface Exchange {
@@ -271,15 +266,8 @@ export class HttpFront {
     const strange = strangeParameter(found.route, query)
     if (strange !== undefined) return fail('invalid', `there is no parameter ${strange} here`)
     const { login, timers } = this.#options
-    const isLoggedIn = !login || isUser(login, request.headers.authorization)
-    if (isLoggedIn || found.route.isOpen) return found.route.handle(make())
-    const ask = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UTF-8"']
-    if (request.headers.authorization === undefined) {
-      return fail('login', 'a user of the --auth-file is needed', ask)
-    }
-    const { remoteAddress: host = '', remotePort: port = 0 } = request.socket
-    login.refused({ host, port })
-    timers.after(REFUSAL_MS, () => fail('login', 'wrong user or password', ask))
+    if (!login || found.route.isOpen) return found.route.handle(make())
+    admit(make(), found.route, login, timers)
   }
 
   #count(status: number): void {
@@ -356,12 +344,4 @@ function allowing(origin: string): Headers {
 function hostOf(header: string): string {
   const bracketed = /^\[([^\]]*)\]/.exec(header)
   return bracketed?.[1] ?? header.replace(/:\d*$/, '').toLowerCase()
-}
-
-function isUser(login: Login, authorization: string | undefined): boolean {
-  const [, encoded] = /^basic ([A-Za-z0-9+/=]+)$/i.exec(authorization ?? '') ?? []
-  if (encoded === undefined) return false
-  const text = Buffer.from(encoded, 'base64').toString('latin1')
-  const colon = text.indexOf(':')
-  return colon !== -1 && login.isKnown(text.slice(0, colon), text.slice(colon + 1))
 }

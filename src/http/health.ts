@@ -32,12 +32,12 @@ export function answerReady(call: Call, why: string | null): void {
 }
 
 /** @param observe Returns what `store status --json` prints. */
-export function statusRoute(observe: () => Promise<unknown>): Route {
+export function statusRoute(observe: (call: Call) => Promise<unknown>): Route {
   return {
     method: 'GET',
     path: '/v1/status',
     handle: (call) => {
-      observe().then(
+      observe(call).then(
         (status) => call.json(status),
         (error) => call.fail('notRead', error instanceof Error ? error.message : String(error)),
       )

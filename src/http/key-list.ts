@@ -92,12 +92,19 @@ function takePart(
   const { clock, timers } = options
   const { prefix, limit, lines } = page
   if (typeof part === 'string') return call.fail('notRead', part)
+  const own = call.user?.prefix ?? ''
+  let lastOwn: string | null = null
   for (const [key, item] of part.items) {
+    if (!key.startsWith(own)) continue
+    lastOwn = key
     if (!key.startsWith(prefix)) continue
     lines.push(page.isText ? encodePath(key) : describe(key, item, lists))
     if (lines.length === limit) return answer(call, page, key)
   }
-  if (part.last === null || clock.monotonicMs() > page.untilMs) return answer(call, page, part.last)
+  if (part.last === null) return answer(call, page, null)
+  // The cursor shows a key, so it has to be one that this user may see.
+  const cursor = own === '' ? part.last : lastOwn
+  if (cursor !== null && clock.monotonicMs() > page.untilMs) return answer(call, page, cursor)
   timers.after(REST_MS, () => goOn(call, page, part.last, options))
 }
 

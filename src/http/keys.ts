@@ -1,4 +1,5 @@
 /** The routes under `/v1/keys/`: what clients do with a key. */
+import { whyNotOwn } from '../guards/rights.ts'
 import { httpDate } from '../io/http.ts'
 import {
   canonicalLine,
@@ -42,6 +43,8 @@ export function keyRoutes(options: KeysOptions): Route[] {
   const keys = new Keys(options)
   const path = KEY_PATH
   const withKey = (handle: (call: Call) => void) => (call: Call) => {
+    const why = call.user && whyNotOwn(call.user, call.parameter)
+    if (why) return call.deny(why)
     if (fitsCommand(call.parameter)) return handle(call)
     const most = needsBase64(call.parameter) ? '186, as this one has a blank or a line end' : '250'
     call.fail('invalid', `a key has up to ${most} bytes`)
@@ -62,7 +65,7 @@ export function redirects(origin: () => string | null): Route[] {
   const handle = (call: Call) => {
     const to = origin()
     if (to === null) return call.fail('notRead', 'no server is known that answers HTTP')
-    call.reply(307, ['Location', `http://${to}${call.request.url}`])
+    call.reply(307, ['Location', `${call.scheme}://${to}${call.request.url}`])
   }
   const routes = METHODS.map((method) => ({ method, path: KEY_PATH, handle }))
   return [...routes, { method: 'GET', path: KEY_LIST_PATH, handle }]

@@ -1,4 +1,5 @@
 /** Finds the route for a path. Pure. */
+import type { Right } from '../guards/rights.ts'
 import type { Call } from './call.ts'
 
 export interface Route {
@@ -10,6 +11,8 @@ export interface Route {
   readonly query?: readonly string[]
   /** Whether it needs no login. */
   readonly isOpen?: boolean
+  /** The right that a user needs for it. Absent: `read` for a `GET`, and `write` for others. */
+  readonly needs?: Right
   readonly handle: (call: Call) => void
 }
 

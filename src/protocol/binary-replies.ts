@@ -3,13 +3,15 @@
  *
  * What the text protocol would answer in a line becomes a status here, with a sentence for people.
  * The first statuses are memcached's. It has none for what can happen in a replicated store, so these
- * two have the numbers that other servers of this protocol use: 0x86 says that the request certainly
- * had no effect, and 0x84 that it may have had one.
+ * have the numbers that other servers of this protocol use: 0x86 says that the request certainly
+ * had no effect, 0x84 that it may have had one, and 0x24 that the user has no right to it.
  *
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
+
 import { KEY_BYTES_MAX } from './bounds.ts'
 import { type CasUnique, highWordOf, lowWordOf, parseCas } from './cas-unique.ts'
+import { DENIED } from './replies.ts'
 
 export const HEADER_BYTES = 24
 /** What stands before the value of a get: the item's flags. */
@@ -26,6 +28,7 @@ export const STATUS = {
   notStored: 5,
   notNumeric: 6,
   notAuthenticated: 0x20,
+  denied: 0x24,
   unknownCommand: 0x81,
   outOfMemory: 0x82,
   outcomeUnknown: 0x84,
@@ -250,6 +253,7 @@ function failureOf(opcode: number, line: string): readonly [Status, string] {
       return opcode === OPCODE.replace ? NOT_FOUND : [STATUS.notStored, 'Not stored.']
   }
   const [, kind, why = line] = /^(CLIENT|SERVER)_ERROR (.*)/.exec(line) ?? []
+  if (line.startsWith(DENIED)) return [STATUS.denied, why]
   if (kind !== 'SERVER') {
     const isNumeric = !why.startsWith('cannot increment')
     if (isNumeric) return [STATUS.invalid, why]

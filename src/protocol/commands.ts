@@ -48,7 +48,15 @@ import {
   canonicalUint64,
 } from './numbers.ts'
 import { PlainCommand } from './plain-commands.ts'
-import { isOnceAt, isOpen, OPEN, onceOf, shardToOpenIn } from './session-lines.ts'
+import {
+  isOnceAt,
+  isOnceLine,
+  isOpen,
+  OPEN,
+  ownerIn,
+  readOnce,
+  shardToOpenIn,
+} from './session-lines.ts'
 import { FIRST_PROTOCOL, SINCE } from './versions.ts'
 
 const LF = 10
@@ -218,8 +226,9 @@ const plain = new PlainCommand()
  * The version of the protocol that all members must speak before this command may be in the log.
  */
 export function protocolFor(command: Buffer): number {
+  if (isOpen(command) && ownerIn(command)) return SINCE.owners
   if (isOpen(command)) return shardToOpenIn(command) ? SINCE.shards : SINCE.sessions
-  if (isOnceAt(command, 0)) return SINCE.sessions
+  if (isOnceAt(command, 0)) return readOnce(command, 0).owner ? SINCE.owners : SINCE.sessions
   if (plain.readFirst(command, 0, command.length)) return FIRST_PROTOCOL
   const lineEnd = command.indexOf('\r\n')
   const words = command.toString('latin1', 0, lineEnd).split(' ')
@@ -239,7 +248,7 @@ export function isCanonical(bytes: Buffer): boolean {
   if (isOnceAt(bytes, 0)) {
     const numbered = bytes.subarray(lineEnd + 2)
     if (isOpen(numbered) || isOnceAt(numbered, 0)) return false
-    return onceOf(bytes.toString('latin1', 0, lineEnd)) !== null && isCanonical(numbered)
+    return isOnceLine(bytes.toString('latin1', 0, lineEnd)) && isCanonical(numbered)
   }
   const words = bytes.toString('latin1', 0, lineEnd).split(' ')
   const [verb = '', key = '', ...rest] = words

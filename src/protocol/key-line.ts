@@ -27,6 +27,20 @@ export class KeyLine {
     }
     return keys
   }
+
+  /** @returns the first of the keys left that does not begin with this prefix, if there is any. */
+  firstWithout(prefix: string): string[] {
+    if (prefix === '') return []
+    const bytes = this.#bytes
+    for (let at = this.#at; at < bytes.length; at++) {
+      if (bytes[at] === SPACE) continue
+      let same = 0
+      while (same < prefix.length && bytes[at + same] === prefix.charCodeAt(same)) same++
+      if (same < prefix.length) return new KeyLine(bytes.subarray(at)).take(1)
+      while (at < bytes.length && bytes[at] !== SPACE) at++
+    }
+    return []
+  }
 }
 
 /** Whether these bytes are keys with blanks between them: at least one, and none too long. */

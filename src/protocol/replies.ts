@@ -36,3 +36,6 @@ export interface ItemReply {
   /** Only there for a get. */
   readonly value?: Buffer | undefined
 }
+
+/** With the reason behind it: the user has no right to this request, and it had no effect. */
+export const DENIED = 'CLIENT_ERROR access denied'

@@ -163,7 +163,7 @@ export function parseLine(words: readonly string[]): Request | null {
       return parseWrite(words)
     case 'session': {
       const command = canonicalLine('open', 'client', ...words.slice(1))
-      const isValid = shardToOpenIn(command) !== undefined
+      const isValid = shardToOpenIn(command) !== undefined && !words.includes('of')
       return isValid ? { kind: 'write', command, noreply: false } : answer(FORMAT_ERROR)
     }
     case 'get-servers':

@@ -15,6 +15,9 @@
  *     open client <shard> <shards>\r\n          opens one in a cluster of several shards
  *     once <session> <number> <heard>\r\n       the next command is the one that has this number
  *
+ * For a user who has only some keys, servers end these lines with ` of <owner>`, a number that stands for
+ * that user. Such a `once` counts only in a session that was opened with the same number.
+ *
  * A session belongs to one shard, and its id ends with that shard's number. So no two shards have
  * sessions with the same id, and a number that comes to the wrong shard is never taken for another one.
  */
@@ -28,6 +31,7 @@ const ZERO = 48
 const NINE = 57
 const SPACE = 32
 const CR = 13
+const DAMAGED = 'a line about a session is damaged'
 
 export const OPEN = Buffer.from('open\r\n')
 export const VOID = Buffer.from('void\r\n')
@@ -69,7 +73,7 @@ export function shardOfSession(id: number): number {
   return id % IDS_PER_SHARD
 }
 
-const OPEN_CLIENT_LINE = /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d))?\r\n$/
+const OPEN_CLIENT_LINE = /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d))?(?: of [1-9]\d{0,14})?\r\n$/
 
 /**
  * Reads which shard a client's session is to be opened in.
@@ -89,6 +93,26 @@ export interface Once {
   readonly session: number
   readonly number: number
   readonly heard: number
+  /** Absent for a user who may write every key. */
+  readonly owner?: number
+}
+
+const OWNER = / of ([1-9]\d{0,14})$/
+
+/** @param line One that opens a client's session, or has a client's number. */
+export function withOwner(line: Buffer, owner: number): Buffer {
+  return Buffer.from(`${line.toString('latin1', 0, line.length - 2)} of ${owner}\r\n`)
+}
+
+/** The owner that the first line names, which is one of those; undefined if it names none. */
+export function ownerIn(bytes: Buffer): number | undefined {
+  const [, owner] = OWNER.exec(bytes.toString('latin1', 0, bytes.indexOf(CR))) ?? []
+  return owner === undefined ? undefined : Number(owner)
+}
+
+/** Whether the log may have this line before a command. @param line Without its end. */
+export function isOnceLine(line: string): boolean {
+  return ONCE_LINE.test(line.replace(OWNER, ''))
 }
 
 const ONCE_LINE = /^once( (0|[1-9]\d{0,15})){3}$/
@@ -115,7 +139,11 @@ export function withoutNumber(command: Buffer): Buffer {
 /** Reads the line that begins at `start`. @throws Error if it is none. */
 export function readOnce(bytes: Buffer, start: number): Once & { readonly end: number } {
   const [[session, number, heard], end] = readNumbers(bytes, start + 4, 3)
-  return { session, number, heard, end } as Once & { readonly end: number }
+  const once = { session, number, heard, end } as Once & { readonly end: number }
+  if (bytes[end - 2] === CR) return once
+  const owner = ownerIn(bytes.subarray(start))
+  if (owner === undefined) throw new Error(DAMAGED)
+  return { ...once, owner, end: bytes.indexOf(CR, start) + 2 }
 }
 
 /** Whether this is a line of the log that only servers write: a run begins, or a command is void. */
@@ -130,21 +158,21 @@ export function runLine({ session, run, heard, count }: Run): string {
 /** Reads the line that begins at `start`. @throws Error if it is none. */
 export function readRun(bytes: Buffer, start: number): Run & { readonly end: number } {
   const [[session, run, heard, count], end] = readNumbers(bytes, start + 2, 4)
+  if (bytes[end - 2] !== CR) throw new Error(DAMAGED)
   return { session, run, heard, count, end } as Run & { readonly end: number }
 }
 
-/** Reads the rest of a line: so many numbers, each with a space before it. */
+/** Reads so many numbers, each with a space before it, and where the line ends if they are its last. */
 function readNumbers(bytes: Buffer, start: number, count: number): [number[], end: number] {
   const numbers: number[] = []
   let at = start
   while (numbers.length < count) {
-    if (bytes[at++] !== SPACE) throw new Error('a line about a session is damaged')
+    if (bytes[at++] !== SPACE) throw new Error(DAMAGED)
     let value = 0
     for (let byte = bytes[at] ?? 0; byte >= ZERO && byte <= NINE; byte = bytes[++at] ?? 0) {
       value = 10 * value + byte - ZERO
     }
     numbers.push(value)
   }
-  if (bytes[at] !== CR) throw new Error('a line about a session is damaged')
   return [numbers, at + 2]
 }

@@ -40,4 +40,6 @@ export const SINCE = {
   shards: 9,
   /** The option `replaced` of canonical commands. */
   replaced: 9,
+  /** Sessions of clients that belong to one user. */
+  owners: 9,
 } as const

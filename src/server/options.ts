@@ -1,4 +1,5 @@
 /** What a server is started with. */
+import type { Users } from '../guards/users.ts'
 import type { Address, Io, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
@@ -43,8 +44,8 @@ export interface ServerOptions {
   readonly idleTimeoutMs?: number
   /** How much memory unfinished requests and replies of all clients may take together. */
   readonly clientMemoryBytes?: number
-  /** The users of this server, and their passwords. Absent: everybody may use it. */
-  readonly users?: ReadonlyMap<string, string>
+  /** The users of this server. Absent: everybody may use it. */
+  readonly users?: Users | undefined
   /** How a person confirms that the directory was moved. Absent: `store moved DIR`. */
   readonly moveCommand?: string
   /** Called when a client asks this process to end. Absent: no client may. */

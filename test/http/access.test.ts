@@ -1,7 +1,7 @@
 /** Who may ask over HTTP: by which name, from which page, and with which login. */
 import type { OutgoingHttpHeaders } from 'node:http'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { usersOf } from '../../bin/auth-file.ts'
+import { usersOf } from '../guards/users.ts'
 import { ask, expectSoon, Served } from './served.ts'
 
 const KEY = '/v1/keys/k'
@@ -101,14 +101,14 @@ describe('names and origins', () => {
 })
 
 describe('a login', () => {
-  const users = usersOf([{ user: 'anna', password: 'käse: 2 kg' }])
+  const users = usersOf('anna:käse: 2 kg')
   const refused: string[] = []
   let served: Served
 
   beforeAll(async () => {
     served = await Served.start({
       login: {
-        isKnown: (user, password) => users.get(user) === password,
+        users,
         refused: ({ host }) => void refused.push(host),
       },
     })

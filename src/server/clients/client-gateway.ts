@@ -2,6 +2,7 @@
  * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
+import type { Users } from '../../guards/users.ts'
 import type { Address, Io, SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands.ts'
@@ -16,7 +17,7 @@ import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
-import type { ItemLists } from './dump-reply.ts'
+import { type ItemLists, listsWithin } from './dump-reply.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -38,7 +39,7 @@ export interface ClientGatewayOptions {
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   /** Absent: everybody may use this server. */
-  readonly users: ReadonlyMap<string, string> | undefined
+  readonly users: Users | undefined
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
@@ -221,8 +222,8 @@ export class ClientGateway implements ClientStore {
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
-  statsReply(words: readonly string[]): string | PartsOfReply {
-    return statsReply(words, this.stats, this.#facts())
+  statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
+    return statsReply(words, this.stats, this.#facts(prefix))
   }
 
   get #readMode(): ReadMode {
@@ -289,16 +290,15 @@ export class ClientGateway implements ClientStore {
     return this.#options.users !== undefined
   }
 
-  isKnown(user: string, password: string): boolean {
-    const expected = this.#options.users?.get(user)
-    return expected !== undefined && isSame(expected, password)
+  get users(): Users | null {
+    return this.#options.users ?? null
   }
 
   refusedLogin(from: Address): void {
     this.#refusedLogins.add(from)
   }
 
-  #facts(): ServerFacts {
+  #facts(prefix: string): ServerFacts {
     const { io, client, socket, connectionsMax, idleTimeoutMs } = this.#options
     const nowMs = io.clock.monotonicMs()
     const { user, system } = io.process.cpuMs()
@@ -312,7 +312,7 @@ export class ClientGateway implements ClientStore {
       wallMs: io.clock.wallMs(),
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
-      ...this.lists,
+      ...listsWithin(prefix, this.lists),
       logSyncCount: this.node?.logSyncCount ?? 0,
       disk: this.node?.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
@@ -393,13 +393,4 @@ export class ClientGateway implements ClientStore {
     let timer = io.timers.after(requestTimeoutMs, giveUp)
     this.#early.add(tryNow)
   }
-}
-
-/** Takes equally long wherever the two differ, so that no password can be found step by step. */
-function isSame(expected: string, given: string): boolean {
-  let difference = expected.length ^ given.length
-  for (let at = 0; at < given.length; at++) {
-    difference |= given.charCodeAt(at) ^ expected.charCodeAt(at % expected.length)
-  }
-  return difference === 0
 }

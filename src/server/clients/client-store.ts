@@ -1,4 +1,5 @@
 /** The interface through which clients' connections use the server (`NodeStore` implements it). */
+import type { Users } from '../../guards/users.ts'
 import type { Address } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands.ts'
 import type { FoundItem, Item, StoredItem } from '../keystore/arena.ts'
@@ -57,17 +58,20 @@ export interface ClientStore {
   find(key: string, nowS: number): FoundItem | null
   /** What a get with these options would answer and change, if `item` is what the key has now. */
   preview(item: Item | undefined, options: Options): GetResult
-  /** The reply to `stats` and these words; a long one in parts. */
-  statsReply(words: readonly string[]): string | PartsOfReply
+  /**
+   * The reply to `stats` and these words; a long one in parts.
+   * @param prefix Lists have only the keys that begin with it.
+   */
+  statsReply(words: readonly string[], prefix?: string): string | PartsOfReply
   /** Only `stats settings` shows this level; it does not change what is logged. */
   setVerbosity(level: number): void
   setMemoryLimit(bytes: number): void
   readonly mayShutDown: boolean
   /** Ends this process. */
   shutDown(): void
-  /** Whether clients have to say who they are. */
+  /** Whether clients have to say who they are: one of the `users`. */
   readonly needsAuth: boolean
-  isKnown(user: string, password: string): boolean
+  readonly users: Users | null
   /** Somebody at this address gave a wrong password, or the name of no user. */
   refusedLogin(from: Address): void
   /** Lines about the cluster, the last one `end`. */

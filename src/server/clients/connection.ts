@@ -36,6 +36,7 @@ import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { readerOf } from '../requests/reads.ts'
 import { ClientState, waiterOf } from '../requests/writes.ts'
+import { Access } from './access.ts'
 import { answerAtOnce } from './answers.ts'
 import { BackupReply } from './backup.ts'
 import type { ClientStore } from './client-store.ts'
@@ -73,6 +74,7 @@ const REFUSALS_MAX = 5
 const REFUSAL = answer('CLIENT_ERROR authentication failure')
 /** What a client that speaks binary gets instead. */
 const WRONG = 'Auth failure.'
+const TOO_MANY_LOGINS = 'SERVER_ERROR too many passwords wait to be checked: try again'
 const LOWER_G = 103
 const NO_BYTES = Buffer.alloc(0)
 /** Of a write that was not applied. */
@@ -138,6 +140,8 @@ export class Connection implements StreamHandler {
   #decoder: RequestDecoder | BinaryDecoder
   /** The same decoder if the client speaks text: it has short ways for most requests. */
   #text: RequestDecoder | null
+  /** null where nobody has to log in. */
+  readonly #access: Access | null
   #onDrained: (() => void) | null = null
   /** When the client last sent something or waited for an answer. */
   #activeMs = 0 // a number from the start: V8 then stores later fractions in place
@@ -216,6 +220,7 @@ export class Connection implements StreamHandler {
     this.#onClosed = onClosed
     this.#activeMs = clock.monotonicMs()
     this.#taken = { bytes: 0, atMs: this.#activeMs }
+    this.#access = store.users && new Access(store.users, () => this.#goOnAsUser())
     this.#text = new RequestDecoder(store)
     this.#text.needsAuth = store.needsAuth
     this.#decoder = this.#text
@@ -228,7 +233,7 @@ export class Connection implements StreamHandler {
     if (this.#onDrained) return
     this.#activeMs = this.#clock.monotonicMs()
     this.#store.stats.bytesRead += chunk.length
-    if (this.#takeSets(chunk) || this.#takeGet(chunk)) return
+    if (this.#hasAllKeys && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
     this.#isTaking = true
     this.#decoder.push(chunk)
     this.#takeRequests()
@@ -276,8 +281,8 @@ export class Connection implements StreamHandler {
   }
 
   /**
-   * To be called now and then. Disconnects a client that does not take its replies, or has sent
-   * nothing for a long time.
+   * To be called now and then. Disconnects a client that does not take its replies, has sent
+   * nothing for a long time, or whose login does not count any more.
    * @param idleMaxMs How long a client may send nothing; 0 for any time.
    */
   check(nowMs: number, idleMaxMs: number): void {
@@ -290,7 +295,7 @@ export class Connection implements StreamHandler {
     if (this.#firstSlot || bufferedBytes > 0 || this.#backup) this.#activeMs = nowMs
     const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
     if (isIdle) this.#store.stats.add('idle_kicks')
-    if (isIdle || this.#isStuck(nowMs)) return this.destroy()
+    if (isIdle || this.#isStuck(nowMs) || this.#access?.isRevoked) return this.destroy()
     if (this.#replies.isAny) this.#countMemory()
     this.#requests.check()
     this.#replies.check()
@@ -330,7 +335,7 @@ export class Connection implements StreamHandler {
     if (this.#store.isDivided) this.#store.putAway()
     let isAllTaken = false
     while (!this.#isClosed && this.#hasRoom()) {
-      const request = this.#held ?? this.#decoder.next(SETS_MAX)
+      const request = this.#held ?? this.#nextRequest()
       if (!request) {
         isAllTaken = true
         break
@@ -358,8 +363,29 @@ export class Connection implements StreamHandler {
     }
   }
 
+  /** Its user's rights count as they are now, also if it has to wait for those before it. */
+  #nextRequest(): Request | null {
+    const request = this.#decoder.next(this.#hasAllKeys ? SETS_MAX : 1)
+    return request && this.#access ? this.#access.permit(request, this.#store.stats) : request
+  }
+
+  get #hasAllKeys(): boolean {
+    return this.#access === null || this.#access.hasAllKeys
+  }
+
+  /** Whether it is being found out who the client is. No request is taken meanwhile. */
+  get #isUnknown(): boolean {
+    return this.#access !== null && !this.#access.isKnown
+  }
+
+  #goOnAsUser(): void {
+    this.#takeRequests()
+    this.#scheduleFlush()
+  }
+
   #hasRoom(): boolean {
     return (
+      !this.#isUnknown &&
       this.#backup === null &&
       this.#countInFlight < IN_FLIGHT_MAX &&
       this.#bytesInFlight < IN_FLIGHT_BYTES_MAX &&
@@ -484,7 +510,7 @@ export class Connection implements StreamHandler {
   }
 
   #answerStats(words: readonly string[], packet: Packet | undefined): void {
-    const reply = this.#store.statsReply(words)
+    const reply = this.#store.statsReply(words, this.#access?.prefix)
     if (typeof reply === 'string') return this.#answer(packet ? statsPackets(packet, reply) : reply)
     const slot = new Slot(0)
     this.#push(slot)
@@ -516,13 +542,18 @@ export class Connection implements StreamHandler {
       })
   }
 
-  #authenticate({ user, password, packet }: Login): void {
-    const { stats } = this.#store
-    const isKnown = this.#store.isKnown(user, password)
-    stats.add('auth_cmds')
-    if (!isKnown) return this.#refuseLogin(packet)
-    this.#decoder.needsAuth = false
-    this.#answer(packet ? successPacket(packet, 'Authenticated') : STORED_REPLY)
+  #authenticate(login: Login): void {
+    const { packet } = login
+    this.#store.stats.add('auth_cmds')
+    this.#access?.logIn(login, (verdict) => {
+      if (verdict === 'wrong') return this.#refuseLogin(packet)
+      if (verdict === 'busy') {
+        this.#answer(failureFor(packet, `${TOO_MANY_LOGINS}\r\n`))
+        return this.#take(this.#decoder.close())
+      }
+      this.#decoder.needsAuth = false
+      this.#answer(packet ? successPacket(packet, 'Authenticated') : STORED_REPLY)
+    })
   }
 
   /** Answers a wrong password, late: so few can be tried. The requests behind it wait. */
@@ -1116,7 +1147,7 @@ export class Connection implements StreamHandler {
     this.#goOnWithLongReply()
     this.#makeReads()
     if (this.#isPaused || !this.#hasRoom()) this.#takeRequests() // otherwise all input is taken
-    if (this.#isEnded && !this.#firstSlot && !this.#held && !this.#backup) {
+    if (this.#isEnded && !this.#firstSlot && !this.#held && !this.#backup && !this.#isUnknown) {
       endStream(this.#stream, this.#timers)
       if (this.#stream.bufferedBytes === 0) this.#onDrained?.() // otherwise `onClose` calls it
     }

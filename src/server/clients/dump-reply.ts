@@ -44,6 +44,26 @@ export interface ItemLists {
   readonly logTimeAheadMs: number
 }
 
+/** The same lists with only the keys that begin with this prefix. */
+export function listsWithin(prefix: string, lists: ItemLists): ItemLists {
+  if (prefix === '') return lists
+  const { ofAllShards } = lists
+  const within = <T extends ListedPart>(part: T): T => {
+    return { ...part, items: part.items.filter(([key]) => key.startsWith(prefix)) }
+  }
+  return {
+    logTimeAheadMs: lists.logTimeAheadMs,
+    itemsAfter(key, looksMax) {
+      const part = lists.itemsAfter(key, looksMax)
+      return part && within(part)
+    },
+    ...(ofAllShards && {
+      ofAllShards: (what: ListQuestion, done: OnListed) =>
+        ofAllShards(what, (part) => done(typeof part === 'string' ? part : within(part))),
+    }),
+  }
+}
+
 /**
  * @param kind `metadump` describes each item, `mgdump` has the line that asks for it.
  * @param classes Slab classes with commas between them, `all` or `hash`.

@@ -8,7 +8,9 @@
  *
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */
+
 import { type Address, describeRemote, type SocketFile } from '../../io/io.ts'
+import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/requests.ts'
 import type { ReadMode } from '../../protocol/status.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
@@ -92,7 +94,7 @@ export function statsReply(
   if (word === undefined) return list(general(stats, facts))
   if (word === DUMPS.metadump) return dumpReply('metadump', argument, facts)
   if (word === DUMPS.mgdump) return dumpReply('mgdump', argument, facts)
-  switch (SUBCOMMANDS.find((subcommand) => subcommand.startsWith(word))) {
+  switch (subcommandOf(word)) {
     case 'reset':
       stats.reset()
       return 'RESET\r\n'
@@ -115,6 +117,15 @@ export function statsReply(
     default:
       return 'ERROR\r\n'
   }
+}
+
+/** Whether this tells of other users' keys or connections, or changes what is counted. */
+export function isAboutOthers([word]: readonly string[]): boolean {
+  return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
+}
+
+function subcommandOf(word: string) {
+  return SUBCOMMANDS.find((subcommand) => subcommand.startsWith(word))
 }
 
 type Line = readonly [name: string, value: string | number]
@@ -183,6 +194,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ...(facts.version === null ? [] : ([['store_version', facts.version]] as const)),
     ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
     ['load_balancers', facts.balancers.map(({ host, port }) => `${host}:${port}`).join() || '-'],
+    ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
   ]
@@ -313,11 +325,6 @@ function slabs({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[]
   ]
   const ofClass = lines.map(([name, value]): Line => [`${CLASS}:${name}`, value])
   return [...ofClass, ['active_slabs', 1], total]
-}
-
-/** Replies are written a byte for each character, and a path may have others than ASCII. */
-function bytesOf(text: string): string {
-  return Buffer.from(text).toString('latin1')
 }
 
 function memoryLimit({ memoryLimitBytes }: ServerFacts): number {

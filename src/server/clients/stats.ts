@@ -61,6 +61,8 @@ interface PrefixCounts {
 }
 
 export class Stats {
+  /** Requests that their users had no right to. */
+  deniedCount = 0
   readonly #counts = Object.fromEntries(COUNTS.map((name) => [name, 0])) as Record<Count, number>
   /** Reads and writes since the start; never reset. */
   requestCount = 0

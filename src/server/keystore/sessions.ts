@@ -50,6 +50,8 @@ const TOO_FAR_AHEAD = 'SERVER_ERROR not stored: its number is too far ahead of w
 interface Session {
   readonly id: number
   readonly isClient: boolean
+  /** The user that opened it, if that one has only some keys. */
+  readonly owner: number | undefined
   /** The newest run that is applied; 0 for a client. */
   run: number
   /** The outcomes of all later ones are kept. */
@@ -85,16 +87,16 @@ export class Sessions {
    * @param shard This one, if the cluster has several.
    * @returns the id of a new session of a client; null if there is no room for it.
    */
-  openForClient(timeMs: number, shard: ShardPlace | null): number | null {
+  openForClient(timeMs: number, shard: ShardPlace | null, owner?: number): number | null {
     if (this.#clientCount >= SESSIONS_MAX.clients) return null
     let id = timeMs * IDS_PER_MS + (shard?.index ?? 0)
     while (this.#sessions.has(id)) id += shard ? IDS_PER_SHARD : 1
-    this.#addNew(id, true)
+    this.#addNew(id, true, owner)
     return id
   }
 
-  #addNew(id: number, isClient: boolean): void {
-    const fresh = { id, isClient, run: 0, heard: 0, valueBytes: 0, usedMs: this.#clockMs }
+  #addNew(id: number, isClient: boolean, owner?: number): void {
+    const fresh = { id, isClient, owner, run: 0, heard: 0, valueBytes: 0, usedMs: this.#clockMs }
     this.#add({ ...fresh, outcomes: new Map() })
   }
 
@@ -170,10 +172,11 @@ export class Sessions {
    * A numbered write of a client is next in the log.
    * @returns null if it is to be applied; otherwise what came of it, or why it is not applied.
    */
-  beginOnce({ session: id, number, heard }: Once): Outcome | string | null {
+  beginOnce({ session: id, number, heard, owner }: Once): Outcome | string | null {
     if (this.#clientOutcomeCount >= CLIENT_OUTCOMES_MAX) this.#endIdleClients()
     const session = this.#sessions.get(id)
     if (!session?.isClient) return SESSION_OVER
+    if (owner !== undefined && owner !== session.owner) return SESSION_OVER
     session.usedMs = this.#clockMs
     if (heard > session.heard) {
       session.heard = heard
@@ -221,19 +224,19 @@ export class Sessions {
 
   /** Each session as text, under its id. */
   *encoded(): Generator<readonly [id: string, text: string]> {
-    for (const { id, isClient, run, heard, usedMs, outcomes } of this.#sessions.values()) {
+    for (const { id, isClient, owner, run, heard, usedMs, outcomes } of this.#sessions.values()) {
       const kept = [...outcomes].map(([number, of]) => {
         return [number, of.map(({ reply, place }) => [place, encodeReply(reply)])]
       })
       const idleMs = this.#clockMs - usedMs
-      const fields = { ...(isClient && { isClient }), run, heard, idleMs, outcomes: kept }
+      const fields = { ...(isClient && { isClient }), owner, run, heard, idleMs, outcomes: kept }
       yield [String(id), JSON.stringify(fields)]
     }
   }
 
   restore(id: string, text: string): void {
     const { isClient = false, ...fields } = JSON.parse(text) as EncodedSession
-    const { run, heard, idleMs } = fields
+    const { owner, run, heard, idleMs } = fields
     const usedMs = this.#clockMs - idleMs
     const outcomes = new Map<number, Outcome[]>()
     let valueBytes = 0
@@ -242,12 +245,13 @@ export class Sessions {
       for (const { reply } of list) valueBytes += reply.item?.value?.length ?? 0
       outcomes.set(number, list)
     }
-    this.#add({ id: Number(id), isClient, run, heard, usedMs, valueBytes, outcomes })
+    this.#add({ id: Number(id), isClient, owner, run, heard, usedMs, valueBytes, outcomes })
   }
 }
 
 interface EncodedSession {
   readonly isClient?: boolean
+  readonly owner?: number
   readonly run: number
   readonly heard: number
   readonly idleMs: number

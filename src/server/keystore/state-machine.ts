@@ -43,6 +43,7 @@ import {
   isRunAt,
   isVoid,
   OPEN,
+  ownerIn,
   type Run,
   readOnce,
   readRun,
@@ -402,7 +403,7 @@ export class StateMachine {
       return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
     }
     const shard = shardToOpenIn(command) ?? null
-    const id = this.sessions.openForClient(this.#timeMs, shard)
+    const id = this.sessions.openForClient(this.#timeMs, shard, ownerIn(command))
     return id === null ? TOO_MANY_SESSIONS : { line: `${SESSION_REPLY} ${id}` }
   }
 

@@ -1,5 +1,7 @@
 /** Many clients of one server, which together may take little memory. */
+
 import { describe, expect, test } from 'vitest'
+import { usersOf } from '../../guards/users.ts'
 import type { Client } from './client.ts'
 import { Crowd, HALF, KIB, MIB, setOf } from './crowd.ts'
 
@@ -197,7 +199,7 @@ describe('who leaves holds nothing, and waits for nothing', () => {
 
   test('after a wrong password', () => {
     const crowd = new Crowd()
-    crowd.store.users = new Map([['me', 'x']])
+    crowd.store.users = usersOf('me:x')
     const client = crowd.add()
     client.receive(`set a 0 0 4\r\nme y\r\n${'z'.repeat(60_000)}`)
     client.connection.destroy()
@@ -294,7 +296,7 @@ describe('while others hold much', () => {
   test('a login that comes in two pieces is taken', () => {
     const crowd = new Crowd()
     const password = 'p'.repeat(16_381)
-    crowd.store.users = new Map([['me', password]])
+    crowd.store.users = usersOf(`me:${password}`)
     crowd.shared.requests.add(8 * MIB)
     const client = crowd.add()
     const login = `set a 0 0 16384\r\nme ${password}\r\n`

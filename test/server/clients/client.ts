@@ -3,13 +3,14 @@
  * that keeps what is written to it, a clock that stands, and a store of one replica whose
  * reads and writes wait until a test answers them, or lets everything happen.
  */
+import type { Users } from '../../../src/guards/users.ts'
 import type { Address, Stream, StreamHandler, Timers } from '../../../src/io/io.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../src/protocol/commands.ts'
 import { DUMPS } from '../../../src/protocol/requests.ts'
 import type { Backup } from '../../../src/server/clients/backup.ts'
 import type { ClientStore, PartsOfReply } from '../../../src/server/clients/client-store.ts'
 import { Connection } from '../../../src/server/clients/connection.ts'
-import { dumpReply } from '../../../src/server/clients/dump-reply.ts'
+import { dumpReply, listsWithin } from '../../../src/server/clients/dump-reply.ts'
 import { Shared } from '../../../src/server/clients/shared.ts'
 import { Stats } from '../../../src/server/clients/stats.ts'
 import type { Item } from '../../../src/server/keystore/item-store.ts'
@@ -45,7 +46,7 @@ export class ReplicaStore implements ClientStore {
   isLeased = false
   /** Whether plain sets that came together are one write. */
   takesSets = false
-  users: ReadonlyMap<string, string> | null = null
+  users: Users | null = null
 
   write(command: Buffer, waiter: Waiter): void {
     this.writes.push({ command: Buffer.from(command), done: (outcome) => waiter.done(outcome) })
@@ -117,11 +118,11 @@ export class ReplicaStore implements ClientStore {
     this.barriers.shift()?.(failure)
   }
 
-  statsReply(words: readonly string[]): string | PartsOfReply {
+  statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
     const [word, classes = ''] = words
     if (word === 'conns') return twoStats()
-    if (word === DUMPS.metadump) return dumpReply('metadump', classes, this)
-    if (word === DUMPS.mgdump) return dumpReply('mgdump', classes, this)
+    if (word === DUMPS.metadump) return dumpReply('metadump', classes, listsWithin(prefix, this))
+    if (word === DUMPS.mgdump) return dumpReply('mgdump', classes, listsWithin(prefix, this))
     return `STATS ${words.join(' ')}\r\n`
   }
 
@@ -145,10 +146,6 @@ export class ReplicaStore implements ClientStore {
 
   get needsAuth(): boolean {
     return this.users !== null
-  }
-
-  isKnown(user: string, password: string): boolean {
-    return this.users?.get(user) === password
   }
 
   refusedLogin({ host, port }: Address): void {

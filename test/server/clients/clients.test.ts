@@ -1,7 +1,9 @@
 /** Who gets a place at a server, and who keeps it. */
+
 import { expect, test } from 'vitest'
 import type { Io, Stream, StreamHandler } from '../../../src/io/io.ts'
 import { Clients } from '../../../src/server/clients/clients.ts'
+import { usersOf } from '../../guards/users.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
 import { ReplicaStore } from './client.ts'
 
@@ -24,7 +26,9 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
     },
   } as unknown as Io
   const address = { host: 'server', port: 1 }
-  const store = Object.assign(new ReplicaStore(), { users })
+  const store = Object.assign(new ReplicaStore(), {
+    users: users && usersOf(...[...users].map((login) => login.join(':'))),
+  })
   const clients = new Clients({ io, address, connectionsMax, idleTimeoutMs: 0 }, store)
   await clients.listen()
   return {

@@ -1,9 +1,12 @@
 /** One client connection over a store that answers when the test says so. */
+
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
+import { Users } from '../../../src/guards/users.ts'
 import type { DiskFile } from '../../../src/io/io.ts'
 import { Shared } from '../../../src/server/clients/shared.ts'
 import type { WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
+import { accountsOf } from '../../guards/users.ts'
 import { Client, ReplicaStore } from './client.ts'
 
 /** Nothing is due there. */
@@ -663,9 +666,9 @@ describe("what is the server's", () => {
 describe('who a client is', () => {
   function guarded(): Client {
     const store = new ReplicaStore()
-    store.users = new Map([
-      ['me', 'pass word'],
-      ['', ''],
+    store.users = new Users([
+      ...accountsOf('me:pass word'),
+      { name: '', secret: '', isHashed: false, right: 'admin', prefix: '' },
     ])
     return new Client(store)
   }

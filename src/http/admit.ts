@@ -1,0 +1,54 @@
+/** Gives a request to its route if it is of a user who has the right to it. */
+import { whyNotAllowed } from '../guards/rights.ts'
+import type { Credentials, Users, Verdict } from '../guards/users.ts'
+import type { Address, Timers } from '../io/io.ts'
+import type { Call, Headers } from './call.ts'
+import type { Route } from './routes.ts'
+
+/** A wrong password is answered so late. */
+const REFUSAL_MS = 300
+const ASK: Headers = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UTF-8"']
+
+export interface Login {
+  readonly users: Users
+  refused(from: Address): void
+}
+
+export function admit(call: Call, route: Route, login: Login, timers: Timers): void {
+  const { request } = call
+  const { authorization } = request.headers
+  if (authorization === undefined) {
+    return call.fail('login', 'a user of the --auth-file is needed', ASK)
+  }
+  const credentials = credentialsIn(authorization)
+  const { remoteAddress: host = '', remotePort: port = 0 } = request.socket
+  const decide = (verdict: Verdict) => {
+    if (verdict === 'busy') {
+      const why = 'too many passwords wait to be checked: try again'
+      return call.fail('busy', why, ['Retry-After', '1'])
+    }
+    if (verdict === 'wrong') {
+      login.refused({ host, port })
+      return void timers.after(REFUSAL_MS, () => call.fail('login', 'wrong user or password', ASK))
+    }
+    const why = whyNotAllowed(verdict, route.needs ?? (route.method === 'GET' ? 'read' : 'write'))
+    if (why !== null) return call.deny(why)
+    call.user = verdict
+    call.credentials = credentials
+    if (!call.isGone) route.handle(call)
+  }
+  const checked = credentials ? login.users.check(credentials) : 'wrong'
+  if (!(checked instanceof Promise)) return decide(checked)
+  request.pause() // its body stays until the route can read it
+  void checked.then((verdict) => {
+    decide(verdict)
+    request.resume()
+  })
+}
+
+function credentialsIn(authorization: string): Credentials | null {
+  const [, encoded = ''] = /^basic ([A-Za-z0-9+/=]+)$/i.exec(authorization) ?? []
+  const text = Buffer.from(encoded, 'base64').toString('latin1')
+  const colon = text.indexOf(':')
+  return colon === -1 ? null : { user: text.slice(0, colon), password: text.slice(colon + 1) }
+}
