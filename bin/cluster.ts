@@ -1,12 +1,15 @@
 /** Finds the cluster that a command is for, from its flags, and the login for its servers. */
+
 import type { Command } from 'commander'
 import type { Whom } from '../src/client/balancer-client.ts'
 import { type Login, withLogin } from '../src/client/login.ts'
-import type { Address, Disk, Io } from '../src/io/io.ts'
+import { withTls } from '../src/client/tls.ts'
+import type { Address, ClientTls, Disk, Io } from '../src/io/io.ts'
 import { printableMessage } from '../src/server/inspect/printable.ts'
 import { firstLogin, readAuthFile } from './auth-file.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './run.ts'
 import { warningAbout } from './secret-file.ts'
+import { readClientTls, type TlsFlags } from './tls-files.ts'
 
 export interface Cluster {
   /** The load balancers to ask, or one server instead. */
@@ -18,7 +21,8 @@ export interface Cluster {
   readonly servers: Io
 }
 
-export interface ClusterFlags extends BalancersFlags {
+export interface ClusterFlags extends BalancersFlags, TlsFlags {
+  readonly tls?: boolean
   readonly server?: Address
   readonly authFile?: string
 }
@@ -38,21 +42,38 @@ export function addClusterFlags(
 export function addLoginFlag(command: Command): Command {
   return command
     .option('--auth-file <path>', 'log in to servers as the first user of this file')
+    .option('--tls', 'speak TLS; the three below say so too')
+    .option('--tls-ca <path>', "the authority that has signed the servers' certificates (PEM)")
+    .option('--tls-cert <path>', 'a certificate for servers that want one')
+    .option('--tls-key <path>', 'its private key')
     .hook('preAction', () => warnAbout(command.opts().authFile))
 }
 
-/** Says on standard error if others can read the file of passwords. */
-export function warnAbout(authFile: string | undefined): void {
-  const warning = authFile === undefined ? null : warningAbout(authFile)
+/** Says on standard error if others can read a file of passwords or keys. */
+export function warnAbout(path: string | undefined, what?: string): void {
+  const warning = path === undefined ? null : warningAbout(path, what)
   if (warning !== null) process.stderr.write(`warning: ${printableMessage(warning)}\n`)
 }
 
-export async function clusterOf(io: Io, flags: ClusterFlags): Promise<Cluster> {
-  const servers = withLogin(io, await loginOf(io.disk, flags.authFile))
-  if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }
-  return { asked: balancersOf(flags), whom: 'load balancer', io, servers }
+export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<Cluster> {
+  return clusterWith(plain, flags, await readWayIn(plain.disk, flags))
 }
 
-export async function loginOf(disk: Disk, path: string | undefined): Promise<Login | null> {
-  return path === undefined ? null : firstLogin(await readAuthFile(disk, path), path)
+/** What a command needs to be let in. */
+export interface WayIn {
+  readonly login: Login | null
+  readonly tls: ClientTls | null
+}
+
+export async function readWayIn(disk: Disk, flags: ClusterFlags): Promise<WayIn> {
+  const { authFile: path } = flags
+  const login = path === undefined ? null : firstLogin(await readAuthFile(disk, path), path)
+  return { login, tls: await readClientTls(disk, flags) }
+}
+
+export function clusterWith(plain: Io, flags: ClusterFlags, { login, tls }: WayIn): Cluster {
+  const io = withTls(plain, tls && (() => tls))
+  const servers = withLogin(io, login)
+  if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }
+  return { asked: balancersOf(flags), whom: 'load balancer', io, servers }
 }

@@ -21,7 +21,7 @@ const PREFIX = 'RAFTCACHED_'
  * Flags without a variable: `--force`, since it allows what can't be undone, has to be typed each
  * time; `--version` is only a question; and the others say what to do, not how.
  */
-const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get']
+const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get', '--right']
 
 /**
  * The flags that say where the cluster is, by their attribute names. Earlier ones override later

@@ -15,7 +15,7 @@ import {
   shaped,
 } from '../src/protocol/shape.ts'
 import { SHARDS_MAX } from '../src/protocol/shards.ts'
-import type { ClusterStatus } from '../src/protocol/status.ts'
+import { type ClusterStatus, DROP_REASONS } from '../src/protocol/status.ts'
 import { addressText, overviewOf } from './overview.ts'
 import { isEveryAddress } from './run.ts'
 import { drawScreen } from './status-screen.ts'
@@ -66,6 +66,14 @@ const isShard = shaped({
   members: listOf(isName, MEMBERS_MAX),
 })
 
+const isGate = shaped({
+  keys: listOf(isName, MEMBERS_MAX),
+  acceptsPlain: isBoolean,
+  dropped: shaped(
+    Object.fromEntries(Object.keys(DROP_REASONS).map((why) => [why, optional(isCount)])),
+  ),
+})
+
 /** The fields that are used here; there may be more. */
 const STATUS_SHAPE = {
   cluster: isNameOrNull,
@@ -74,6 +82,7 @@ const STATUS_SHAPE = {
   membership: isTextOrNull,
   reads: optional(isTextOrNull),
   members: listOf(isMember, MEMBERS_MAX),
+  gate: optional(isGate),
   shards: optional(listOf(isShard, SHARDS_MAX)),
 }
 

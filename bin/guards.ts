@@ -1,10 +1,110 @@
 /** Reads the files that say who gets in to a server or a load balancer, and keeps up with their changes. */
+import type { Command } from 'commander'
+import { withTls } from '../src/client/tls.ts'
+import { ClusterKeys } from '../src/guards/cluster-keys.ts'
 import { Users } from '../src/guards/users.ts'
-import type { Io } from '../src/io/io.ts'
+import type { Io, ServerTls } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
+import { asClient, certificatesIn } from '../src/io/tls.ts'
 import { readAuthFile } from './auth-file.ts'
+import { readKeyFile } from './key-file.ts'
 import { warningAbout } from './secret-file.ts'
+import { readCertificates, type TlsFlags, tlsPaths } from './tls-files.ts'
 import { watchFiles } from './watched-files.ts'
+
+export interface KeyFlags {
+  readonly clusterKey?: string
+  readonly acceptPlain?: boolean
+}
+
+export interface GuardFlags extends KeyFlags, TlsFlags {
+  readonly tlsOptional?: boolean
+}
+
+export function addKeyFlags(command: Command): Command {
+  return command
+    .option('--cluster-key <path>', 'only who has a key of this file is a member: store keygen')
+    .option('--accept-plain', 'members without a key count too, while one is brought in')
+}
+
+export function addGuardFlags(command: Command): Command {
+  return addKeyFlags(command)
+    .option('--tls-cert <path>', 'clients and HTTP speak TLS, with this certificate (PEM)')
+    .option('--tls-key <path>', 'its private key')
+    .option('--tls-ca <path>', 'clients need a certificate that this authority has signed')
+    .option('--tls-optional', 'clients without TLS are served too, while it is brought in')
+}
+
+/** The same flags for another process. */
+export function guardArguments(flags: GuardFlags): string[] {
+  const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = flags
+  const paths = {
+    'cluster-key': clusterKey,
+    'tls-cert': tlsCert,
+    'tls-key': tlsKey,
+    'tls-ca': tlsCa,
+  }
+  return [
+    ...Object.entries(paths).flatMap(([name, path]) =>
+      path === undefined ? [] : [`--${name}`, path],
+    ),
+    ...(acceptPlain ? ['--accept-plain'] : []),
+    ...(tlsOptional ? ['--tls-optional'] : []),
+  ]
+}
+
+export async function watchKeys(
+  { disk }: Io,
+  logger: Logger,
+  { clusterKey: path, acceptPlain = false }: KeyFlags,
+): Promise<ClusterKeys | undefined> {
+  if (path === undefined) {
+    if (acceptPlain) throw new Error('--accept-plain means nothing without --cluster-key: add that')
+    return undefined
+  }
+  const texts = await watchFiles(logger, {
+    paths: [path],
+    read: () => readKeyFile(disk, path),
+    onChange(next): string {
+      keys.replace(next)
+      return `${path} was read again: sends with key ${keys.first.id}, accepts ${keys.ids.join(', ')}`
+    },
+  })
+  const keys = new ClusterKeys(texts, acceptPlain)
+  warnIfOpen(logger, path, 'keys')
+  if (acceptPlain) {
+    logger.warn(
+      {},
+      'everybody can pass for a member: once all have the key, leave out --accept-plain',
+    )
+  }
+  return keys
+}
+
+export interface WatchedTls {
+  readonly tls: ServerTls | undefined
+  /** With which this process reaches the clients' ports of its cluster. */
+  readonly io: Io
+}
+
+export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promise<WatchedTls> {
+  const { tlsCert, tlsKey = '', tlsOptional: acceptsPlain = false } = flags
+  const paths = tlsPaths(flags)
+  if (paths.length === 0 && !acceptsPlain) return { tls: undefined, io }
+  const current = await watchFiles(logger, {
+    paths,
+    read: () => readCertificates(io.disk, flags),
+    onChange(next): string {
+      tls.current = next
+      own = asClient(next)
+      return `${tlsCert} was read again: valid until ${certificatesIn(next.cert)[0]?.validTo}`
+    },
+  })
+  const tls = { current, acceptsPlain }
+  let own = asClient(current)
+  warnIfOpen(logger, tlsKey, 'key')
+  return { tls, io: withTls(io, () => own) }
+}
 
 export async function watchUsers({ disk }: Io, logger: Logger, path: string): Promise<Users> {
   const accounts = await watchFiles(logger, {

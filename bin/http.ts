@@ -11,7 +11,7 @@ import { balancerMetricsText, metricsRoute, metricsText } from '../src/http/metr
 import { OPENAPI } from '../src/http/openapi.ts'
 import type { Route } from '../src/http/routes.ts'
 import { shared } from '../src/http/shared.ts'
-import type { Address, Io } from '../src/io/io.ts'
+import type { Address, Io, ServerTls } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import type { Balancer } from '../src/lb/lb.ts'
 import type { Report } from '../src/protocol/balancer.ts'
@@ -39,7 +39,9 @@ export interface HttpFlags {
 }
 
 interface Parts {
+  /** Reaches the clients' ports of the cluster. */
   readonly io: Io
+  readonly tls?: ServerTls | undefined
   readonly logger: Logger
   readonly events: EventLog
   /** Where clients connect. */
@@ -172,12 +174,12 @@ async function listen(
   usualPort: number,
   rest: FrontParts,
 ): Promise<HttpFront | null> {
-  const { io, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
+  const { io, tls, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
   const { hport: port = usualPort } = flags
   if (port === 0) return null
   const address = { host: client.host, port }
   try {
-    return await HttpFront.start({ ...rest, timers: io.timers, address, connectionsMax })
+    return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
   } catch (error) {
     if (flags.hport !== undefined) throw error
     logger.warn({}, `no HTTP: ${explain(error)}; --hport chooses one, 0 none`)

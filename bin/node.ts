@@ -5,6 +5,7 @@
  * The port for HTTP is open as long as the process runs. The server ends when the node is deleted from
  * the view, and begins again, with the data that it had, when the node is added.
  */
+import type { ClusterKeys } from '../src/guards/cluster-keys.ts'
 import type { EventLog } from '../src/http/events.ts'
 import { HttpFront } from '../src/http/front.ts'
 import { LIVE } from '../src/http/health.ts'
@@ -26,6 +27,7 @@ const REQUEST_TIMEOUT_MS = 2_000
 export interface NodeOptions {
   readonly io: Io
   readonly logger: EventLog
+  readonly keys: ClusterKeys | undefined
   readonly plan: NodePlan
   /** How many shards a new cluster gets. */
   readonly shardCount: number | undefined
@@ -86,6 +88,7 @@ export class StoreNode {
     const { io, logger, plan, directory, shardCount, connectionsMax, onFailure } = this.#options
     return Balancer.start({
       ...{ io, logger, connectionsMax, onFailure },
+      keys: this.#options.keys,
       client: plan.self.balancerClient,
       server: plan.self.balancerServer,
       directory: `${directory}/lb`,
@@ -103,6 +106,7 @@ export class StoreNode {
       ...{ client, peer, advertiseCip: http.host, advertiseSip: http.host },
       ...{ balancers: plan.balancers, requestTimeoutMs: REQUEST_TIMEOUT_MS, connectionsMax },
       limits: { memoryBytes: memoryLimitBytes, diskReserveBytes: null },
+      keys: this.#options.keys,
       onLeave: () => this.#leave(),
       onFailure,
     })

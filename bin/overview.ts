@@ -15,6 +15,7 @@
  * Each shard has a leader, voters and a log of its own, so all of this is found out for each by
  * itself (by-shard.ts).
  */
+
 import type { Address } from '../src/io/io.ts'
 import { isSuccessor } from '../src/protocol/cluster-id.ts'
 import type { HashRange } from '../src/protocol/hash-ranges.ts'
@@ -27,6 +28,7 @@ import {
   type ShardStatus,
 } from '../src/protocol/status.ts'
 import { byShard, type Part } from './by-shard.ts'
+import { type NamedGate, unheardSenders } from './gates.ts'
 
 /** All answers that an overview is made of. */
 export interface Observation {
@@ -85,7 +87,9 @@ export interface Problem {
 
 export type Difference = Omit<Problem, 'kind'>
 
-export interface Overview extends Omit<ClusterStatus, 'members' | 'shards'> {
+export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate'> {
+  /** The cluster keys of servers, by their ids, and of load balancers, and what each has dropped. */
+  readonly gates: readonly NamedGate[]
   readonly problems: readonly Problem[]
   /** How servers differ in a way that may be wrong, but need not be. */
   readonly differences: readonly Difference[]
@@ -171,9 +175,21 @@ export function overviewOf(observation: Observation): Overview {
     readsPerSecond: sum(members.map((member) => member.readsPerSecond)),
     writesPerSecond: sum(members.map((member) => member.writesPerSecond)),
     members,
+    gates: gatesOf(observation),
     ...(isDivided ? { shards: states.map(shardOverview) } : {}),
     ...(isSingle(states) ? { isSingle: true } : {}),
   }
+}
+
+/** Earlier versions say nothing of it, and have no key. */
+const OPEN_GATE = { keys: [], acceptsPlain: true, dropped: {} }
+
+function gatesOf({ told, balancers }: Observation): NamedGate[] {
+  const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
+  const others = balancers.map((each) => [addressText(each), each.status] as const)
+  return [...servers, ...others].flatMap(([name, status]) => {
+    return status ? [{ name, gate: status.gate ?? OPEN_GATE }] : []
+  })
 }
 
 function stateOf({ shard, observation, ranges }: Part): State {
@@ -433,6 +449,9 @@ function problemsOf(observation: Observation, states: readonly State[]): Problem
   const members = states.flatMap((state) => state.members)
   for (const { failure } of balancers) {
     if (failure !== null) problems.push({ kind: 'balancer', server: null, text: failure })
+  }
+  for (const text of unheardSenders(gatesOf(observation))) {
+    problems.push({ kind: 'condition', server: null, text })
   }
   problems.push(...unregistered(observation, members))
   problems.push(...withoutFigures(silences, members))

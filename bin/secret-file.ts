@@ -1,6 +1,8 @@
-/** Reads files with passwords, keys or certificates. No error has anything of their contents in it. */
-import { statSync } from 'node:fs'
+/** Reads and writes files with passwords, keys or certificates. No error has anything of their contents in it. */
+import { chownSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
 import type { Disk } from '../src/io/io.ts'
+import { replaceFile } from '../src/io/replace-file.ts'
 
 /** @param flag The one that names the file. @throws Error with a message of one line. */
 export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
@@ -9,6 +11,38 @@ export async function readSecretFile(disk: Disk, path: string, flag: string): Pr
   })
   if (!bytes) throw new Error(`${path} is not there: check ${flag}`)
   return bytes
+}
+
+/**
+ * Replaces a file in one step, or makes it, for its owner alone. One that is there keeps its owner and mode,
+ * so that servers can still read it.
+ * @param parse Throws if the file would be wrong; then it stays as it is. @returns what it has returned.
+ */
+export async function changeSecretFile<T>(
+  disk: Disk,
+  given: string,
+  parse: (bytes: Buffer, path: string) => T,
+  change: (lines: string[]) => string[] | Promise<string[]>,
+): Promise<T> {
+  try {
+    const before = statSync(given, { throwIfNoEntry: false })
+    if (before && !before.isFile()) throw new Error(`${given} is no file: name one`)
+    const path = before ? realpathSync(given) : given
+    const lines = await change(linesOf((await disk.readFile(path)) ?? Buffer.alloc(0), given))
+    const bytes = Buffer.from(`${lines.join('\n')}\n`)
+    const parsed = parse(bytes, given)
+    const rename = (from: string, to: string) => {
+      if (before) chownSync(from, before.uid, before.gid)
+      return disk.rename(from, to)
+    }
+    await replaceFile({ ...disk, rename }, dirname(path), basename(path), [bytes])
+    return parsed
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw code
+      ? new Error(`${given} can't be written (${code}): check it and its directory`)
+      : error
+  }
 }
 
 export function linesOf(bytes: Buffer, path: string): string[] {

@@ -5,7 +5,9 @@
  * and long addresses lose their beginning. Text from the network can neither end a line nor control
  * the terminal. docs/STATUS.md shows screens.
  */
+
 import { printable } from '../src/server/inspect/printable.ts'
+import { describeGates } from './gates.ts'
 import {
   addressText,
   byVersion,
@@ -112,6 +114,7 @@ function summary(overview: Overview, look: Look): string[] {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
     }),
     balancers.length === 0 ? null : `load balancer: ${balancers.map(describeBalancer).join(', ')}`,
+    ...describeGates(overview.gates),
   ]
   return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
 }

@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-/** The `store` command: parses the command line, runs the command, and handles signals. */
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Argument, type Command, Option } from 'commander'
@@ -19,7 +18,17 @@ import { completionScript, SHELLS, type Shell } from './completion-scripts.ts'
 import { changeConfig, printConfig, SETTING_NAMES, type SettingName } from './config.ts'
 import { explainData } from './data-errors.ts'
 import { createProgram, VERSION } from './environment.ts'
-import { watchUsers } from './guards.ts'
+/** The `store` command: parses the command line, runs the command, and handles signals. */
+import { addGuardCommands } from './guard-commands.ts'
+import {
+  addGuardFlags,
+  addKeyFlags,
+  type GuardFlags,
+  type KeyFlags,
+  watchKeys,
+  watchTls,
+  watchUsers,
+} from './guards.ts'
 import { type HttpFlags, withBalancerHttp, withHttp } from './http.ts'
 import { ESCAPES, type LogFlags, printKeystore, printLog } from './inspect.ts'
 import { LossyOutput } from './lossy-output.ts'
@@ -90,7 +99,7 @@ const program = createProgram('store')
   .showHelpAfterError()
 
 addClientsFlags(
-  program.command('up'),
+  addGuardFlags(program.command('up')),
   "the first server's Unix socket for clients; <path>.2 is the second's, and so on",
 )
   .description('run a local cluster in the foreground: a load balancer and servers')
@@ -145,6 +154,8 @@ Examples:
       const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
       const command = fileURLToPath(import.meta.url)
       warnAbout(flags.authFile)
+      warnAbout(flags.clusterKey, 'keys')
+      warnAbout(flags.tlsKey, 'key')
       return up(io, command, { ...flags, memoryLimit }).catch(throwOf(flags.data))
     }),
   )
@@ -175,12 +186,12 @@ function addClientsFlags(command: Command, socketHelp: string): Command {
         .argParser(parseMode)
         .default(SOCKET_MODE, SOCKET_MODE.toString(8)),
     )
-    .option('--auth-file <path>', 'clients have to log in: lines user:password')
+    .option('--auth-file <path>', 'clients have to log in: lines user:password, or store passwd')
     .option('--enable-shutdown', "a client's shutdown command stops the server it is sent to")
     .option('--verbose', 'servers log more, such as why they give or refuse a vote')
 }
 
-interface BalancerFlags {
+interface BalancerFlags extends GuardFlags {
   readonly cip: string
   readonly cport: number
   readonly sip: string
@@ -188,7 +199,7 @@ interface BalancerFlags {
   readonly data?: string
 }
 
-addHttpFlags(program.command('addlb'), '8000')
+addHttpFlags(addGuardFlags(program.command('addlb')), '8000')
   .description('start a load balancer, in the foreground')
   .option('--cip <host>', 'address for clients (TCP)', '127.0.0.1')
   .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
@@ -221,8 +232,12 @@ addHttpFlags(program.command('addlb'), '8000')
         const logger = new EventLog(await createLogger(`lb-${cport}`), io.clock)
         const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
         const client = { host: cip, port: cport }
+        const keys = await watchKeys(io, logger, flags)
+        const secured = await watchTls(io, logger, flags)
         const start = () =>
           Balancer.start({
+            keys,
+            tls: secured.tls,
             io,
             logger,
             client,
@@ -234,7 +249,7 @@ addHttpFlags(program.command('addlb'), '8000')
             connectionsMax,
             onFailure: failWith(logger, directory),
           })
-        const parts = { io, logger, events: logger, client, flags, httpConnectionsMax }
+        const parts = { ...secured, logger, events: logger, client, flags, httpConnectionsMax }
         await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
         logger.info(
           { directory },
@@ -281,7 +296,7 @@ function addHttpFlags(command: Command, usual: string): Command {
 
 addHttpFlags(
   addClientsFlags(
-    addBalancersFlags(program.command('addsrv'), 5001, 'servers'),
+    addBalancersFlags(addGuardFlags(program.command('addsrv')), 5001, 'servers'),
     'a Unix socket for clients, besides TCP',
   ),
   '--cport plus 1000',
@@ -330,6 +345,8 @@ addHttpFlags(
       const { authFile, socket, socketMode } = flags
       const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
       const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+      const keys = await watchKeys(io, logger, flags)
+      const secured = await watchTls(io, logger, flags)
       const stop = () => process.kill(process.pid, 'SIGTERM')
       const { server } = await runUntilStopped(directory, async () => {
         const server = await Server.start({
@@ -356,7 +373,7 @@ addHttpFlags(
           connectionsMax,
           idleTimeoutMs: flags.idleTimeout * 1000,
           ...(flags.clientMemory === undefined ? {} : { clientMemoryBytes: flags.clientMemory }),
-          users,
+          ...{ users, keys, tls: secured.tls },
           ...(flags.enableShutdown ? { onShutdown: stop } : {}),
           onLeave: () => {
             logger.info(
@@ -368,7 +385,7 @@ addHttpFlags(
           onFailure: failWith(logger, directory),
         })
         return withHttp(server, {
-          ...{ io, logger, events: logger, client: { host: cip, port: cport }, flags },
+          ...{ ...secured, logger, events: logger, client: { host: cip, port: cport }, flags },
           ...{
             httpConnectionsMax,
             clientMemoryBytes: flags.clientMemory,
@@ -382,15 +399,14 @@ addHttpFlags(
     }),
   )
 
-interface NodeFlags {
+interface NodeFlags extends KeyFlags {
   readonly socketAddress: Address
   readonly view: readonly Address[]
   readonly shardCount?: number
   readonly data?: string
 }
 
-program
-  .command('node')
+addKeyFlags(program.command('node'))
   .description('run a node of a sharded store with JSON over HTTP, in the foreground')
   .addOption(
     new Option('--socket-address <host:port>', 'where this node answers HTTP')
@@ -432,9 +448,10 @@ Examples:
       const directory = resolve(flags.data ?? `./data/${name}`)
       const logger = new EventLog(await createLogger(name), io.clock)
       const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
+      const keys = await watchKeys(io, logger, flags)
       await runUntilStopped(directory, () =>
         StoreNode.start({
-          ...{ io, logger, plan, directory, shardCount: flags.shardCount, ...connections },
+          ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },
           memoryLimitBytes: defaultMemoryLimit(1),
           onFailure: failWith(logger, directory),
         }),
@@ -545,6 +562,8 @@ Examples:
         else await changeConfig(cluster, setting, value, flags.timeout)
       }),
   )
+
+addGuardCommands(program, io)
 
 program
   .command('moved <dir>')

@@ -59,10 +59,19 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
   return lines.join('')
 }
 
-export function examples(options: UpOptions, isOnTerminal: boolean): string {
+/** The flags with which a command of this machine speaks TLS to the cluster. */
+function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
+  if (tlsCert === undefined) return ''
+  const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) => quoted(resolve(path)))
+  return ` --tls-ca ${ca}${tlsCa === undefined ? '' : ` --tls-cert ${cert} --tls-key ${key}`}`
+}
+
+/** @param mayLogIn Whether the auth file has the password of its first user, if there is one. */
+export function examples(options: UpOptions, isOnTerminal: boolean, mayLogIn = true): string {
   const { data, cip, cport, lbcport, authFile } = options
   const host = hereOf(cip)
-  const login = authFile === undefined ? '' : ` --auth-file ${quoted(resolve(authFile))}`
+  const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
+  const login = `${authFile === undefined ? '' : ` --auth-file ${file}`}${tlsFlags(options)}`
   const flags = [
     ...(host === '127.0.0.1' ? [] : [` --lbip ${host}`]),
     ...(lbcport === 5002 ? [] : [` --lbport ${lbcport}`]),
@@ -78,6 +87,7 @@ export function examples(options: UpOptions, isOnTerminal: boolean): string {
     `  ${client} get greeting${flags}`,
     ...status,
     ...(login ? [] : [plain]),
+    ...(mayLogIn ? [] : ['LOGIN is a file with a line user:password.']),
     '',
     ...(isOnTerminal ? [logs] : []),
     ...elsewhere(options),

@@ -8,16 +8,18 @@
  * On a terminal their logs go to files, and the screen shows what matters. Otherwise they log to
  * the standard error of this process.
  */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import type { Io } from '../src/io/io.ts'
 import type { ClusterStatus } from '../src/protocol/status.ts'
 import { DEFAULT_RULES } from '../src/server/members/membership.ts'
-import { clusterOf } from './cluster.ts'
+import { type ClusterFlags, clusterWith, readWayIn } from './cluster.ts'
 import { divisionOf, votersMaxOf } from './division.ts'
 import { environmentWithout } from './environment.ts'
 import { describeStatus, fetchStatus } from './fetch-status.ts'
+import { type GuardFlags, guardArguments, watchKeys, watchTls } from './guards.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { observe } from './observe.ts'
 import { overviewOf } from './overview.ts'
@@ -33,6 +35,8 @@ import {
   hereOf,
 } from './up-text.ts'
 
+/** Members say themselves what they find in their files. */
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const READY_MS = 30_000
 /** While the cluster starts, its progress is shown this often. */
 const PROGRESS_MS = 5_000
@@ -47,7 +51,7 @@ const LOOK_MS = 1_000
  */
 export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
 
-export interface UpOptions {
+export interface UpOptions extends GuardFlags {
   readonly servers: number
   readonly shards?: number
   readonly copies?: number
@@ -77,8 +81,10 @@ export interface UpOptions {
   readonly restart: boolean
 }
 
-export async function up(io: Io, command: string, options: UpOptions): Promise<void> {
+export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
   divisionOf(options) // says it before anything is made
+  await watchKeys(plain, QUIET, options)
+  const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
   const output = new LossyOutput(1, (lost) => print(`lines that nobody took are lost: ${lost}`))
   const print = (text: string) => output.write(`${text}\n`)
@@ -144,6 +150,10 @@ async function awaitReady(
   print: (text: string) => void,
   view: TerminalView | null,
 ): Promise<void> {
+  const mayLogIn = await readWayIn(io.disk, loginFlags(options)).then(
+    () => true,
+    () => false,
+  )
   const describe = view ? describeMembers : describeStatus
   const startedMs = io.clock.monotonicMs()
   let saidMs = startedMs
@@ -154,13 +164,13 @@ async function awaitReady(
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
       view?.news.becomeReady()
-      return print(`\n${describe(status)}\n${examples(options, view !== null)}`)
+      return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn)}`)
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
       supervisor.becomeReady()
       view?.news.becomeReady(false)
-      const rest = view ? `\n${examples(options, true)}` : ''
+      const rest = view ? `\n${examples(options, true, mayLogIn)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
       return print(isStarted ? 'the load balancer does not answer' : 'not all have started yet')
     }
@@ -190,12 +200,17 @@ async function watch(
 /** Whether the cluster is complete, and `store status` would show no problem. */
 async function isWhole(io: Io, status: ClusterStatus, options: UpOptions): Promise<boolean> {
   if (!isComplete(status, options)) return false
-  const { cip, lbcport, authFile } = options
-  const flags = { lbip: hereOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
-  const observation = await clusterOf(io, flags)
-    .then(observe)
-    .catch(() => null)
-  return observation !== null && overviewOf(observation).problems.length === 0
+  const flags = loginFlags(options)
+  // With only hashes in the file it can't log in, and does without the servers' own figures.
+  const wayIn = await readWayIn(io.disk, flags).catch(() => null)
+  const cluster = clusterWith(io, flags, wayIn ?? { login: null, tls: null })
+  const observation = await observe(cluster).catch(() => null)
+  if (observation === null) return false
+  return overviewOf(observation).problems.every(({ kind }) => !wayIn && kind === 'figures')
+}
+
+function loginFlags({ cip, lbcport, authFile }: UpOptions): ClusterFlags {
+  return { lbip: hereOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
 }
 
 function askBalancer(io: Io, { cip, lbcport }: UpOptions): Promise<ClusterStatus | null> {
@@ -232,7 +247,7 @@ function membersOf(options: UpOptions): MemberOptions[] {
         ]
   const member = (name: string, args: (string | number)[]): MemberOptions => ({
     name,
-    args: args.map(String),
+    args: [...args.map(String), ...guardArguments(options)],
   })
   const balancer = member(`lb-${lbcport}`, [
     'addlb',

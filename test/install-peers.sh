@@ -13,6 +13,7 @@ packages="
   libspymemcached-java
   memcached
   netcat-openbsd
+  openssl
   php-cli
   php-memcached
   php-symfony-cache
@@ -25,6 +26,7 @@ packages="
   ruby
   ruby-dalli
   systemd
+  tcpdump
   zsh
 "
 if dpkg -s $packages >/dev/null 2>&1; then

@@ -5,7 +5,7 @@ import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/status.ts'
-import { type Cluster, type ClusterFlags, clusterOf, loginOf } from '../cluster.ts'
+import { type Cluster, type ClusterFlags, clusterWith, readWayIn } from '../cluster.ts'
 import { fetchStatus } from '../fetch-status.ts'
 import { balancersOf } from '../run.ts'
 import type { Context } from './commands.ts'
@@ -21,15 +21,15 @@ export async function withClient<T>(
   flags: ClientFlags,
   use: (context: Context, cluster: Cluster) => Promise<T>,
 ): Promise<T> {
-  const login = await loginOf(io.disk, flags.authFile).catch((error: Error) => {
+  const wayIn = await readWayIn(io.disk, flags).catch((error: Error) => {
     throw new FileError(error.message)
   })
   const timeoutMs = flags.timeout
-  const cluster = await clusterOf(io, flags)
+  const cluster = clusterWith(io, flags, wayIn)
   const client: Client = await connect(
     flags.server ? { servers: [flags.server] } : balancersOf(flags),
     {
-      login,
+      ...wayIn,
       io,
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },

@@ -8,10 +8,10 @@
  *     const value = await client.get('greeting') // a Buffer, or null
  *     await client.close()
  */
-import type { Address, Io } from '../io/io.ts'
+import type { Address, ClientTls, Io } from '../io/io.ts'
 import type { Login } from './login.ts'
 
-export type { Address, Login }
+export type { Address, ClientTls, Login }
 
 /**
  * An address: `host:port`, with an IPv6 address in brackets, or an object with `host` and `port`.
@@ -29,6 +29,11 @@ export type Cluster = Where | readonly Where[] | { readonly servers: readonly Wh
 export interface ConnectOptions {
   /** The user and password to log in with, if the servers were started with `--auth-file`. */
   readonly login?: Login | null
+  /**
+   * Speaks TLS to servers and load balancers, if those were started with `--tls-cert`. With `true`
+   * their certificates have to be of an authority that Node trusts.
+   */
+  readonly tls?: boolean | ClientTls | null
   /**
    * How long each call may take, its retries included, unless the call has its own `timeoutMs`. The
    * default is 5,000.

@@ -1,6 +1,7 @@
 /** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
 
 import type { Address, Io, Timer } from '../io/io.ts'
+import { TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
@@ -101,6 +102,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
           const refusal = new LoginError(`${where}: ${error.message}`, error.isFinal)
           return end(() => reject(refusal))
         }
+        if (error instanceof TlsError) return fail(error.message)
         const code = error && 'code' in error ? ` (${error.code})` : ''
         const why = head?.length === 0 ? "can't be reached" : 'the connection was lost'
         void work.catch(() => {}).then(() => fail(`${why}${code}`))

@@ -4,9 +4,9 @@
  * Each question has a TCP connection of its own.
  */
 
-import type { Address, Io } from '../io/io.ts'
+import { type Address, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/replies.ts'
-import { deniedBy, LoginError } from './login.ts'
+import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** Whom to ask. Servers answer the same questions, on their port for clients. */
 export type Whom = 'load balancer' | 'server'
@@ -56,6 +56,7 @@ export function ask(
     const stream = io.network.connect(address, {
       onData(chunk) {
         text += chunk.toString('latin1')
+        if (text.startsWith(TLS_WANTED)) return fail(`${where} ${WANTS_TLS}`)
         const lines = text.split('\r\n')
         const end = lines.findIndex((line) => line === 'end' || line === 'END')
         if (end === -1) {
@@ -72,6 +73,7 @@ export function ask(
         if (error instanceof LoginError) {
           return end(new LoginError(`${where} ${error.message}`, error.isFinal))
         }
+        if (error instanceof TlsError) return fail(`${where} ${error.message}`)
         const code = error && 'code' in error ? String(error.code) : 'closed'
         fail(
           `${where} can't be reached (${code}): is it running, and ${isPort} start one with: store ${start}`,

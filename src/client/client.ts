@@ -4,10 +4,13 @@
  * api.ts describes the calls, errors.ts how they fail. shards.ts gives them to the shard that they are about.
  * caller.ts sends them, and repeats them where that is safe.
  */
+
 import { createNodeIo } from '../io/node-js.ts'
+import { contextFor } from '../io/tls.ts'
 import type {
   CallOptions,
   Client,
+  ClientTls,
   Cluster,
   ConnectOptions,
   Item,
@@ -35,6 +38,7 @@ import {
   touchRequest,
 } from './requests.ts'
 import { Shards } from './shards.ts'
+import { withTls } from './tls.ts'
 import { Updater } from './updater.ts'
 import { parseCluster } from './where.ts'
 
@@ -42,6 +46,7 @@ export type {
   Address,
   CallOptions,
   Client,
+  ClientTls,
   Cluster,
   ConnectOptions,
   Item,
@@ -69,7 +74,8 @@ const TIMEOUT_MS_MAX = 24 * 3_600 * 1_000
 export async function connect(cluster: Cluster, options: ConnectOptions = {}): Promise<Client> {
   const { balancers, servers } = parseCluster(cluster)
   const timeoutMs = checkedTimeout('connect', options.timeoutMs, TIMEOUT_MS)
-  const io = options.io ?? createNodeIo()
+  const tls = options.tls ? checkedTls(options.tls) : null
+  const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
   const shards = new Shards(io, directory, (shard, onMoved) => {
@@ -82,6 +88,18 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
     throw error
   }
   return new ShardsClient(shards, new Updater(io), timeoutMs, () => io.clock.wallMs())
+}
+
+function checkedTls(given: true | ClientTls): ClientTls {
+  try {
+    if (given !== true && typeof given !== 'object') throw new Error('it is true, or an object')
+    const tls = given === true ? {} : { ...given }
+    if (typeof (tls.servername ?? '') !== 'string') throw new Error('servername is a string')
+    contextFor(tls)
+    return tls
+  } catch (error) {
+    throw new StoreError('invalid', `connect: tls can't be used: ${(error as Error).message}`)
+  }
 }
 
 /**

@@ -11,7 +11,7 @@
  * would not mean that it was stored.
  */
 
-import type { Io, Stream, StreamHandler } from '../io/io.ts'
+import { type Io, type Stream, type StreamHandler, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 
 export interface Login {
@@ -39,6 +39,8 @@ export function deniedBy(server: string, line: string): LoginError {
   const why = textOf(line).replace('CLIENT_ERROR ', '')
   return new LoginError(`${server}: ${why}: check --auth-file`, true)
 }
+
+export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path>, in a program tls'
 
 const REPLY_BYTES_MAX = 1_024
 
@@ -116,6 +118,8 @@ function refusal(line: string, login: Login | null): string | null {
       return login ? null : `answered ${line}`
     case 'CLIENT_ERROR authentication failure':
       return `refused user ${login?.user}: check --auth-file, in a program the login`
+    case TLS_WANTED:
+      return WANTS_TLS
     case 'CLIENT_ERROR unauthenticated':
       return 'wants a login: add --auth-file <path>, in a program a login'
   }

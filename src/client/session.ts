@@ -14,7 +14,9 @@
  * That reply is then ignored, unless the call has a number: a numbered write counts once, so any of its
  * replies will do. To recognize it, each call has the position at which it was written (`seq`).
  */
+
 import type { Address, Io, Stream } from '../io/io.ts'
+import { TlsError } from '../io/io.ts'
 import type { Call } from './call.ts'
 import { LoginError } from './login.ts'
 import { lineOf, type Numbers } from './numbers.ts'
@@ -109,6 +111,7 @@ export class Session {
       onClose: (error) => {
         const code = error && 'code' in error ? ` (${error.code})` : ''
         if (error instanceof LoginError) this.lose(error.message, error.isFinal)
+        else if (error instanceof TlsError) this.lose(error.message)
         else this.lose(this.#isOpen ? `was lost${code}` : `can't be reached${code}`)
         this.#owner.onClosed()
       },

@@ -18,7 +18,7 @@ import {
   isAddress,
   listenHttp,
 } from '../io/http.ts'
-import type { Address, Timers } from '../io/io.ts'
+import type { Address, ServerTls, Timers } from '../io/io.ts'
 import { ClientState } from '../server/requests/writes.ts'
 import { admit, type Login } from './admit.ts'
 import { Budget } from './budget.ts'
@@ -52,6 +52,8 @@ export interface FrontOptions {
   readonly timers: Timers
   readonly address: Address
   readonly connectionsMax: number
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
   readonly routes: readonly Route[]
   /** How many bytes of bodies and replies may be under way. */
   readonly memoryBytes: number
@@ -116,12 +118,17 @@ export class HttpFront {
   static async start(options: FrontOptions): Promise<HttpFront> {
     const front = new HttpFront(options)
     const { address, connectionsMax } = options
-    front.#listener = await listenHttp(address, connectionsMax, {
-      onRequest: (request, response) => front.#accept({ request, response }),
-      onAnswered: (request, response) => front.#answered({ request, response }),
-      isFull: (socket) => front.#lanes.get(socket)?.isFull ?? false,
-      onBroken: (socket, how) => front.#break(socket, how),
-    })
+    front.#listener = await listenHttp(
+      address,
+      connectionsMax,
+      {
+        onRequest: (request, response) => front.#accept({ request, response }),
+        onAnswered: (request, response) => front.#answered({ request, response }),
+        isFull: (socket) => front.#lanes.get(socket)?.isFull ?? false,
+        onBroken: (socket, how) => front.#break(socket, how),
+      },
+      options.tls,
+    )
     return front
   }
 

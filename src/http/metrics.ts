@@ -1,5 +1,6 @@
 /** `GET /metrics`: the figures of this server, for Prometheus. */
-import type { ShardStatus } from '../protocol/status.ts'
+import type { Gate } from '../guards/gate.ts'
+import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/status.ts'
 import type { Node } from '../server/node.ts'
 import type { RefusalReason } from '../server/requests/tally.ts'
 import type { Headers } from './call.ts'
@@ -10,6 +11,7 @@ import type { Route } from './routes.ts'
 const FORMAT: Headers = ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
 
 export interface MetricsSource {
+  readonly gate: Gate
   readonly statsReply: StatsReply
   /** This program's version; null if it is not known. */
   readonly version: string | null
@@ -24,6 +26,7 @@ export function metricsRoute(text: () => string): Route {
 
 /** What a load balancer knows of servers. */
 export interface BalancerFacts {
+  readonly gate: Gate
   /** Those that it hears. */
   readonly servers: readonly unknown[]
   /** null if each shard has a leader. */
@@ -32,11 +35,12 @@ export interface BalancerFacts {
   readonly shards: readonly Pick<ShardStatus, 'shard' | 'leader'>[] | undefined
 }
 
-export function balancerMetricsText({ servers, whyNoLeader, shards }: BalancerFacts): string {
+export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: BalancerFacts): string {
   const out = new Exposition()
   out.gauge('raftcached_balancer_servers', 'Servers that this load balancer hears.', servers.length)
   const help = 'Whether this load balancer knows who leads.'
   out.gauge('raftcached_balancer_has_leader', help, whyNoLeader === null)
+  writeDropped(out, gate)
   if (shards) {
     const leaders = shards.map(({ shard, leader }): Sample => {
       return [{ shard: String(shard) }, Number(leader !== null)]
@@ -67,9 +71,17 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
     writeRequests(out, node)
     writeSpace(out, node)
   }
+  writeDropped(out, source.gate)
   const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
   out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status.', codes)
   return out.text
+}
+
+function writeDropped(out: Exposition, { dropped: { counts } }: Gate): void {
+  const reasons = Object.keys(DROP_REASONS) as DropReason[]
+  const samples = reasons.map((reason): Sample => [{ reason }, counts[reason] ?? 0])
+  const help = 'Datagrams and streams that the port for members has dropped.'
+  out.add('counter', 'raftcached_dropped_total', help, samples)
 }
 
 function writeCluster(out: Exposition, node: Node): void {

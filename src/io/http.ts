@@ -1,7 +1,9 @@
 /** HTTP/1.1, by `node:http`. */
+
 import http from 'node:http'
 import { isIP, Server, type Socket } from 'node:net'
-import type { Address, Listener } from './io.ts'
+import type { Address, Listener, ServerTls } from './io.ts'
+import { TlsAcceptor } from './tls.ts'
 
 export type HttpRequest = http.IncomingMessage
 export type HttpResponse = http.ServerResponse<HttpRequest>
@@ -17,6 +19,10 @@ const SLICE_BYTES = 2 * 1024
 const TURN_BYTES = 64 * 1024
 /** So many connections go on in one turn. */
 const GOING_ON_MAX = 16
+const HTTPS_WANTED = [
+  ...['HTTP/1.1 400 Bad Request', 'Content-Type: application/json', 'Connection: close', ''],
+  '{"error":"invalid","message":"this port speaks TLS: use https://"}\n',
+].join('\r\n')
 /** By the code of Node's error. */
 const BROKEN: Readonly<Record<string, BrokenHow>> = {
   HPE_HEADER_OVERFLOW: 'longHead',
@@ -52,6 +58,7 @@ export async function listenHttp(
   local: Address,
   connectionsMax: number,
   handler: HttpHandler,
+  tls?: ServerTls,
 ): Promise<HttpListener> {
   const server = http.createServer({
     keepAliveTimeout: KEEP_ALIVE_MS,
@@ -71,6 +78,7 @@ export async function listenHttp(
     readInSlices(socket, () => handler.isFull(socket), turns)
     socket.once('close', () => openCounts.delete(socket))
   })
+  const unready = tls ? shakeHandsFirst(server, tls) : []
   const onRequest = (request: HttpRequest, response: HttpResponse) => {
     const { socket } = request
     const count = (change: number) => {
@@ -99,10 +107,34 @@ export async function listenHttp(
     // That of `http.Server` also ends connections whose reply is on its way.
     close: () => new Promise((resolve) => Server.prototype.close.call(server, () => resolve())),
     closeIdle: () => {
+      for (const socket of unready) socket.destroy()
       for (const [socket, count] of openCounts) if (count === 0) socket.destroySoon()
     },
     destroy: () => server.closeAllConnections(),
   }
+}
+
+/** Lets the server have each connection only after its handshake. @returns those that are not that far. */
+function shakeHandsFirst(server: http.Server, tls: ServerTls): ReadonlySet<Socket> {
+  const acceptor = new TlsAcceptor(tls, HTTPS_WANTED)
+  const unready = new Set<Socket>()
+  const listeners = server.listeners('connection')
+  server.removeAllListeners('connection')
+  server.on('connection', (socket) => {
+    const late = setTimeout(() => socket.destroy(), HEADERS_MS).unref()
+    const forget = () => {
+      clearTimeout(late)
+      unready.delete(socket)
+    }
+    unready.add(socket)
+    socket.once('close', forget)
+    acceptor.accept(socket, (ready) => {
+      forget()
+      for (const listener of listeners) listener.call(server, ready)
+      ready.resume()
+    })
+  })
+  return unready
 }
 
 /**

@@ -2,7 +2,7 @@
  * The interface to everything outside the program: clock, random numbers, timers, disk and network.
  *
  * All code that decides or waits gets an `Io` and uses nothing else. So a second implementation can
- * run the same servers under simulated time and faults. The real one is node.ts.
+ * run the same servers under simulated time and faults. The real one is node-js.ts.
  *
  * Promises: callbacks are never called within the call that registered them. A timer, socket or
  * stream that was cancelled, closed or destroyed makes no more calls, except that `onClose` of a
@@ -174,6 +174,61 @@ export interface SocketFile {
   readonly mode: number
 }
 
+/** A key that both ends of a stream have. */
+export interface SharedKey {
+  /** May be seen by everybody. */
+  readonly id: string
+  readonly secret: Buffer
+}
+
+export interface SharedKeys {
+  find(id: string): SharedKey | undefined
+  /** Whether streams without TLS are taken too. */
+  readonly acceptsPlain: boolean
+}
+
+/** In PEM. */
+export interface Certificates {
+  readonly cert: Buffer
+  readonly key: Buffer
+  /** If there is one, each client needs a certificate that it has signed. */
+  readonly ca?: Buffer
+}
+
+export interface ServerTls {
+  /** Is asked for at each handshake, and may be another object each time. */
+  readonly current: Certificates
+  readonly acceptsPlain: boolean
+}
+
+/** How a client speaks TLS. Certificates and keys are in PEM. */
+export interface ClientTls {
+  /** Who may have signed the certificates of servers. Absent: the authorities that Node trusts. */
+  readonly ca?: string | Buffer | readonly (string | Buffer)[]
+  /** The client's own certificate and its key, for servers that want one. */
+  readonly cert?: string | Buffer
+  readonly key?: string | Buffer
+  /** The name that certificates of servers have to have. Absent: the host that is connected to. */
+  readonly servername?: string
+}
+
+export type ListenTls = SharedKeys | ServerTls
+export type ConnectTls = SharedKey | ClientTls
+
+/** A stream has ended because of TLS. The message is worded to follow the name of the other side. */
+export class TlsError extends Error {
+  /** Whether the other side has not tried TLS at all. */
+  readonly isPlain: boolean
+
+  constructor(message: string, isPlain = false) {
+    super(message)
+    this.isPlain = isPlain
+  }
+}
+
+/** What a client is told that speaks no TLS where that is needed. */
+export const TLS_WANTED = 'CLIENT_ERROR this port speaks TLS'
+
 export interface Network {
   /** @throws Error with `code` `EADDRINUSE`, `EADDRNOTAVAIL`, `ENOTFOUND`, ... */
   bindDatagrams(
@@ -184,11 +239,13 @@ export interface Network {
    * Accepts streams. Each must be given a handler before `onStream` returns.
    * @param hasSharedReads Whether the chunks that `onData` gets may be used only until it returns.
    * That saves memory for each stream.
+   * @param tls With it a stream has data only after its handshake.
    */
   listen(
     local: Address,
     onStream: (stream: Stream) => void,
     hasSharedReads?: boolean,
+    tls?: ListenTls,
   ): Promise<Listener>
   /**
    * Accepts streams at a Unix socket, as `listen` does. The file is removed when the listener
@@ -201,7 +258,7 @@ export interface Network {
     hasSharedReads?: boolean,
   ): Promise<Listener>
   /** Starts to connect. What is written before the connection is open is sent later. */
-  connect(remote: Address, handler: StreamHandler): Stream
+  connect(remote: Address, handler: StreamHandler, tls?: ConnectTls): Stream
 }
 
 export interface DatagramSocket {
@@ -233,6 +290,8 @@ export interface StreamHandler {
 export interface Stream {
   /** Clients of a Unix socket have no address: `host` is `unix:` and its path, and `port` is 0. */
   readonly remote: Address
+  /** Of the shared key with which it was opened; undefined if there is none, or not yet. */
+  readonly keyId?: string | undefined
   handle(handler: StreamHandler): void
   /**
    * Writes a chunk. Its bytes may be changed afterwards if everything was sent within the call, so

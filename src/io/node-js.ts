@@ -6,6 +6,7 @@
  * because with Node's default a client that has closed its half of the connection would lose its
  * replies.
  */
+
 import { randomBytes } from 'node:crypto'
 import dgram from 'node:dgram'
 import { lookup } from 'node:dns'
@@ -36,16 +37,18 @@ import type {
   DiskFile,
   Io,
   Listener,
+  ListenTls,
   Network,
   Stream,
-  StreamHandler,
 } from './io.ts'
+import { TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
 import { createPassingTime } from './passing-time.ts'
 import { listenAtFile } from './socket-file.ts'
+import { NodeStream, SharedReadStream } from './socket-stream.ts'
+import { startTls, TlsAcceptor } from './tls.ts'
+import { TlsStream } from './tls-stream.ts'
 
-/** At most this much is read from a client's socket at once. */
-const READ_BYTES = 64 * 1024
 /** The longest delay that Node's timers know: with a larger one they fire at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1
 /**
@@ -301,8 +304,8 @@ const nodeNetwork: Network = {
     return nodeDatagramSocket(socket)
   },
 
-  async listen(local, onStream, hasSharedReads = false) {
-    const server = createListener(onStream, hasSharedReads, (socket) => ({
+  async listen(local, onStream, hasSharedReads = false, tls = undefined) {
+    const server = createListener(onStream, hasSharedReads, tls, (socket) => ({
       host: socket.remoteAddress ?? '?',
       port: socket.remotePort ?? 0,
     }))
@@ -318,12 +321,12 @@ const nodeNetwork: Network = {
 
   async listenAtFile(local, onStream, hasSharedReads = false) {
     const remote = { host: `unix:${local.path}`, port: 0 }
-    const server = createListener(onStream, hasSharedReads, () => remote)
+    const server = createListener(onStream, hasSharedReads, undefined, () => remote)
     await listenAtFile(server, local)
     return listenerOf(server)
   },
 
-  connect(remote, handler) {
+  connect(remote, handler, tls) {
     const socket = net.connect({
       host: remote.host,
       port: remote.port,
@@ -331,7 +334,13 @@ const nodeNetwork: Network = {
       noDelay: true,
       lookup: lookUpHost,
     })
-    const stream = new NodeStream(socket, remote, false)
+    const stream = tls
+      ? new TlsStream(socket, remote, false)
+      : new NodeStream(socket, remote, false)
+    if (tls && stream instanceof TlsStream) {
+      const { onReady, onRefused } = stream
+      socket.once('connect', () => startTls(socket, remote.host, tls, onReady, onRefused))
+    }
     stream.handle(handler)
     return stream
   },
@@ -340,6 +349,7 @@ const nodeNetwork: Network = {
 function createListener(
   onStream: (stream: Stream) => void,
   hasSharedReads: boolean,
+  tls: ListenTls | undefined,
   remoteOf: (socket: net.Socket) => Address,
 ): net.Server {
   // A client's machine that vanished sends nothing. So the system checks connections, as it does
@@ -348,11 +358,17 @@ function createListener(
   const options = {
     allowHalfOpen: true,
     noDelay: true,
-    pauseOnConnect: hasSharedReads,
+    pauseOnConnect: hasSharedReads && !tls,
     keepAlive: true,
     keepAliveInitialDelay: 1_000 * keepAliveS,
   }
+  const acceptor = tls && new TlsAcceptor(tls, `${TLS_WANTED}\r\n`)
   return net.createServer(options, (socket) => {
+    if (acceptor) {
+      const stream = new TlsStream(socket, remoteOf(socket), true)
+      acceptor.accept(socket, stream.onReady, stream.onRefused)
+      return onStream(stream)
+    }
     const Kind = hasSharedReads ? SharedReadStream : NodeStream
     onStream(new Kind(socket, remoteOf(socket), true))
   })
@@ -380,128 +396,6 @@ function nodeDatagramSocket(socket: dgram.Socket): DatagramSocket {
       return new Promise((resolve) => socket.close(() => resolve()))
     },
   }
-}
-
-/**
- * How many bytes of the write that is under way the system has taken already.
- *
- * Node counts all of that write as waiting until all of it is taken, which may take minutes if it
- * is large and the reader is slow. For a socket that is still connecting the number would be wrong,
- * as it would include writes that wait for the connection.
- */
-function takenBytes(socket: net.Socket): number {
-  const { _writableState: state, _handle: handle } = socket as unknown as {
-    readonly _writableState?: { readonly writelen?: number }
-    readonly _handle?: { readonly writeQueueSize?: number } | null
-  }
-  return Math.max(0, (state?.writelen ?? 0) - (handle?.writeQueueSize ?? Number.POSITIVE_INFINITY))
-}
-
-class NodeStream implements Stream {
-  readonly remote: Address
-  #socket: net.Socket
-  /** Whether the other side opened the connection. */
-  readonly #isAccepted: boolean
-
-  constructor(socket: net.Socket, remote: Address, isAccepted: boolean) {
-    this.#socket = socket
-    this.#isAccepted = isAccepted
-    this.remote = remote
-  }
-
-  handle(handler: StreamHandler): void {
-    this.#socket = this.listenTo(this.#socket, handler)
-    const socket = this.#socket
-    let failure: Error | null = null
-    socket.on('connect', () => handler.onOpen?.())
-    socket.on('end', () => handler.onEnd())
-    socket.on('drain', () => handler.onDrain?.())
-    socket.on('error', (error) => {
-      failure = error
-    })
-    socket.on('close', () => handler.onClose(failure))
-  }
-
-  /** Starts to read. @returns the socket to use from now on. */
-  protected listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
-    return socket.on('data', (chunk) => handler.onData(chunk))
-  }
-
-  write(chunk: Uint8Array | string): boolean {
-    if (!this.#socket.writable) return true
-    return typeof chunk === 'string'
-      ? this.#socket.write(chunk, 'latin1')
-      : this.#socket.write(chunk)
-  }
-
-  writeAll(chunks: readonly Uint8Array[]): boolean {
-    if (!this.#socket.writable) return true
-    this.#socket.cork()
-    let roomy = true
-    for (const chunk of chunks) roomy = this.#socket.write(chunk)
-    this.#socket.uncork()
-    return roomy
-  }
-
-  get bufferedBytes(): number {
-    const { writableLength } = this.#socket
-    if (writableLength === 0 || !this.#isAccepted) return writableLength
-    return writableLength - takenBytes(this.#socket)
-  }
-
-  pause(): void {
-    this.#socket.pause()
-  }
-
-  resume(): void {
-    this.#socket.resume()
-  }
-
-  end(): void {
-    this.#socket.end()
-  }
-
-  destroy(): void {
-    this.#socket.destroy()
-  }
-}
-
-/**
- * A stream that reads into one buffer, which all such streams share. Node would allocate one for
- * each read.
- *
- * Node has the option for this, `onread`, only for sockets that connect. So an accepted socket that
- * has read nothing yet hands its handle to a new socket with that option.
- */
-class SharedReadStream extends NodeStream {
-  protected override listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
-    const accepted = socket as unknown as { _handle?: object | null }
-    const handle = accepted._handle
-    // closed already, or this version of Node differs
-    if (!handle) return super.listenTo(socket, handler).resume()
-    accepted._handle = null
-    const onread: net.OnReadOpts = {
-      buffer: readBuffer,
-      callback: (length) => {
-        handler.onData(startOfReadBuffer(length))
-        return true
-      },
-    }
-    const options = { handle, allowHalfOpen: true, onread }
-    return new net.Socket(options as net.SocketConstructorOpts)
-  }
-}
-
-const readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
-let lastRead = readBuffer.subarray(0, 0)
-
-/**
- * Returns the first bytes of the shared buffer. Requests are often as long as the one before, so
- * the last view is used again if it fits.
- */
-function startOfReadBuffer(length: number): Buffer {
-  if (lastRead.length !== length) lastRead = readBuffer.subarray(0, length)
-  return lastRead
 }
 
 const hostAddresses = new HostAddresses({

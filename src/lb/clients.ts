@@ -10,7 +10,16 @@
  * the least wait first. A client for which nothing waits always gets its next answer.
  */
 import { endStream, STALLED_MS } from '../io/end-stream.ts'
-import type { Address, Clock, Io, Listener, Stream, StreamHandler, Timer } from '../io/io.ts'
+import type {
+  Address,
+  Clock,
+  Io,
+  Listener,
+  ServerTls,
+  Stream,
+  StreamHandler,
+  Timer,
+} from '../io/io.ts'
 
 /** A client gets so many answers at once, and no more once they have so many bytes. */
 const SLICE_LINES_MAX = 16
@@ -46,6 +55,8 @@ export type Answer = (line: string) => string
 export interface ClientsOptions {
   readonly io: Io
   readonly address: Address
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
   readonly connectionsMax: number
   /**
    * Called for each turn. What has been put together for one line may serve all others of that
@@ -71,8 +82,8 @@ export class Clients {
   }
 
   async listen(): Promise<void> {
-    const { io, address } = this.#options
-    this.#listener = await io.network.listen(address, (stream) => this.#accept(stream), true)
+    const { io, address, tls } = this.#options
+    this.#listener = await io.network.listen(address, (stream) => this.#accept(stream), true, tls)
     this.#armCheck()
   }
 

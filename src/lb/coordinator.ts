@@ -394,7 +394,8 @@ export class Coordinator {
     if (record?.formedBy === report.id && report.lastIndex === 0 && !isStranger) {
       const { cluster } = record
       const shape = { shard: this.#shard, isSingle: this.#isSingle || undefined }
-      return [{ kind: 'send', to, message: { type: 'form', cluster, place, ...shape } }]
+      const message = { type: 'form', founder: report.id, cluster, place, ...shape } as const
+      return [{ kind: 'send', to, message }]
     }
     const isWaiting = record && report.cluster === null && !this.#isLed(nowMs)
     const message: ToServer = {

@@ -12,7 +12,10 @@
  * form it; where there are several, also how many, and a line that says which shards new servers are to
  * join.
  */
-import type { Address, DatagramSocket, Io, Lock, Timer } from '../io/io.ts'
+
+import type { ClusterKeys } from '../guards/cluster-keys.ts'
+import { Gate } from '../guards/gate.ts'
+import type { Address, DatagramSocket, Io, Lock, ServerTls, Timer } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
 import {
@@ -23,7 +26,7 @@ import {
 } from '../protocol/balancer.ts'
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import { shardOfGroup } from '../protocol/shards.ts'
-import type { ShardStatus } from '../protocol/status.ts'
+import type { ClusterStatus, ShardStatus } from '../protocol/status.ts'
 import { type Answer, Clients } from './clients.ts'
 import {
   type Action,
@@ -55,12 +58,17 @@ export interface BalancerOptions {
   readonly isSingle?: boolean
   /** How many clients may be connected at the same time. */
   readonly connectionsMax?: number
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
+  /** Absent: members talk in the clear, and everybody can pass for one. */
+  readonly keys?: ClusterKeys | undefined
   readonly timing?: CoordinatorTiming
   /** Called when the file can't be written; the process must end then. */
   readonly onFailure: (error: Error) => void
 }
 
 export class Balancer {
+  readonly gate: Gate
   readonly #options: BalancerOptions
   readonly #shards: Shards
   readonly #lock: Lock
@@ -81,12 +89,14 @@ export class Balancer {
 
   private constructor(options: BalancerOptions, shards: Shards, lock: Lock) {
     this.#options = options
+    this.gate = new Gate(options.io, options.logger, options.keys)
     this.#shards = shards
     this.#lock = lock
     this.#leaderlessSinceMs = this.#nowMs
     this.#clients = new Clients({
       io: options.io,
       address: options.client,
+      tls: options.tls,
       connectionsMax: options.connectionsMax ?? BALANCER_CONNECTIONS_MAX,
       beginTurn: () => this.#beginTurn(),
     })
@@ -148,11 +158,12 @@ export class Balancer {
   }
 
   async #listen(): Promise<void> {
-    const { io, server } = this.#options
+    const { server } = this.#options
     await this.#clients.listen()
-    this.#socket = await io.network.bindDatagrams(server, (bytes, from) => {
+    this.#socket = await this.gate.bindDatagrams(server, (bytes, from) => {
       const message = decodeToBalancer(bytes)
       if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from))
+      else this.gate.dropped.add('foreign', from)
     })
     this.#arm()
   }
@@ -269,12 +280,16 @@ export class Balancer {
           return `${servers ?? noLeader}\r\nend\r\n`
         }
         case 'status':
-          status ??= `${JSON.stringify(this.#shards.status(this.#nowMs))}\r\nend\r\n`
+          status ??= `${JSON.stringify(this.#status)}\r\nend\r\n`
           return status
         default:
           return 'ERROR unknown command, use get-servers or status\r\nend\r\n'
       }
     }
+  }
+
+  get #status(): ClusterStatus {
+    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status }
   }
 
   /** @returns null if there is no server to name. */

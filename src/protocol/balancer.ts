@@ -175,6 +175,8 @@ export type ToServer =
     }
   | {
       readonly type: 'form'
+      /** The server that is meant: no other may form it. Earlier versions do not say. */
+      readonly founder?: string | undefined
       readonly cluster: string
       /** The `place` that the server's `register` had. */
       readonly place?: number | undefined
@@ -269,6 +271,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
     neighbours: optional(listOf(shaped({ ...ADDRESS, cluster: isName }), SERVERS_MAX)),
   },
   form: {
+    founder: optional(isName),
     cluster: isName,
     place: optional(isCount),
     shard: optional(shaped(SHARD)),

@@ -29,6 +29,28 @@ export interface ClusterStatus {
   readonly isSingle?: boolean
   /** How far the keys are from where they shall be; absent if all are there, or the server does not know. */
   readonly moving?: string
+  /** Of the process that answers; absent from earlier versions. */
+  readonly gate?: GateStatus
+}
+
+/** Why a datagram or a stream was dropped at a port for members, and the words for that. */
+export const DROP_REASONS = {
+  plain: 'without a key',
+  unknownKey: 'with an unknown key',
+  forged: 'with a broken seal',
+  repeated: 'repeated',
+  foreign: 'not meant for it',
+  senseless: 'without sense',
+} as const
+export type DropReason = keyof typeof DROP_REASONS
+
+/** How a process talks to servers and load balancers. */
+export interface GateStatus {
+  /** The ids of the cluster keys that it accepts; it sends with the first. */
+  readonly keys: readonly string[]
+  readonly acceptsPlain: boolean
+  /** Since its start; reasons that never were are absent. */
+  readonly dropped: Readonly<Partial<Record<DropReason, number>>>
 }
 
 export interface ShardStatus {

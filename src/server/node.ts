@@ -630,7 +630,7 @@ export class Node {
     const why = this.#members.remove(id, isInsisted)
     this.#wake()
     if (why !== null) return { isOut: false, why }
-    this.#options.send({ type: 'leave', from: this.raft.id, to: id })
+    this.#options.send({ type: 'leave', from: this.raft.id, to: id, term: this.raft.term })
     return { isOut: true, why: `server ${id} is no member` }
   }
 

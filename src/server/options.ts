@@ -1,6 +1,7 @@
 /** What a server is started with. */
+import type { ClusterKeys } from '../guards/cluster-keys.ts'
 import type { Users } from '../guards/users.ts'
-import type { Address, Io, SocketFile } from '../io/io.ts'
+import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
@@ -46,6 +47,10 @@ export interface ServerOptions {
   readonly clientMemoryBytes?: number
   /** The users of this server. Absent: everybody may use it. */
   readonly users?: Users | undefined
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
+  /** Absent: members talk in the clear, and everybody can pass for one. */
+  readonly keys?: ClusterKeys | undefined
   /** How a person confirms that the directory was moved. Absent: `store moved DIR`. */
   readonly moveCommand?: string
   /** Called when a client asks this process to end. Absent: no client may. */

@@ -4,6 +4,8 @@
  * It belongs to a cluster once a load balancer has named it one, or has asked it to form one. Until then
  * requests wait, up to the request timeout, and are refused with the reason.
  */
+
+import type { Gate } from '../guards/gate.ts'
 import type { Timer } from '../io/io.ts'
 import type { Registration, Report, ServerAddress } from '../protocol/balancer.ts'
 import { isSuccessor } from '../protocol/cluster-id.ts'
@@ -24,6 +26,7 @@ import type { ServerOptions } from './options.ts'
 import { BalancerLink, type Founding, type KnownNeighbours } from './peers/balancer-link.ts'
 import type { Release, ShardNews, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
+import { Sense } from './peers/sense.ts'
 import { Twins } from './peers/twins.ts'
 import { memberOf } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
@@ -53,6 +56,7 @@ export interface Found {
 }
 
 export interface SeatOptions extends ServerOptions {
+  readonly gate: Gate
   readonly gateway: ClientGateway
   readonly clients: Clients
   /** Where this process answers HTTP, for others to know; 0 if it does not. */
@@ -72,6 +76,7 @@ export class Seat {
   readonly #link: BalancerLink
   readonly #presence: Presence
   readonly #twins: Twins
+  #sense = new Sense()
   /** null until this server belongs to a cluster. */
   #confirmedMoves: ConfirmedMoves | null = null
   #identity: Identity
@@ -119,7 +124,8 @@ export class Seat {
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
     const twins = new Twins(electionTimeoutMs)
     this.#twins = twins
-    this.#peers = new Peers(options.io, options.peer, { ...this.#self, protocol }, twins, {
+    this.#peers = new Peers(options, options.peer, { ...this.#self, protocol }, twins, {
+      refusalOf: (message) => this.#node && this.#sense.refusalOf(message, this.#node.raft),
       onMessage: (message) => {
         if (!this.#shards && message.type === 'shards') this.#hearOfShards(message)
         if (!this.#shards?.receive(message)) this.#node?.receive(message)
@@ -357,6 +363,7 @@ export class Seat {
     const { settledMs } = this.#arrival.settlement
     this.#presence.settledMs = settledMs
     this.#node = node
+    this.#sense = new Sense()
     this.#findShards(node)
     this.#gateway.node = node
     node.memoryLimitBytes = this.#gateway.memoryLimitBytes

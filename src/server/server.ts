@@ -4,6 +4,7 @@
  * It opens its client port at once. Clients stay connected when it moves to another shard, where it is a new
  * server under another id.
  */
+import { Gate } from '../guards/gate.ts'
 import type { Lock } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/balancer.ts'
 import { ClientGateway } from './clients/client-gateway.ts'
@@ -25,6 +26,7 @@ export class Server {
   readonly #options: ServerOptions
   readonly #lock: Lock
   readonly #gateway: ClientGateway
+  readonly #gate: Gate
   readonly #clients: Clients
   #seat: Seat
   #httpPort = 0
@@ -39,7 +41,9 @@ export class Server {
     this.#lock = lock
     const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
+    this.#gate = new Gate(io, options.logger, options.keys)
     this.#gateway = new ClientGateway({
+      gate: this.#gate,
       io,
       logger: options.logger,
       version: options.version ?? null,
@@ -59,7 +63,7 @@ export class Server {
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
-    this.#clients = new Clients({ io, address, socket, ...limits }, this.#gateway)
+    this.#clients = new Clients({ io, address, socket, tls: options.tls, ...limits }, this.#gateway)
     this.#seat = this.#seatFor(found)
   }
 
@@ -93,6 +97,7 @@ export class Server {
   #seatFor(found: Found, joins?: number, before: SeatOptions['before'] = null): Seat {
     const options = {
       ...this.#options,
+      gate: this.#gate,
       gateway: this.#gateway,
       clients: this.#clients,
       httpPort: () => this.#httpPort,

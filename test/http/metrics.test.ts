@@ -32,7 +32,11 @@ test('a histogram counts up to each bound, the bound included', () => {
 /** What `/metrics` shows of a server and a node: the figures whose names begin so. */
 async function shown(member: Member | null, ...beginnings: string[]) {
   const server = await new Machine().startServer()
-  const source = { statsReply: server.gateway.statsReply.bind(server.gateway), version: '1.2.3' }
+  const source = {
+    statsReply: server.gateway.statsReply.bind(server.gateway),
+    gate,
+    version: '1.2.3',
+  }
   const text = metricsText({ ...source, node: member?.node ?? null }, new Map([[200, 7]]))
   await server.stop()
   const all = [...parseMetrics(text).values()].flatMap(({ samples }) => [...samples])

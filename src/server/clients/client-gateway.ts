@@ -2,6 +2,7 @@
  * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
+import type { Gate } from '../../guards/gate.ts'
 import type { Users } from '../../guards/users.ts'
 import type { Address, Io, SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -25,6 +26,7 @@ import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-repl
 export interface ClientGatewayOptions {
   readonly io: Io
   readonly logger: Logger
+  readonly gate: Gate
   /** This program's version, which `stats` shows. */
   readonly version: string | null
   /** Where clients connect. */
@@ -290,6 +292,10 @@ export class ClientGateway implements ClientStore {
     return this.#options.users !== undefined
   }
 
+  get gate(): Gate {
+    return this.#options.gate
+  }
+
   get users(): Users | null {
     return this.#options.users ?? null
   }
@@ -333,8 +339,8 @@ export class ClientGateway implements ClientStore {
   }
 
   answer(question: 'get-servers' | 'status'): string {
-    const line = question === 'status' ? JSON.stringify(this.#status()) : this.#leaderLine()
-    return `${line}\r\nend\r\n`
+    if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
+    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status })}\r\nend\r\n`
   }
 
   remove(server: string, isInsisted = false): string {

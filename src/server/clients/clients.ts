@@ -4,7 +4,7 @@
  */
 
 import { endStream } from '../../io/end-stream.ts'
-import type { Address, Io, Listener, SocketFile, Stream, Timer } from '../../io/io.ts'
+import type { Address, Io, Listener, ServerTls, SocketFile, Stream, Timer } from '../../io/io.ts'
 import type { ClientStore } from './client-store.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
@@ -30,6 +30,8 @@ export interface ClientsOptions {
   readonly address: Address
   /** A Unix socket for clients as well. */
   readonly socket?: SocketFile | undefined
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   /** How much memory unfinished requests and replies of all clients may take. */
@@ -60,10 +62,10 @@ export class Clients {
   }
 
   async listen(): Promise<void> {
-    const { address, socket } = this.#options
+    const { address, socket, tls } = this.#options
     const { network } = this.#options.io
     const onStream = (stream: Stream) => this.#accept(stream)
-    this.#listeners.push(await network.listen(address, onStream, true))
+    this.#listeners.push(await network.listen(address, onStream, true, tls))
     if (socket) this.#listeners.push(await network.listenAtFile(socket, onStream, true))
   }
 

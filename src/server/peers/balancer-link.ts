@@ -174,6 +174,7 @@ export class BalancerLink {
       case 'campaign':
         return this.#options.onCampaign()
       case 'form':
+        if (message.founder && message.founder !== this.#options.report().id) return
         return this.#form(message)
       case 'registered': {
         const balancer = this.#balancers[message.place]

@@ -126,7 +126,7 @@ const FRAMES: Readonly<Record<string, Shape>> = {
     reject: optional(shaped({ index: isCount, hint: shaped(ENTRY_ID) })),
   },
   timeoutNow: { term: isCount },
-  leave: {},
+  leave: { term: optional(isCount) },
   release: { step: oneOf('prepare', 'ready', 'done'), shard: optional(isCount) },
   confirm: { term: isCount, commitIndex: isCount, round: isCount },
   confirmResp: { term: isCount, round: isCount },

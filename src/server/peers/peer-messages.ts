@@ -276,6 +276,8 @@ export interface ShardNews {
 /** From a leader to a server that was removed on purpose, and now has to stop. */
 export interface Leave {
   readonly type: 'leave'
+  /** In which the sender leads; earlier versions do not say. */
+  readonly term?: number
   readonly from: ServerId
   readonly to: ServerId
 }

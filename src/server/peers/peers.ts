@@ -5,7 +5,7 @@
  * A stream carries messages one way, from the server that opened it; answers come back on the
  * peer's own stream. Nothing is sent twice. What may be lost with a stream is reported
  * (`onOutgoingLost`). Datagrams that are not from this cluster or not for this server are dropped
- * and counted, and streams that begin like that are closed.
+ * and counted, and streams that begin like that, or bring a message without sense, are closed.
  *
  * Both sides say in their hello which version of the protocol they speak. Messages that came with a
  * later version than the lower of the two are not sent. So servers of two versions can be in one
@@ -17,10 +17,14 @@
  * hello comes later than that of a newer one. So nothing from the old stream is taken after
  * anything from the new one.
  */
+
+import type { Gate } from '../../guards/gate.ts'
 import type { Address, DatagramSocket, Io, Listener, Stream, Timer } from '../../io/io.ts'
+import { TlsError } from '../../io/io.ts'
 import {
   decodeToServer,
   encodeDatagram,
+  SERVERS_MAX,
   type ToBalancer,
   type ToServer,
 } from '../../protocol/balancer.ts'
@@ -30,6 +34,7 @@ import {
   FrameDecoder,
 } from '../../protocol/frames.ts'
 import { parseObject } from '../../protocol/shape.ts'
+import type { DropReason } from '../../protocol/status.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { RecordReader } from '../log/record.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -42,6 +47,7 @@ import {
   type PeerMessage,
   protocolOf,
 } from './peer-messages.ts'
+import type { Refusal } from './sense.ts'
 import type { Twins } from './twins.ts'
 
 /** If more than this waits for a peer, it is not reading: messages to it are dropped. */
@@ -49,6 +55,8 @@ const STREAM_BYTES_MAX = 64 * 1024 * 1024
 const RECONNECT_MS = 50
 /** How many incoming streams may not have said who they are yet. */
 const STRANGERS_MAX = 128
+/** So many ids of servers are remembered: twice as many as a cluster can have. */
+const IDS_MAX = 2 * SERVERS_MAX
 const HELLO_BYTES_MAX = 4 * 1024
 /** How long a stream may take to open. */
 const CONNECT_MS = 1_000
@@ -66,6 +74,8 @@ const BRACE = 123
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
+  /** @returns null if the message is to be taken. */
+  refusalOf(message: PeerMessage): Refusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   /** A message from this peer takes long to come in, and is still coming. */
@@ -101,8 +111,7 @@ interface Outgoing {
 }
 
 export class Peers {
-  /** Datagrams and streams that were not for this server. */
-  droppedCount = 0
+  readonly #gate: Gate
   readonly #io: Io
   readonly #bind: Address
   readonly #advertised: Speaker
@@ -132,8 +141,15 @@ export class Peers {
   #isFlushDue = false
   #isStopped = false
 
-  constructor(io: Io, bind: Address, advertised: Speaker, twins: Twins, handler: PeersHandler) {
+  constructor(
+    { io, gate }: { readonly io: Io; readonly gate: Gate },
+    bind: Address,
+    advertised: Speaker,
+    twins: Twins,
+    handler: PeersHandler,
+  ) {
     this.#io = io
+    this.#gate = gate
     this.#life = io.random.hex(4)
     this.#bind = bind
     this.#advertised = advertised
@@ -142,14 +158,10 @@ export class Peers {
   }
 
   async start(): Promise<void> {
-    this.#socket = await this.#io.network.bindDatagrams(this.#bind, (bytes, from) =>
+    this.#socket = await this.#gate.bindDatagrams(this.#bind, (bytes, from) =>
       this.#onDatagram(bytes, from),
     )
-    this.#listener = await this.#io.network.listen(
-      this.#bind,
-      (stream) => this.#accept(stream),
-      true,
-    )
+    this.#listener = await this.#gate.listen(this.#bind, (stream) => this.#accept(stream))
   }
 
   /** The id of this process, among all that ever were this server. */
@@ -209,7 +221,7 @@ export class Peers {
       this.#socket?.send(this.#codec.encodeDatagram(message, protocol), address)
       return 0
     }
-    const outgoing = this.#outgoing.get(to) ?? this.#connect(to, address)
+    const outgoing = this.#streamTo(to, address)
     if (protocolOf(message) > protocol) return null
     if (!outgoing) return null
     if (outgoing.stream.bufferedBytes + outgoing.pendingBytes > STREAM_BYTES_MAX) return null
@@ -255,7 +267,7 @@ export class Peers {
 
   /** Another process is that server now, at `address`: closes the streams of the one before. */
   replaced(id: ServerId, address: Address): void {
-    this.#introduced.set(id, address)
+    this.#introduce(id, address)
     this.#incoming.get(id)?.destroy()
     this.#outgoing.get(id)?.stream.destroy()
   }
@@ -291,6 +303,13 @@ export class Peers {
 
   // ---------------------------------------------------------------- outgoing
 
+  #streamTo(id: ServerId, address: Address): Outgoing | null {
+    const outgoing = this.#outgoing.get(id)
+    if (!outgoing) return this.#connect(id, address)
+    if (!this.#gate.isOutdated(outgoing.stream)) return outgoing
+    return this.#connect(id, address, outgoing.stream) ?? outgoing
+  }
+
   /**
    * @param replaced The stream that the new one replaces. The peer closes it at the new one's
    * hello; it is closed here only if that fails.
@@ -300,7 +319,7 @@ export class Peers {
     const nowMs = this.#io.clock.monotonicMs()
     if (nowMs < (this.#retryAtMs.get(id) ?? 0)) return null
     this.#retryAtMs.set(id, nowMs + RECONNECT_MS)
-    const stream = this.#io.network.connect(address, {
+    const stream = this.#gate.connect(address, {
       onOpen: () => {
         openTimer.cancel()
         outgoing.isOpen = true
@@ -366,15 +385,35 @@ export class Peers {
     }
     if (message && this.#isForMe(message)) {
       if (this.#isApart || !this.#isFromCurrent(message, text, from)) return
+      if (this.#refusalOf(message, from)) return
       // A server that has lost its data knows no addresses. This one lets it answer, and then it is
       // told the rest.
-      if (!this.#introduced.has(message.from)) this.#introduced.set(message.from, from)
+      if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
       this.#heard(message.from)
       return this.#handler.onMessage(message)
     }
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
     if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
-    else this.droppedCount++
+    else if (this.#codec) this.#gate.dropped.add('foreign', from) // else it may be for a server that starts
+  }
+
+  /** Counts the message if it is not to be taken. */
+  #refusalOf(message: PeerMessage, from: Address): Refusal | null {
+    const refusal = this.#handler.refusalOf(message)
+    if (refusal) this.#gate.dropped.add(refusal.reason, from, refusal.why)
+    return refusal
+  }
+
+  /** With too many ids, all is forgotten of the oldest one that belongs to no known server. */
+  #introduce(id: ServerId, address: Address): void {
+    this.#introduced.set(id, address)
+    if (this.#introduced.size <= IDS_MAX) return
+    const oldest = [...this.#introduced.keys()].find((each) => !this.#addresses.has(each)) ?? id
+    this.#incoming.get(oldest)?.destroy()
+    this.#outgoing.get(oldest)?.stream.destroy()
+    for (const known of [this.#introduced, this.#protocols, this.#retryAtMs, this.#heardMs]) {
+      known.delete(oldest)
+    }
   }
 
   /** Whether a datagram is from the process that counts as that server. */
@@ -434,8 +473,8 @@ export class Peers {
       tellAtMs = nowMs + RECEIVING_MS
     }
 
-    const drop = (): null => {
-      this.droppedCount++
+    const drop = (reason: DropReason, why?: string): null => {
+      this.#gate.dropped.add(reason, stream.remote, why)
       stream.destroy()
       return null
     }
@@ -444,21 +483,26 @@ export class Peers {
      * it is not for this server.
      */
     const take = (): PeerMessage | null => {
-      if (this.#isApart) return drop()
+      if (this.#isApart) {
+        stream.destroy()
+        return null
+      }
       try {
         const frame = decoder.next()
         if (!frame) return null
         const message = this.#codec?.decodeFrame(frame, route)
         const isExpected = message && (route === null) === (message.type === 'hello')
         const mayCome = !isNeighbour || (message && isBetweenShards(message))
-        if (isExpected && mayCome && this.#isForMe(message)) return message
+        const isOwn = route === null || message?.from === route.from
+        if (isExpected && mayCome && isOwn && this.#isForMe(message)) return message
       } catch {
         // lengths that can't be a peer's
       }
-      return drop()
+      return route ? drop('senseless', `a frame of ${route.from}`) : drop('foreign')
     }
     stream.handle({
       onData: (chunk) => {
+        if (!this.#gate.accepts(stream)) return void drop('unknownKey', stream.keyId)
         decoder.push(chunk)
         if (route && this.#twins.isAsked) {
           this.#twins.heard(route.from, this.#io.clock.monotonicMs())
@@ -471,15 +515,20 @@ export class Peers {
             isNeighbour = this.#codec?.isNeighbour(message.cluster) ?? false
             decoder.headerBytesMax = FRAME_HEADER_BYTES_MAX
             decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX
-          } else if (message.from === route?.from) this.#handler.onMessage(message)
+          } else {
+            const refusal = this.#refusalOf(message, stream.remote)
+            if (refusal?.reason === 'senseless') return stream.destroy()
+            if (!refusal) this.#handler.onMessage(message)
+          }
           tellAtMs = null
         }
         decoder.settle()
         if (route && decoder.isPartial) receiving(route.from)
       },
       onEnd: () => stream.destroy(),
-      onClose: () => {
+      onClose: (error) => {
         helloTimer.cancel()
+        if (error instanceof TlsError) drop(error.isPlain ? 'plain' : 'unknownKey')
         this.#strangers.delete(stream)
         if (route === null || this.#incoming.get(route.from) !== stream) return
         this.#incoming.delete(route.from)
@@ -506,7 +555,7 @@ export class Peers {
     const before = this.#incoming.get(from)
     this.#incoming.set(from, stream)
     before?.destroy()
-    this.#introduced.set(from, { host: sip, port: sport })
+    this.#introduce(from, { host: sip, port: sport })
     this.#protocols.set(from, protocol)
     if (!this.#outgoing.has(from))
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })

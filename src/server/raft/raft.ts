@@ -265,6 +265,11 @@ export class Raft<E extends Entry> {
     return this.#role
   }
 
+  /** The newest round of heartbeats that this server has begun. */
+  get round(): number {
+    return this.#reads.round
+  }
+
   get term(): number {
     return this.#term
   }

@@ -1,5 +1,7 @@
 /** Two servers' network, simulated: streams between them, and what becomes of them. */
+
 import { expect, test } from 'vitest'
+import { Gate } from '../../../src/guards/gate.ts'
 import type { Stream } from '../../../src/io/io.ts'
 import { PROTOCOL } from '../../../src/protocol/versions.ts'
 import { RecordReader } from '../../../src/server/log/record.ts'
@@ -22,13 +24,16 @@ async function start(...protocols: number[]) {
   const peers = ['a', 'b'].map((id, at) => {
     const host = new Host(world, network, id)
     const bind = { host: id, port: PORT }
+    const io = host.boot()
+    const gate = new Gate(io, { info: () => {}, warn: () => {}, error: () => {} })
     const one = new Peers(
-      host.boot(),
+      { io, gate },
       bind,
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
       new Twins(600),
       {
         onMessage: (message) => void received.push(`${id} ${message.type}`),
+        refusalOf: () => null,
         onBalancer: () => {},
         onNotice: (notice) => void received.push(`${id} ${notice.type}`),
         onOutgoingLost: () => {},

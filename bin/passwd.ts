@@ -1,0 +1,94 @@
+/** `store passwd`: makes a user's line for the auth file, with a hash in place of the password. */
+import { createInterface } from 'node:readline'
+import { Writable } from 'node:stream'
+import { hashPassword, SALT_BYTES } from '../src/guards/passwords.ts'
+import type { Right } from '../src/guards/rights.ts'
+import type { Io } from '../src/io/io.ts'
+import { bytesOf, textOf } from '../src/protocol/latin1.ts'
+import { HEADER, hasHeader, parseAccount, parseAuthFile } from './auth-file.ts'
+import { changeSecretFile, saysNothing } from './secret-file.ts'
+
+/** A login has to fit into a short request. */
+const PASSWORD_BYTES_MAX = 256
+
+export interface PasswdFlags {
+  readonly right?: Right
+  readonly prefix?: string
+}
+
+/** @param path The auth file; without one the line is returned. @returns what to print. */
+export async function passwd(
+  io: Io,
+  name: string,
+  path: string | undefined,
+  flags: PasswdFlags,
+): Promise<string> {
+  if (!/^[^\s:#][^\s:]*$/.test(name)) {
+    throw new Error("a user's name has no blank or colon, and does not begin with #")
+  }
+  if (/[\s*]/.test(flags.prefix ?? '')) throw new Error('a prefix has no blank and no *')
+  const hash = await hashOf(io, bytesOf(await readPassword(name)))
+  /** What is not said stays as it was. */
+  const lineFor = (before?: string) => {
+    const old = before === undefined ? null : parseAccount(before, `${path}: user ${name}`)
+    const { right = old?.right ?? 'write', prefix = textOf(old?.prefix ?? '') } = flags
+    const line = `${name} ${right} ${prefix}* ${hash}`
+    parseAccount(line, `user ${name}`)
+    return line
+  }
+  if (path === undefined) return lineFor()
+  const accounts = await changeSecretFile(io.disk, path, parseAuthFile, async (found) => {
+    const lines = hasHeader(found) ? found : [HEADER, ...(await inNewForm(io, found, path))]
+    const at = lines.findIndex((line, at) => at > 0 && line.trim().split(/\s/)[0] === name)
+    return at === -1 ? [...lines, lineFor()] : lines.with(at, lineFor(lines[at]))
+  })
+  const { right, prefix = '' } = accounts.find((each) => each.name === bytesOf(name)) ?? {}
+  const keys = prefix === '' ? 'all keys' : `keys that begin with ${textOf(prefix)}`
+  return `${path}: user ${name} has the right ${right}, for ${keys}`
+}
+
+/** Users of memcached's form keep their passwords, and may go on to do everything. */
+async function inNewForm(io: Io, lines: readonly string[], path: string): Promise<string[]> {
+  const accounts = lines.length === 0 ? [] : parseAuthFile(Buffer.from(lines.join('\n')), path)
+  const converted: string[] = []
+  for (const { name, secret } of accounts) {
+    const text = textOf(name)
+    if (saysNothing(text) || /\s/.test(text)) {
+      throw new Error(`${path}: a file with rights can't have the user ${text}: rename it first`)
+    }
+    // Commands log in as the first user of a file, which a hash would end.
+    const isKept = converted.length === 0 && /^[!-#%-~]+$/.test(secret)
+    converted.push(`${text} admin * ${isKept ? secret : await hashOf(io, secret)}`)
+  }
+  return converted
+}
+
+function hashOf({ random }: Io, password: string): Promise<string> {
+  return hashPassword(password, Buffer.from(random.hex(SALT_BYTES), 'hex'))
+}
+
+/** The first line of standard input. A terminal asks twice, and shows nothing of it. */
+async function readPassword(name: string): Promise<string> {
+  const { stdin: input, stderr } = process
+  const terminal = input.isTTY === true
+  const output = new Writable({ write: (_chunk, _encoding, done) => done() })
+  const reader = createInterface({ input, output, terminal, historySize: 0 })
+  const lines = reader[Symbol.asyncIterator]()
+  const ask = async (question: string): Promise<string> => {
+    if (terminal) stderr.write(question)
+    const { value = '' } = await lines.next()
+    if (terminal) stderr.write('\n')
+    return value.replace(/^\ufeff/, '')
+  }
+  try {
+    const password = await ask(`password for ${name}: `)
+    if (password === '') throw new Error('no password was given: nothing was changed')
+    if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\0\ufffd]/.test(password)) {
+      throw new Error(`a password is text in UTF-8 of up to ${PASSWORD_BYTES_MAX} bytes`)
+    }
+    if (!terminal || password === (await ask('the same again: '))) return password
+    throw new Error('the two differ: nothing was changed')
+  } finally {
+    reader.close()
+  }
+}
