@@ -10,7 +10,7 @@
 const RECOVERED = /\.(\d+)-[0-9a-z]+$/
 
 /** 0 for a cluster that was never recovered. */
-function epochOf(clusterId: string): number {
+export function epochOf(clusterId: string): number {
   return Number(RECOVERED.exec(clusterId)?.[1] ?? 0)
 }
 

@@ -45,6 +45,17 @@ export function without(ranges: readonly HashRange[], piece: HashRange): HashRan
   })
 }
 
+/** The parts of `ranges` that the others lack. */
+export function difference(
+  ranges: readonly HashRange[],
+  others: readonly HashRange[],
+): readonly HashRange[] {
+  return others.reduce(
+    (left, other) => (left.some((range) => overlap(range, other)) ? without(left, other) : left),
+    ranges,
+  )
+}
+
 /** @returns the ranges and the piece, in order; those that follow each other closely are one. */
 export function withPiece(ranges: readonly HashRange[], piece: HashRange): HashRange[] {
   const all = [...without(ranges, piece), piece].sort((a, b) => a[0] - b[0])

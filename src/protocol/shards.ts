@@ -51,6 +51,8 @@ export interface Moves {
    * from the others which ones they have.
    */
   readonly isUnsure?: boolean | undefined
+  /** The recovered groups of other shards that it has heard of, and its highest place at the last such news. */
+  readonly heard?: { readonly groups: readonly string[]; readonly place: number }
 }
 
 /** A piece on its way to another shard. */
@@ -111,10 +113,23 @@ const NO_KEYS: Moves = {
   ...{ gift: null, taken: {}, firstPlace: 0, plan: null },
 }
 
+export function movesOf(state: ShardState): Moves {
+  if (state.moves) return state.moves
+  const ranges = rangesOf(state)
+  return { ...NO_KEYS, ranges, had: ranges }
+}
+
+/** The groups of all shards as in `Plan`, by what one of them has in its log. */
+export function groupsOf({ moves, count }: ShardState, group: string): Plan['groups'] {
+  if (moves?.plan) return moves.plan.groups
+  return Array.from({ length: count }, (_, shard) => groupIdOf(clusterOfGroup(group), shard))
+}
+
 /** The ranges that a shard has. */
-export function rangesOf({ moves, ...place }: ShardState): readonly HashRange[] {
+export function rangesOf(state: ShardState): readonly HashRange[] {
+  const { moves } = state
   if (moves?.isUnsure) return []
-  return moves ? moves.ranges : [rangeOf(place)]
+  return moves ? moves.ranges : [rangeOf(state)]
 }
 
 export function hasHash(state: ShardState, hash: number): boolean {

@@ -143,7 +143,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/moving.js',
-        'if (theirs.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+        'if (gift.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
         'if (false)',
       ],
     ],
@@ -193,13 +193,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-leftovers',
     what: 'items of a piece that came in part before stay when it comes again',
-    edits: [
-      [
-        'server/shards/mover.js',
-        'if (!this.#wipe(gift.range))\n                return;\n            const nothing',
-        'const nothing',
-      ],
-    ],
+    edits: [['server/shards/mover.js', 'if (!this.#wipe([gift.range]))', 'if (false)']],
   },
   {
     name: 'move-past-flush',

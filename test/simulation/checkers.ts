@@ -209,6 +209,7 @@ export class Checkers {
       this.#checkCompleteness(entry)
       this.#checkTime(entry)
       this.#checkMembership(entry)
+      if (entry.config) this.#ownership.applied(this.group ?? '', node.machine)
       this.#committed.set(index, {
         record,
         digest: digestOf(node.machine),
@@ -299,7 +300,6 @@ export class Checkers {
 
   #checkMembership(entry: LogEntry): void {
     if (!entry.config) return
-    this.#ownership.applied(this.group ?? '', entry.index, entry.config.shard)
     const before = this.#lastConfig
     if (before && !isSingleChange(before.config, entry.config)) {
       fail('one vote changes at a time', `configurations ${before.index} and ${entry.index}`)

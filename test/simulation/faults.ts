@@ -16,7 +16,10 @@ import type { SimNetwork } from './network.ts'
 import type { Turn } from './turns.ts'
 import type { World } from './world.ts'
 
-export type FaultKind =
+/** The others are those of shards/moving-run.ts. */
+export type FaultKind = DrawnKind | 'flush at a step' | 'out of memory' | 'recovery' | 'lost shard'
+
+type DrawnKind =
   | 'kill'
   | 'clean stop'
   | 'power loss'
@@ -73,7 +76,7 @@ const LEASE_DRIFT_MAX = 0.049
 const JUMP_MS = [10_000, 3_600_000] as const
 
 /** Several things at once, to show that a lease lasts for too long; elsewhere they only keep all from working. */
-const IN_COMPANY: readonly FaultKind[] = [
+const IN_COMPANY: readonly DrawnKind[] = [
   'hidden leader',
   'forsaken leader',
   'unheard handover',
@@ -95,7 +98,7 @@ export class Faults {
   readonly #servers: readonly ServerProcess[]
   readonly #balancers: readonly BalancerProcess[]
   readonly #hostNames: readonly string[]
-  readonly #kinds: Readonly<Record<FaultKind, () => boolean>>
+  readonly #kinds: Readonly<Record<DrawnKind, () => boolean>>
   readonly #meanMs: number
   #removalUntilMs = 0
   /** How many of the turns end in a crash. */
@@ -258,7 +261,7 @@ export class Faults {
 
   #next(): void {
     if (this.#isStopped) return
-    const all = Object.keys(this.#kinds) as FaultKind[]
+    const all = Object.keys(this.#kinds) as DrawnKind[]
     const kinds = all.filter((kind) => this.#hasLeases || !IN_COMPANY.includes(kind))
     // Now and then two at once.
     for (let left = this.#world.chance(0.2) ? 2 : 1; left > 0; left--) {

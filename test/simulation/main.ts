@@ -1,8 +1,10 @@
 /**
  * npm run sim -- --seeds 1-500      runs those seeds
+ * npm run sim -- --shards           only those of them that have shards
+ * npm run sim -- --minutes 40       ends after so long; without --seeds it goes on until then
  * npm run sim -- --seed 17 --trace  replays one, every event as a line of text
  * npm run sim -- --bug NAME         plants a bug and counts the seeds until it is found
- * npm run sim -- --bugs             all of them, as a table
+ * npm run sim -- --bugs             all of them, or with --shards those about shards, as a table
  *
  * Exit status 1 at the first violation, with the seed, the checker that spoke,
  * and the last events; with --bug, when the bug is not found.
@@ -10,10 +12,10 @@
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
+import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
 import { CANARIES, type Canary, plant } from './canaries.ts'
-import { type SimulationResult, simulate } from './simulation.ts'
+import { SHARDS_EVERY, type SimulationResult, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
 /** A bug that so many seeds do not find means a weak simulator. */
@@ -23,16 +25,19 @@ const YOUNG_MB = 64
 const COMPILED = join(import.meta.dirname, '..', '..')
 
 interface Flags {
-  readonly seeds: string
+  readonly seeds?: string
+  readonly shards?: boolean
+  readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
   readonly bug?: string
   readonly bugs?: boolean
 }
 
-interface WorkerTask {
+/** So many seeds, from the first on. */
+interface Seeds {
   readonly first: number
-  readonly last: number
+  readonly count: number
   readonly step: number
 }
 
@@ -43,23 +48,38 @@ interface Run {
 }
 
 if (isMainThread) process.exitCode = await main()
-else await work(workerData as WorkerTask)
+else parentPort?.on('message', async (seed) => parentPort?.postMessage(await simulate(seed)))
 
 async function main(): Promise<number> {
   const program = new Command('sim')
     .description('Runs the cluster under simulated time and faults, from seeds.')
-    .option('--seeds <first-last>', 'seeds to run', '1-200')
+    .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
+    .option(
+      '--shards',
+      'only seeds with shards, which is every fourth; with --bugs, only bugs of shards',
+    )
+    .option('--minutes <number>', 'begin no seed after so long', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
     .option('--bug <name>', `plant a bug: ${CANARIES.map(({ name }) => name).join(', ')}`)
     .option('--bugs', 'plant every bug in turn')
     .parse()
   const flags = program.opts<Flags>()
-  if (flags.bugs) return findBugs(CANARIES)
+  if (flags.bugs) return findBugs(flags.shards ? CANARIES.filter(needsShards) : CANARIES)
   if (flags.bug !== undefined) return findBugs(CANARIES.filter(({ name }) => name === flags.bug))
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
-  const [first = 1, last = first] = flags.seeds.split('-').map(Number)
-  return checkSeeds(first, last)
+  const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
+  const [from = 1, last = from] = seeds.split('-').map(Number)
+  const step = flags.shards ? SHARDS_EVERY : 1
+  const first = Math.ceil(from / step) * step
+  const count = Math.floor((last - first) / step) + 1
+  if (!(count > 0)) program.error(`--seeds ${seeds} names no such seed`)
+  if (minutes !== undefined && !(minutes > 0)) program.error('--minutes takes a number above 0')
+  return checkSeeds({ first, count, step }, minutes)
+}
+
+function needsShards({ name }: Canary): boolean {
+  return /^(shard|move)-/.test(name)
 }
 
 async function replay(seed: number, isTraced: boolean): Promise<number> {
@@ -77,8 +97,8 @@ async function replay(seed: number, isTraced: boolean): Promise<number> {
   return 0
 }
 
-async function checkSeeds(first: number, last: number): Promise<number> {
-  const { results, failed, seconds } = await runSeeds(first, last, COMPILED)
+async function checkSeeds(seeds: Seeds, minutes?: number): Promise<number> {
+  const { results, failed, seconds } = await runSeeds(seeds, COMPILED, minutes)
   process.stdout.write(`${describe(results)}\n`)
   const rate = (results.length / seconds).toFixed(1)
   process.stdout.write(`${results.length} seeds in ${seconds.toFixed(1)} s, ${rate} a second\n`)
@@ -100,7 +120,9 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
   let missedCount = 0
   process.stdout.write('| bug | what | found after seeds | in | by |\n|---|---|---|---|---|\n')
   for (const canary of canaries) {
-    const { results, failed, seconds } = await runSeeds(1, BUG_SEEDS_MAX, plant(canary, COMPILED))
+    const step = needsShards(canary) ? SHARDS_EVERY : 1
+    const seeds = { first: step, count: BUG_SEEDS_MAX, step }
+    const { results, failed, seconds } = await runSeeds(seeds, plant(canary, COMPILED))
     const checker = failed?.violation?.split(':')[0] ?? ''
     if (failed === null) missedCount++
     const count = failed === null ? `not in ${results.length}` : results.length
@@ -111,36 +133,36 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
 }
 
 /** Runs seeds, spread over the processors, up to the first violation. */
-async function runSeeds(first: number, last: number, compiled: string): Promise<Run> {
-  const step = Math.max(1, Math.min(availableParallelism(), last - first + 1))
+async function runSeeds(
+  { first, count, step }: Seeds,
+  compiled: string,
+  minutes = Number.POSITIVE_INFINITY,
+): Promise<Run> {
   const startMs = performance.now()
   const results: SimulationResult[] = []
   let failed: SimulationResult | null = null
   const workers: Worker[] = []
   const main = pathToFileURL(join(compiled, 'test', 'simulation', 'main.js'))
   await new Promise<void>((resolve, reject) => {
-    for (let at = 0; at < step; at++) {
-      const task: WorkerTask = { first: first + at, last, step }
-      const worker = new Worker(main, {
-        workerData: task,
-        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
-      })
+    let begunCount = 0
+    // One seed at a time, as some take a hundred times as long as others.
+    const begin = (worker: Worker) => worker.postMessage(first + step * begunCount++)
+    while (workers.length < Math.min(availableParallelism(), count)) {
+      const worker = new Worker(main, { resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB } })
+      begin(worker)
       workers.push(worker)
       worker.on('error', reject)
       worker.on('message', (result: SimulationResult) => {
         results.push(result)
         if (result.violation !== null) failed ??= result
-        if (failed !== null || results.length === last - first + 1) resolve()
+        if (begunCount < count && performance.now() - startMs < minutes * 60_000) begin(worker)
+        if (failed !== null || results.length === begunCount) resolve()
         if (results.length % 1_000 === 0) process.stderr.write(`${results.length} seeds\n`)
       })
     }
   })
   for (const worker of workers) await worker.terminate()
   return { results, failed, seconds: (performance.now() - startMs) / 1000 }
-}
-
-async function work({ first, last, step }: WorkerTask): Promise<void> {
-  for (let seed = first; seed <= last; seed += step) parentPort?.postMessage(await simulate(seed))
 }
 
 function describe(results: readonly SimulationResult[]): string {
@@ -164,6 +186,7 @@ function describe(results: readonly SimulationResult[]): string {
   return [
     `${sum} faults: ${faults.join(', ')}`,
     `${total.operationCount} operations checked: ${total.storedCount} stored, ${total.refusedCount} refused, ${total.unknownCount} of unknown outcome; ${events} events, ${Math.round((100 * leases) / events)} % under a lease`,
+    `${results.reduce((pieces, { pieceCount }) => pieces + pieceCount, 0)} pieces moved between shards`,
     `at least ${operationsMin} operations and ${faultsMin} faults a seed`,
   ].join('\n')
 }

@@ -10,13 +10,13 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { CANARIES, withBug } from './canaries.ts'
 import { cleanResults } from './clean-results.ts'
-import { simulate } from './simulation.ts'
+import { isMovingRun, simulate } from './simulation.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', {
   timeout: 120_000,
 }, async () => {
   const results = await cleanResults(1, 24)
-  for (const { faults, stats, simulatedMs } of results) {
+  for (const { faults, stats, simulatedMs } of results.filter(({ seed }) => !isMovingRun(seed))) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)
     expect([...faults.values()].reduce((a, b) => a + b, 0)).toBeGreaterThanOrEqual(10)

@@ -41,6 +41,7 @@ import { SimNetwork } from './network.ts'
 import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
+import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
 import type { Mix } from './workload.ts'
 import { World } from './world.ts'
@@ -49,11 +50,13 @@ const FAULTS_MS = 60_000
 /** Mostly three, as in most places; more cost more time and find little more. */
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
 /** Every so many seeds has shards, so many at most. */
-const SHARDS_EVERY = 4
+export const SHARDS_EVERY = 4
 const SHARDS = [2, 2, 3, 4]
 /** Within so long after the faults everything must work. */
 const HEAL_MS = 30_000
 const CONVERGE_MS = 5_000
+/** No piece is on its way for longer then, with the starts and elections that it has to wait for. */
+const PIECE_MS = 15_000
 /** On bad hardware nobody else comes to lead for so long. */
 const STEADY_MS = 10_000
 /** A probe that has no answer by then asks again. */
@@ -85,6 +88,8 @@ export interface SimulationResult {
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly stats: ClientStats
   readonly serverCount: number
+  /** How many pieces have moved from one shard to another. */
+  readonly pieceCount: number
   readonly eventCount: number
   /** At how many of the events a lease held. */
   readonly leaseCount: number
@@ -95,8 +100,12 @@ export async function simulate(
   seed: number,
   onTrace: ((line: string) => void) | null = null,
 ): Promise<SimulationResult> {
-  const simulation = new Simulation(seed, onTrace)
-  return simulation.run()
+  return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
+}
+
+/** Every other seed with shards is one of shards/moving-run.ts. */
+export function isMovingRun(seed: number): boolean {
+  return seed % (2 * SHARDS_EVERY) === 0
 }
 
 class Simulation {
@@ -277,6 +286,7 @@ class Simulation {
       faults: this.#faults.counts,
       stats: this.#stats,
       serverCount: this.#servers.length,
+      pieceCount: this.#ownership.takenCount,
       eventCount: this.#world.eventCount,
       leaseCount: this.#checkers.reduce((sum, { leaseCount }) => sum + leaseCount, 0),
       simulatedMs: this.#world.nowMs,
@@ -304,6 +314,7 @@ class Simulation {
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
     world.trace('!', () => 'faults stop')
     for (const { host } of this.#servers) equip(host, this.#network, withRoom(this.#hardware))
+    this.#checkWaits()
     await this.#heal()
     for (const client of this.#clients) client.isStopped = true
     this.#checkHistory()
@@ -355,6 +366,11 @@ class Simulation {
   }
 
   // ---------------------------------------------------------------- phase two
+
+  #checkWaits(): void {
+    this.#ownership.checkWaits(this.#world.nowMs, PIECE_MS + this.#hardware.moreHealMs)
+    this.#world.after(100, () => this.#checkWaits())
+  }
 
   async #heal(): Promise<void> {
     const world = this.#world

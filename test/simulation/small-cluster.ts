@@ -14,7 +14,7 @@ import { Host } from './host.ts'
 import { SimNetwork } from './network.ts'
 import { World } from './world.ts'
 
-const SETTINGS: Settings = {
+export const SETTINGS: Settings = {
   limits: { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 },
   requestTimeoutMs: REQUEST_TIMEOUT_MS,
   slowness: SLOWNESS,

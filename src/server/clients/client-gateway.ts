@@ -260,10 +260,9 @@ export class ClientGateway implements ClientStore {
     const { node } = this
     if (!node) return { isDone: false, why: this.#options.whyNoNode() }
     const { shards } = this
-    const states = shards?.states ?? [node.machine.config.shard ?? null]
     const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
-    return divide({ node, group, liveCount, states }, wanted)
+    return divide({ node, group, liveCount, shards: shards?.gossip.views ?? [] }, wanted)
   }
 
   setVerbosity(level: number): void {

@@ -16,6 +16,7 @@ import type { Config } from '../raft/types.ts'
 import {
   firstLine,
   formatFor,
+  indexOfUniques,
   itemLine,
   type KeystoreHeader,
   lastLine,
@@ -117,7 +118,7 @@ function joinedHeader(headers: readonly KeystoreHeader[]): KeystoreHeader {
     format: formatFor(config),
     clusterId: first.clusterId,
     group: first.group,
-    index: Math.max(...headers.map(({ index }) => index)),
+    index: Math.max(...headers.map(indexOfUniques)),
     term: Math.max(...headers.map(({ term }) => term)),
     timeMs: Math.max(...headers.map((header) => wallTimeOf(header, header.timeMs))),
     flushAtMs: flushes.includes(0) ? 0 : Math.max(...flushes),

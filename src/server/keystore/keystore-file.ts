@@ -15,13 +15,14 @@
  * written, for servers that know no other format; writing fails if there is something that format 1
  * has no room for.
  */
+
 import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { type Disk, type DiskFile, isUnreadable } from '../../io/io.ts'
 import { type ReplacingDisk, replaceFile } from '../../io/replace-file.ts'
 import { type CasUnique, parseCas } from '../../protocol/cas-unique.ts'
 import { checkedLine, crcHex, readCheckedLine } from '../../protocol/checked-line.ts'
-import { KEY_BYTES_MAX, keyWord, needsBase64 } from '../../protocol/commands.ts'
+import { GROUP_COMMANDS_MAX, KEY_BYTES_MAX, keyWord, needsBase64 } from '../../protocol/commands.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
@@ -457,4 +458,9 @@ class Reader {
   #damaged(what: string): KeystoreDamagedError {
     return new KeystoreDamagedError(`${this.#path}: ${what} before byte ${this.#offset}`)
   }
+}
+
+/** The index up to which a log of its own would have given the file's CAS uniques: those of a shard may be ahead. */
+export function indexOfUniques({ index, config }: KeystoreHeader): number {
+  return index + Math.ceil((config.shard?.moves?.firstPlace ?? 0) / GROUP_COMMANDS_MAX)
 }

@@ -675,6 +675,10 @@ export class StateMachine {
     this.#hasGroups = mayGroup(config)
     const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
     this.#firstPlace = firstPlace
+    // One that was pending when the cluster was divided needs a number, to count for keys that leave.
+    if (config.shard?.index === 0 && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
+      this.#flushes = { done: this.#flushes.done, next: this.#placeOf(index, 0) }
+    }
     // A shard that was founded later has heard of no flush before.
     if (plan && plan.flush > this.#flushes.done) this.#flush(plan.flush)
   }

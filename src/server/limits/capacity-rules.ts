@@ -175,7 +175,7 @@ export function lacksQuorum(voters: readonly VoterRoom[], rooms: readonly Room[]
 
 /** Whether this command removes items, so that later keystore files and the log are smaller. */
 export function makesRoom(command: Buffer): boolean {
-  return /^(delete|flush_all) /.test(command.toString('latin1', 0, 10))
+  return /^(delete|flush_all|wipe) /.test(command.toString('latin1', 0, 10))
 }
 
 // ---------------------------------------------------------------- memory

@@ -13,14 +13,7 @@ import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
 import type { Config, EntryId } from '../raft/types.ts'
-
-/**
- * How many indexes are left out after the items' last entry. The next ones were used by entries
- * that were lost with the other servers, or that were written after the backup. Clients may still
- * hold the CAS uniques of those. Given again, they would let a `cas` replace a value that its
- * client has never seen.
- */
-export const INDEX_GAP = 1_000_000_000
+import { INDEX_GAP } from '../shards/recovered.ts'
 
 export interface GroupBeginning {
   /** The server's data directory. */

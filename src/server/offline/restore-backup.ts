@@ -17,7 +17,7 @@ import type { ServerAddress } from '../../protocol/balancer.ts'
 import { groupIdOf, type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { loadKeystore } from '../files/restore.ts'
-import { type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
+import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import { configProtocol } from '../raft/config.ts'
@@ -119,7 +119,7 @@ async function beginServer(
   await assertFree(disk, directory)
   const serverId = io.random.hex(4)
   const group = groupIdOf(clusterId, place?.index ?? 0)
-  const { index, term, timeMs } = header
+  const { term, timeMs } = header
   // The time that has passed since the backup was taken has passed for its items, too.
   const passedMs = Math.max(0, io.clock.wallMs() - wallTimeOf(header, timeMs))
   const times = { timeMs, nowMs: Math.floor(timeMs + passedMs) }
@@ -127,7 +127,7 @@ async function beginServer(
   const members = [{ ...address, id: serverId, voter: true }]
   const config = configFor(header.config, members, place)
   await replaceFile(disk, directory, RESTORING, [])
-  const last = { term, index }
+  const last = { term, index: indexOfUniques(header) }
   const beginning = { directory, clusterId: group, group: GROUP, last, ...times, flushAtMs, config }
   const first = await beginGroup(io, beginning, machine.items)
   await VoteFile.create(disk, directory, serverId, { term: first.term, vote: '' })
@@ -155,7 +155,7 @@ const OF_VOLUMES =
   /^(lost\+found|a?quota\.(user|group)|#snapshot|@eaDir|System Volume Information|\..*)$/
 
 /** Makes sure that nothing is overwritten, except what an earlier attempt has left. */
-async function assertFree(disk: Disk, directory: string): Promise<void> {
+export async function assertFree(disk: Disk, directory: string): Promise<void> {
   const all = await disk.list(directory)
   const names = all.filter((name) => name !== 'lock' && !OF_VOLUMES.test(name))
   const isUnfinished = names.includes(RESTORING) && !names.includes('identity')

@@ -165,6 +165,8 @@ const FRAMES: Readonly<Record<string, Shape>> = {
     failure: (value) => value === null || isText(value),
     last: isKeyOrNull,
     flush: isCount,
+    nextFlush: isCount,
+    nextFlushMs: isCount,
     place: isCount,
   },
   forwardResp: { results: listOf(shaped({ id: isCount }), FORWARDS_MAX) },

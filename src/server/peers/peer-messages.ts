@@ -190,6 +190,9 @@ export interface PullResp {
   readonly last: string | null
   /** The number of the newest `flush_all` that was carried out there. */
   readonly flush: number
+  /** That of a delayed one that is pending there, or 0; and how long it is until then. */
+  readonly nextFlush: number
+  readonly nextFlushMs: number
   /** The highest place that any command there can have had. */
   readonly place: number
   readonly lines: Buffer

@@ -46,6 +46,7 @@ const MOVES: Shape = {
   firstPlace: isCount,
   plan: orNull(isPlan),
   isUnsure: optional(isBoolean),
+  heard: optional(shaped({ groups: listOf(isName, SHARDS_MAX), place: isCount })),
 }
 const STATE: Shape = { index: isCount, count: isCount, moves: optional(shaped(MOVES)) }
 

@@ -3,7 +3,7 @@
  *
  * The first shard's leader writes down what is wanted (`Plan`). Whoever asks repeats it until it is done.
  */
-import { HASHES, type HashRange, widthOf } from '../../protocol/hash-ranges.ts'
+import { HASHES, widthOf, without } from '../../protocol/hash-ranges.ts'
 import {
   equalFirsts,
   type Plan,
@@ -16,7 +16,7 @@ import type { Changed } from '../members/settings.ts'
 import type { Node } from '../node.ts'
 import { WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
-import { partsIn, planned, wantedRange } from './moving.ts'
+import { type KnownShard, planned, wantedRange } from './moving.ts'
 
 /** With fewer, a shard would take no writes once one of them fails. */
 const SERVERS_PER_SHARD = 2
@@ -31,8 +31,8 @@ export interface DivisionSituation {
   readonly group: string
   /** How many servers of all shards answer. */
   readonly liveCount: number
-  /** For each shard what it says of itself; null if that is not known. */
-  readonly states: readonly (ShardState | null)[]
+  /** What is known of each shard; null if nothing is. */
+  readonly shards: readonly (KnownShard | null)[]
 }
 
 /**
@@ -42,7 +42,7 @@ export function divide(
   situation: DivisionSituation,
   wanted: number | readonly number[] | null,
 ): Divided {
-  const { node, group, liveCount, states } = situation
+  const { node, group, liveCount, shards } = situation
   const { raft } = node
   if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
   const shard = raft.config.shard ?? { index: 0, count: 1 }
@@ -54,7 +54,9 @@ export function divide(
   if (configProtocol(raft.config) < SINCE.shards) return refuse(WHY_OLDER)
   const plan = shard.moves?.plan ?? null
   const isPlanned = firsts === null ? plan?.isHeld !== false : isSame(plan, firsts, shard)
-  if (isPlanned) return progressOf(plan, states)
+  // A recovered shard may not have the newest plan yet.
+  if (shard.moves?.isUnsure) return { isDone: false, why: whyUnsure(0, shards) }
+  if (isPlanned) return progressOf(plan, shards)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
   if (firsts !== null && liveCount < needed) {
     const missing = needed - liveCount
@@ -76,41 +78,82 @@ function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardSt
   return !plan.isHeld && `${plan.firsts}` === `${firsts}`
 }
 
-/** How far the shards are from what is planned. Pure. */
-export function progressOf(plan: Plan | null, states: readonly (ShardState | null)[]): Changed {
-  if (!plan) return { isDone: true, why: 'every shard has its keys' }
-  const onItsWay = states.some((state) => state?.moves?.gift)
-  if (plan.isHeld) {
-    return onItsWay
-      ? { isDone: false, why: 'the last piece is on its way' }
-      : { isDone: true, why: 'no more keys move' }
-  }
-  const unfounded = plan.groups.findIndex((group, shard) => {
-    return shard < plan.firsts.length && (group === null || !states[shard])
-  })
-  if (unfounded !== -1) {
-    return { isDone: false, why: `shard ${unfounded} is being founded: it waits for two servers` }
-  }
-  const left = plan.groups.map((_, shard) =>
-    strangeWidth(states[shard] ?? null, wantedRange(plan, shard)),
-  )
-  const leftWidth = left.reduce((sum, width) => sum + width, 0)
-  if (leftWidth > 0 || onItsWay) {
-    const from = left.flatMap((width, shard) => (width > 0 ? [shard] : []))
-    const percent = ((100 * leftWidth) / HASHES).toFixed(1)
-    const whose = from.length === 0 ? '' : ` of shard ${from.join(' and ')}`
-    return { isDone: false, why: `${percent} % of all keys have to move${whose}` }
-  }
-  const isEnding = plan.groups.length > plan.firsts.length
-  return isEnding
-    ? { isDone: false, why: `the servers of shard ${plan.groups.length - 1} join others` }
-    : { isDone: true, why: 'every shard has its keys' }
+type Known = DivisionSituation['shards']
+
+/** How far the shards are from what is planned, and what they wait for. Pure. */
+export function progressOf(plan: Plan | null, shards: Known): Changed {
+  const why = whyNotDivided(plan, shards)
+  if (why !== null) return { isDone: false, why }
+  return { isDone: true, why: plan?.isHeld ? 'no more keys move' : 'every shard has its keys' }
 }
 
-/** How many of a shard's hashes are to be another one's. */
-function strangeWidth(state: ShardState | null, wanted: HashRange | null): number {
-  if (!state) return 0
-  const ranges = rangesOf(state)
-  const own = wanted ? partsIn(ranges, wanted) : []
-  return widthOf(ranges) - widthOf(own)
+function whyNotDivided(plan: Plan | null, shards: Known): string | null {
+  const unsure = shards.findIndex((known) => known?.state?.moves?.isUnsure)
+  if (unsure !== -1) return whyUnsure(unsure, shards)
+  if (!plan) return null
+  const { groups, firsts, isHeld, number } = plan
+  const there = [...groups.keys()].filter((shard) => groups[shard] !== null)
+  const leaderless = there.filter((shard) => shards[shard]?.leader == null)
+  const waits = leaderless.map((shard) => `shard ${shard} has no leader`)
+  const told = (what: string) => [what, ...new Set(waits)].join('; ')
+  const movesIn = (shard: number) => shards[shard]?.state?.moves
+  if (!isHeld) {
+    const flows = flowsOf(plan, shards)
+    const takers = flows.length > 0 ? flows.map(({ to }) => to) : [...firsts.keys()]
+    for (const shard of takers.filter((each) => groups[each] === null)) {
+      waits.push(
+        `shard ${shard} is being founded: it waits for servers and the first load balancer`,
+      )
+    }
+    waits.push(...flows.flatMap((flow) => whyNotTaken(flow, plan, shards) ?? []))
+    const width = flows.reduce((sum, flow) => sum + flow.width, 0)
+    const ways = flows.map(({ from, to }) => `${from} to ${to}`).join(', ')
+    const percent = (Math.ceil((1_000 * width) / HASHES) / 10).toFixed(1)
+    if (width > 0) return told(`${percent} % of all keys are left to move, from shard ${ways}`)
+    if (groups.includes(null)) return told('no keys are left to move')
+  }
+  if (there.some((shard) => movesIn(shard)?.gift)) return told('the last piece is on its way')
+  // Until then it may go on with the plan before.
+  const untold = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
+  if (untold !== undefined) return told(`shard ${untold} has not confirmed the plan yet`)
+  const isEnding = !isHeld && groups.length > firsts.length
+  return isEnding ? told(`the servers of shard ${groups.length - 1} join others`) : null
+}
+
+function whyUnsure(shard: number, shards: Known): string {
+  const group = shards[shard]?.group ?? ''
+  const silent = [...shards.keys()].filter((other) => {
+    return other !== shard && !shards[other]?.state?.moves?.heard?.groups.includes(group)
+  })
+  const whom = silent.length === 0 ? 'the others' : `shard ${silent.join(' and ')}`
+  return `shard ${shard} was recovered, and waits to hear from ${whom} which keys are its own`
+}
+
+/** So many hashes have to go from one shard to another. */
+interface Flow {
+  readonly from: number
+  readonly to: number
+  readonly width: number
+}
+
+function flowsOf(plan: Plan, shards: Known): Flow[] {
+  return shards.flatMap((known, from) => {
+    const ranges = known?.state ? rangesOf(known.state) : []
+    return plan.firsts.flatMap((_, to) => {
+      const wanted = to === from ? null : wantedRange(plan, to)
+      const width = wanted ? widthOf(ranges) - widthOf(without(ranges, wanted)) : 0
+      return width > 0 ? [{ from, to, width }] : []
+    })
+  })
+}
+
+function whyNotTaken({ from, to }: Flow, { groups }: Plan, shards: Known): string | null {
+  const taker = shards[to]
+  if (!taker || groups[to] === null) return null
+  if (taker.state?.moves?.taken[groups[from] ?? '']?.isTaken === false) {
+    return `shard ${to} has declined the last piece: see whether it lacks memory or disk space`
+  }
+  const voters = taker.members.filter(({ voter }) => voter).length
+  const isWaiting = voters < 3 && taker.state?.moves?.had.length === 0
+  return isWaiting ? `shard ${to} waits for servers: it has ${voters} with a vote` : null
 }

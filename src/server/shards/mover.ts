@@ -4,10 +4,12 @@
  * In: what is known of the other shards, and their answers. Out: entries of this shard's log, and questions
  * for items that come here. Nothing is kept that a later leader could not find out again.
  */
-import type { Io } from '../../io/io.ts'
+import type { Io, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster-id.ts'
 import { commandEnd, GROUP_COMMANDS_MAX } from '../../protocol/commands.ts'
+import { type HashRange, overlap } from '../../protocol/hash-ranges.ts'
 import { isKnownMovingLine, loadLine, WIPED_MAX, wipeLine } from '../../protocol/moving-lines.ts'
+import { RELATIVE_EXPTIME_MAX } from '../../protocol/numbers.ts'
 import { firstSettings, type Gift, type ShardState } from '../../protocol/shards.ts'
 import type { Node } from '../node.ts'
 import type { PeerMessage, Pull, PullResp } from '../peers/peer-messages.ts'
@@ -15,18 +17,26 @@ import type { ServerId } from '../raft/types.ts'
 import { readerOf } from '../requests/reads.ts'
 import {
   type KnownShard,
-  movesOf,
-  newestPlan,
   nextStep,
+  type Offer,
+  outcomeOf,
   type Step,
   withGift,
   withoutGift,
 } from './moving.ts'
+import { Pace, type PieceSize } from './pace.ts'
 
 /** After a refusal the items are asked for again after so long. */
 const RETRY_MS = 50
-/** Without an answer for so long another server is asked for the items. */
+/** Without any part of an answer for so long another server is asked; each time for twice as long. */
 const PATIENCE_MS = 500
+const PATIENCE_MS_MAX = 4_000
+/** So many items are removed before the log has to have applied that. */
+const WIPED_AT_ONCE = 4 * WIPED_MAX
+/** How soon it is looked whether the log has. */
+const APPLIED_MS = 5
+/** The state of a cluster that is not divided. */
+const ALONE: ShardState = { index: 0, count: 1 }
 /** One answer has so much at most, but for a single item. */
 const PART_BYTES = 512 * 1024
 const PART_LOOKS = 256
@@ -52,24 +62,29 @@ export interface MoverOptions {
 }
 
 /** A gift whose items are on their way here. */
-interface Taking {
-  readonly gift: Gift
-  readonly from: KnownShard
-  readonly term: number
+interface Taking extends Offer {
   /** The last key that came. */
   after: string | null
   /** The highest place that any command there can have had; null until all items have come. */
   place: number | null
-  /** The last entry that was logged when there was no room for more; null if there was. */
-  declinedIndex: number | null
-  /** How often somebody was asked. */
+  /** There was no room for more. */
+  isDeclined: boolean
+  /** Who was asked last, and how many did not answer or refused. */
+  asked: ServerId | null
   askedCount: number
   askAgainMs: number
 }
 
 export class Mover {
   readonly #options: MoverOptions
-  #taking: Taking | null = null
+  readonly pace = new Pace()
+  #pauseTimer: Timer | null = null
+  /** The term in which this server has looked last, as the leader. */
+  #term = 0
+  /** By the groups that give them. */
+  readonly #takings = new Map<string, Taking>()
+  /** Until this entry is applied it is not known which items there are to be removed. */
+  #loggedIndex = 0
   /** The newest `flush_all` that was logged here as another shard had carried it out. */
   #flushed = 0
   /** When there were servers enough for three a shard, or this server began to lead. */
@@ -81,62 +96,81 @@ export class Mover {
     this.#options = options
   }
 
+  stop(): void {
+    this.#pauseTimer?.cancel()
+  }
+
   /** To be called often, and when there is another configuration, or news of other shards. */
   look(): void {
     const { node, io } = this.#options
     const { raft } = node
-    if (raft.role !== 'leader') {
-      this.#taking = null
+    if (raft.role !== 'leader') return
+    if (raft.term !== this.#term) {
+      this.#term = raft.term
+      this.#takings.clear()
       this.#flushed = 0
+      this.#loggedIndex = 0
       this.#enoughMs = io.clock.monotonicMs()
-      return
     }
     const { log } = raft
     const isSettled = log.termAt(node.machine.appliedIndex) === raft.term
     if (!isSettled || (log.config?.index ?? 0) > node.machine.appliedIndex) return
-    if (this.#taking?.term !== raft.term) this.#taking = null
-    this.#flushLate()
-    const step = this.#nextStep()
-    if (step?.kind === 'take') this.#take(step)
+    const others = this.#options.others()
+    if (!this.#flushUpTo(Math.max(...others.map((other) => other?.flush ?? 0)))) return
+    const step = this.#nextStep(others)
+    if (step?.kind === 'take') this.#take(step.offers)
     else if (step) this.#change(step.state, step.gone)
-    else this.#taking = null
   }
 
   /**
-   * A `flush_all` of all shards may not have reached this one, and its client does not know what became of it.
+   * Carries out a `flush_all` that another shard has, and that did not reach this one or was lost in a recovery.
    * That is done now, and not when keys move some day.
+   * @returns false if the log takes nothing now.
    */
-  #flushLate(): void {
-    const { node, others } = this.#options
-    const flush = others()[0]?.flush ?? 0
-    if (flush <= Math.max(node.machine.flushes.done, this.#flushed)) return
-    if (node.logMoving(flushLine(flush), 1)) this.#flushed = flush
+  #flushUpTo(flush: number): boolean {
+    const { node } = this.#options
+    if (flush <= Math.max(node.machine.flushes.done, this.#flushed)) return true
+    if (!node.logMoving(flushLine(0, flush), 1)) return false
+    this.#flushed = flush
+    return true
   }
 
-  #nextStep(): Step | null {
-    const { node, group, others, io } = this.#options
-    const { shard: own, itemSizeMax, reads } = node.machine.config
-    if (!own) return this.#olderThanShards()
+  #nextStep(others: readonly (KnownShard | null)[]): Step | null {
+    const { node, group, io } = this.#options
+    const { config, items, appliedPlace: place } = node.machine
+    const { shard: own = ALONE, itemSizeMax, reads } = config
     const settings = { ...(itemSizeMax && { itemSizeMax }), ...(reads && { reads }) }
     const nowMs = io.clock.monotonicMs()
-    const { count: itemCount, bytes: itemBytes } = node.machine.items
+    const gift = own.moves?.gift
+    if (gift && outcomeOf(gift, group, others)) this.pace.arrived(nowMs)
+    const pauseMs = this.pace.nextMs - nowMs
+    if (pauseMs > 0) this.#lookAfter(pauseMs)
     return nextStep({
-      ...{ own, group, settings, others: others(), itemCount, itemBytes },
+      own,
+      group,
+      settings,
+      others,
+      place,
+      itemCount: items.count,
+      itemBytes: items.bytes,
+      pieceSize: this.pace.size,
+      fits: (range, size) => this.#fits(range, size),
       votersMin: this.#votersMin(own, nowMs),
-      mayGive: (to) => nowMs >= (this.#declined.get(originOf(to)) ?? 0),
+      mayGive: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
     })
   }
 
-  /**
-   * This shard was recovered from data of a time when it was the only one: it has to hear from the others which
-   * keys are left to it. Any other leader of the first shard has the plan in its log.
-   */
-  #olderThanShards(): Step | null {
-    const plan = newestPlan(this.#options.others().map((other) => other?.state))
-    if (!plan) return null
-    const place = { index: 0, count: plan.groups.length }
-    const moves = { ...movesOf({ index: 0, count: 1 }), isUnsure: true }
-    return { kind: 'change', state: { ...place, moves }, gone: null }
+  #lookAfter(ms: number): void {
+    this.#pauseTimer ??= this.#options.io.timers.after(Math.ceil(ms), () => {
+      this.#pauseTimer = null
+      this.look()
+    })
+  }
+
+  #fits(range: HashRange, { count, bytes }: PieceSize): boolean {
+    const found = this.#options.node.machine.items.itemsAfter(null, count + 1, range)
+    const foundBytes = found.reduce((sum, [key, { value }]) => sum + key.length + value.length, 0)
+    return found.length <= 1 || (found.length <= count && foundBytes <= bytes)
   }
 
   /**
@@ -152,120 +186,150 @@ export class Mover {
     return index >= shards || areFew ? 2 : 3
   }
 
-  /** @param gone Has items that are to be removed first. */
-  #change(shard: ShardState, gone: Gift['range'] | null): void {
+  /** @param gone Have items that are to be removed first. */
+  #change(shard: ShardState, gone: readonly HashRange[]): void {
     const { node, io } = this.#options
     const before = node.machine.config.shard
-    const gift = before?.moves?.gift
-    if (gone && !this.#wipe(gone)) return
+    for (const [giver, { gift }] of this.#takings) {
+      if (gone.some((range) => overlap(range, gift.range))) this.#takings.delete(giver)
+    }
+    if (gone.length > 0 && !this.#wipe(gone)) return
     const settings = before ? firstSettings(before, shard) : {}
     if (!node.changeConfig({ ...node.raft.config, ...settings, shard })) return
-    const isBack = gift && !gone && !shard.moves?.gift
-    if (isBack) this.#declined.set(gift.to, io.clock.monotonicMs() + DECLINED_MS)
+    const nowMs = io.clock.monotonicMs()
+    const [gift, next] = [before?.moves?.gift, shard.moves?.gift]
+    if (next && next.id !== gift?.id) this.pace.given(nowMs)
+    if (gift && !next && gone.length === 0) this.#declined.set(gift.to, nowMs + DECLINED_MS)
   }
 
-  /** @returns false if the log takes nothing now. */
-  #wipe(range: Gift['range']): boolean {
-    const { node } = this.#options
-    const count = node.machine.items.keysIn(range, Number.POSITIVE_INFINITY).length
-    for (let left = count; left > 0; left -= WIPED_MAX) {
-      if (!node.logMoving(wipeLine(range), 1)) return false
+  /** @returns whether what is logged by now removes all items of these ranges. If not, it looks again soon. */
+  #wipe(ranges: readonly HashRange[]): boolean {
+    const { machine } = this.#options.node
+    if (machine.appliedIndex < this.#loggedIndex) {
+      this.#lookAfter(APPLIED_MS)
+      return false
     }
+    for (const range of ranges) {
+      const count = machine.items.keysIn(range, WIPED_AT_ONCE).length
+      for (let left = count; left > 0; left -= WIPED_MAX) {
+        if (!this.#logLines(wipeLine(range), 1)) return false
+      }
+      if (count === WIPED_AT_ONCE) return this.#wipe(ranges)
+    }
+    return true
+  }
+
+  #logLines(lines: Buffer, count: number): boolean {
+    const { node } = this.#options
+    if (!node.logMoving(lines, count)) return false
+    this.#loggedIndex = node.raft.log.lastIndex
     return true
   }
 
   // ---------------------------------------------------------------- taking
 
-  #take({ gift, from }: Extract<Step, { kind: 'take' }>): void {
-    const { node, io } = this.#options
-    const nowMs = io.clock.monotonicMs()
-    const isNew = this.#taking?.gift.id !== gift.id || this.#taking.from.group !== from.group
-    if (isNew) {
-      // Some may have come before, to an earlier leader.
-      if (!this.#wipe(gift.range)) return
-      const nothing = {
-        after: null,
-        place: null,
-        declinedIndex: null,
-        askedCount: 0,
-        askAgainMs: 0,
-      }
-      this.#taking = { gift, from, term: node.raft.term, ...nothing }
+  #take(offers: readonly Offer[]): void {
+    const nowMs = this.#options.io.clock.monotonicMs()
+    const takings = offers.flatMap((offer) => this.#takingOf(offer) ?? [])
+    for (const taking of takings) {
+      if (!isComplete(taking) && nowMs >= taking.askAgainMs) this.#ask(taking, nowMs)
     }
-    const taking = this.#taking as Taking
-    if (taking.declinedIndex !== null || taking.place !== null) this.#finish(taking)
-    else if (nowMs >= taking.askAgainMs) this.#ask(taking, nowMs)
+    // One configuration at a time: the piece that has waited longest.
+    const next = [...this.#takings.values()].find(
+      (each) => isComplete(each) && takings.includes(each),
+    )
+    if (next) this.#finish(next)
+  }
+
+  /** @returns null if it can't be begun now. */
+  #takingOf({ gift, from }: Offer): Taking | null {
+    const known = this.#takings.get(from.group)
+    if (known?.gift.id === gift.id) return known
+    // Some may have come before, to an earlier leader.
+    if (!this.#wipe([gift.range])) return null
+    const nothing = { after: null, place: null, isDeclined: false }
+    const taking = { gift, from, ...nothing, asked: null, askedCount: 0, askAgainMs: 0 }
+    this.#takings.set(from.group, taking)
+    return taking
   }
 
   #ask(taking: Taking, nowMs: number): void {
-    const { self, membersOf, send, flush } = this.#options
-    const { gift, from, after } = taking
+    const { self, others, membersOf, send, flush } = this.#options
+    const { gift, from, after, asked, askedCount } = taking
+    const leader = others().find((other) => other?.group === from.group)?.leader
     const members = membersOf(from.group)
-    const inOrder = [...members.filter((id) => id === from.leader), ...members]
-    const to = inOrder[taking.askedCount++ % Math.max(1, inOrder.length)]
-    taking.askAgainMs = nowMs + PATIENCE_MS
+    // Who has answered is asked for the next part too.
+    const next = members[(members.indexOf(asked ?? '') + 1) % members.length]
+    const to = askedCount === 0 ? (asked ?? leader ?? next) : next
     if (to === undefined) return
-    if (send({ type: 'pull', from: self, to, gift: gift.id, after }) === null) taking.askAgainMs = 0
+    const isSent = send({ type: 'pull', from: self, to, gift: gift.id, after }) !== null
+    const patienceMs = Math.min(PATIENCE_MS * 2 ** askedCount, PATIENCE_MS_MAX)
+    taking.asked = to
+    taking.askedCount++
+    taking.askAgainMs = isSent ? nowMs + patienceMs : 0
     flush()
   }
 
-  receive({ giver, gift, after, failure, last, flush, place, lines }: PullResp): void {
-    const taking = this.#taking
-    const { node, io } = this.#options
-    if (
-      taking?.from.group !== giver ||
-      taking.gift.id !== gift ||
-      taking.after !== after ||
-      taking.place !== null
-    )
-      return
-    if (node.raft.role !== 'leader' || node.raft.term !== taking.term) return
-    if (failure !== null) {
-      taking.askAgainMs = io.clock.monotonicMs() + RETRY_MS
-      return
+  /** A long message of this server is still coming in: on a thin link a second one would only hold it up. */
+  receiving(id: ServerId): void {
+    const untilMs = this.#options.io.clock.monotonicMs() + PATIENCE_MS
+    for (const taking of this.#takings.values()) {
+      if (taking.asked === id) taking.askAgainMs = Math.max(taking.askAgainMs, untilMs)
     }
-    if (!this.#log(taking, lines, flush)) return
+  }
+
+  /** This server will not answer what it was asked. */
+  lost(id: ServerId): void {
+    const soonMs = this.#options.io.clock.monotonicMs() + RETRY_MS
+    for (const taking of this.#takings.values()) {
+      if (taking.asked === id) taking.askAgainMs = Math.min(taking.askAgainMs, soonMs)
+    }
+  }
+
+  receive(answer: PullResp): void {
+    const { from, giver, gift, after, failure, last, place } = answer
+    const taking = this.#takings.get(giver)
+    const { node, io } = this.#options
+    if (taking?.gift.id !== gift || taking.after !== after || isComplete(taking)) return
+    if (node.raft.role !== 'leader' || node.raft.term !== this.#term) return
+    if (failure !== null) return this.lost(from)
+    if (!this.#log(taking, answer)) return
     taking.after = last
-    taking.askAgainMs = 0
+    taking.asked = from
     taking.askedCount = 0
     if (last === null) taking.place = place
-    if (taking.place !== null || taking.declinedIndex !== null) this.#finish(taking)
+    if (isComplete(taking)) this.look()
     else this.#ask(taking, io.clock.monotonicMs())
   }
 
   /** @returns false if the log has not taken all of it: then it is asked for again. */
-  #log(taking: Taking, lines: Buffer, flush: number): boolean {
+  #log(taking: Taking, { lines, flush, nextFlush, nextFlushMs }: PullResp): boolean {
     const { node } = this.#options
-    const { machine, raft } = node
     const entries = entriesOf(lines)
-    if (entries === null) return false
-    // A `flush_all` that has reached the other shard and not this one. There it may have been seen.
-    const isFlushed = flush <= machine.flushes.done
-    if (!isFlushed && !node.logMoving(flushLine(flush), 1)) return false
+    if (entries === null || !this.#flushUpTo(flush)) return false
+    const { done, next } = node.machine.flushes
+    if (nextFlush > Math.max(done, next)) {
+      const exptime = exptimeIn(nextFlushMs, node.raft.logTimeMs)
+      if (!node.logMoving(flushLine(exptime, nextFlush), 1)) return false
+    }
     for (const { part, count } of entries) {
-      if (!node.hasRoomFor(part, count)) {
-        taking.declinedIndex = raft.log.lastIndex
-        return true
-      }
-      if (!node.logMoving(part, count)) return false
+      taking.isDeclined = !node.hasRoomFor(part, count)
+      if (taking.isDeclined) return true
+      if (!this.#logLines(part, count)) return false
     }
     return true
   }
 
   /** Logs what came of a gift. If that can't be now, it is done with the next look. */
-  #finish({ gift, from, place, declinedIndex }: Taking): void {
+  #finish({ gift, from, place, isDeclined }: Taking): void {
     const { node } = this.#options
-    const { raft, machine } = node
-    const { shard } = raft.config
-    if (!shard || (raft.log.config?.index ?? 0) > machine.appliedIndex) return
-    if (declinedIndex !== null) {
-      if (machine.appliedIndex < declinedIndex || !this.#wipe(gift.range)) return
-      node.changeConfig({ ...raft.config, shard: withoutGift(shard, gift, from) })
-      return
-    }
-    const { firstPlace = 0 } = shard.moves ?? {}
-    const next = Math.max(firstPlace, (place ?? 0) - raft.log.lastIndex * GROUP_COMMANDS_MAX)
-    node.changeConfig({ ...raft.config, shard: withGift(shard, gift, from, next) })
+    const { config, log } = node.raft
+    const { shard: own = ALONE } = config
+    if (isDeclined && !this.#wipe([gift.range])) return
+    const { firstPlace = 0 } = own.moves ?? {}
+    const next = Math.max(firstPlace, (place ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
+    const shard = isDeclined ? withoutGift(own, gift, from) : withGift(own, gift, from, next)
+    if (node.changeConfig({ ...config, shard })) this.#takings.delete(from.group)
   }
 
   // ---------------------------------------------------------------- giving
@@ -280,7 +344,16 @@ export class Mover {
       const given = machine.config.shard?.moves?.gift
       const failure = why ?? (given?.id === gift ? null : 'this is not being given away')
       const part = failure === null && given ? this.#partOf(given, after) : NO_PART
-      send({ ...head, failure, ...part, flush: flushes.done, place })
+      const nextFlushMs = Math.max(0, Math.ceil(machine.flushAtMs - node.raft.logTimeMs))
+      send({
+        ...head,
+        failure,
+        ...part,
+        flush: flushes.done,
+        nextFlush: flushes.next,
+        nextFlushMs,
+        place,
+      })
       flush()
     }
     if (node.canReadNow()) tell(null)
@@ -304,8 +377,19 @@ export class Mover {
   }
 }
 
-function flushLine(number: number): Buffer {
-  return Buffer.from(`flush_all 0 ${number}\r\n`)
+/** Whether nothing more is to be fetched. */
+function isComplete({ isDeclined, place }: Taking): boolean {
+  return isDeclined || place !== null
+}
+
+function flushLine(exptime: number, number: number): Buffer {
+  return Buffer.from(`flush_all ${exptime} ${number}\r\n`)
+}
+
+/** The exptime that is over after so long, or up to a second later. */
+function exptimeIn(ms: number, logTimeMs: number): number {
+  const seconds = Math.max(1, Math.ceil(ms / 1_000))
+  return seconds <= RELATIVE_EXPTIME_MAX ? seconds : Math.ceil((logTimeMs + ms) / 1_000)
 }
 
 const NO_PART = { last: null, lines: Buffer.alloc(0) }

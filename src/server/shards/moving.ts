@@ -11,11 +11,12 @@
  * 3. The giver removes the items, and then forgets the gift.
  *
  * A taker without room for the piece logs that it declines, and the giver has the piece again. Each step may
- * be repeated, and no clock decides anything.
+ * be repeated, and no clock decides anything. What follows a recovery is in recovered.ts.
  */
 import { originOf } from '../../protocol/cluster-id.ts'
 import {
   ALL_HASHES,
+  difference,
   type HashRange,
   overlap,
   widthOf,
@@ -26,18 +27,17 @@ import {
   ENDED_MAX,
   equalFirsts,
   type Gift,
-  groupIdOf,
+  groupsOf,
   type Moves,
+  movesOf,
   type Plan,
   type PlanSettings,
   rangesOf,
   type ShardState,
   type Taken,
 } from '../../protocol/shards.ts'
-
-/** A piece has about so much at most, as clients wait for it. */
-const PIECE_ITEMS = 1_000
-const PIECE_BYTES = 1024 * 1024
+import type { PieceSize } from './pace.ts'
+import { believed, isAnyUnsure, sureAgain, withRecoveryHeard } from './recovered.ts'
 
 /** What the leader of a shard says of it, and has committed. */
 export interface KnownShard {
@@ -58,60 +58,88 @@ export interface MovingSituation {
   readonly others: readonly (KnownShard | null)[]
   readonly itemCount: number
   readonly itemBytes: number
+  /** The highest place that any command of this shard can have had. */
+  readonly place: number
+  readonly pieceSize: PieceSize
+  /** Whether the items of a range are no more than that. */
+  readonly fits: (range: HashRange, size: PieceSize) => boolean
   /** With fewer voters a shard takes no writes, and so no keys. */
   readonly votersMin: number
   /** Whether a shard may get another piece now. */
   readonly mayGive: (group: string) => boolean
 }
 
-export type Step =
-  /** Log this; and before it that the items of `gone` are removed, which another shard has by now. */
-  | { readonly kind: 'change'; readonly state: ShardState; readonly gone: HashRange | null }
-  /** Fetch the items of a gift, and then log that they are here. */
-  | { readonly kind: 'take'; readonly gift: Gift; readonly from: KnownShard }
+/** A piece that another shard gives to this one. */
+export interface Offer {
+  readonly gift: Gift
+  readonly from: KnownShard
+}
 
-export function nextStep(situation: MovingSituation): Step | null {
+export type Step =
+  /** Log this; and before it that the items of `gone` are removed, which are other shards'. */
+  | { readonly kind: 'change'; readonly state: ShardState; readonly gone: readonly HashRange[] }
+  /** Fetch the items of these, side by side, and then log for each that they are here. */
+  | { readonly kind: 'take'; readonly offers: readonly Offer[] }
+
+export function nextStep(told: MovingSituation): Step | null {
+  const situation = { ...told, others: believed(told.own, told.others) }
   const { own, group, others } = situation
+  const moves = movesOf(own)
   const plan = newestPlan([own, ...others.map((other) => other?.state)])
-  const kept = own.index === 0 && plan ? keptPlan(plan, situation) : plan
-  if (kept && kept !== (own.moves?.plan ?? null)) {
-    const planned = { ...own, count: kept.groups.length }
-    return change({ ...movesOf(own), plan: kept }, planned)
+  if (plan && plan !== moves.plan) {
+    // The first shard makes all plans. If it lacks one it was recovered, from a time when it was alone.
+    return withPlan(own.index === 0 ? { ...moves, isUnsure: true } : moves, plan, own)
   }
-  if (own.moves?.isUnsure) {
-    const moves = sureAgain(movesOf(own), situation)
-    return moves && change(moves, own)
+  const heard = withRecoveryHeard(situation)
+  if (heard) return change(heard, own, moves.isUnsure ? [] : strangeRanges(moves))
+  if (moves.isUnsure) {
+    const sure = sureAgain(situation)
+    return sure && change(sure, own, strangeRanges(sure))
   }
-  const gift = own.moves?.gift ?? null
+  const kept = own.index === 0 && plan && keptPlan(plan, situation)
+  if (kept && kept !== plan) return withPlan(moves, kept, own)
+  const { gift } = moves
   const outcome = gift && outcomeOf(gift, group, others)
+  const offers = offersTo(situation)
+  const [first] = offers
   if (gift && outcome) {
-    if (!outcome.isTaken) return change(backAgain(movesOf(own), gift), own)
-    const rest = { ...own, moves: { ...movesOf(own), gift: null } }
-    return change(giveNext({ ...situation, own: rest }) ?? rest.moves, own, gift.range)
+    if (!outcome.isTaken) return change(backAgain(moves, gift), own)
+    const rest = { ...own, moves: { ...moves, gift: null } }
+    const next = first ? null : giveNext({ ...situation, own: rest })
+    return change(next ?? rest.moves, own, [gift.range])
   }
-  for (const from of others) {
-    const theirs = from?.state?.moves?.gift
-    if (!from || theirs?.to !== originOf(group)) continue
-    if (theirs.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0)) continue
-    // What this shard gave away first has to be settled before it can come back.
-    if (!gift || !overlap(gift.range, theirs.range)) return { kind: 'take', gift: theirs, from }
+  if (first && isAnyUnsure(situation)) {
+    const state = withoutGift(own, first.gift, first.from)
+    return { kind: 'change', state, gone: [first.gift.range] }
   }
-  if (gift) return null
-  const next = giveNext(situation)
+  // Clients wait for what is offered, and not for what is still here.
+  if (first) return { kind: 'take', offers }
+  const next = gift ? null : giveNext(situation)
   return next && change(next, own)
 }
 
-function change(moves: Moves, own: ShardState, gone: HashRange | null = null): Step {
+function change(moves: Moves, own: ShardState, gone: readonly HashRange[] = []): Step {
   return { kind: 'change', state: { ...own, moves }, gone }
 }
 
-export function movesOf(state: ShardState): Moves {
-  if (state.moves) return state.moves
-  const ranges = rangesOf(state)
-  return {
-    ...{ epoch: 0, ranges, had: ranges, returned: null, since: 0 },
-    ...{ gift: null, taken: {}, firstPlace: 0, plan: null },
-  }
+function withPlan(moves: Moves, plan: Plan, own: ShardState): Step {
+  return change({ ...moves, plan }, { ...own, count: plan.groups.length })
+}
+
+/** The hashes of which a shard has to keep no items. */
+function strangeRanges({ ranges, gift }: Moves): readonly HashRange[] {
+  return difference([ALL_HASHES], gift ? [...ranges, gift.range] : ranges)
+}
+
+function offersTo({ own, group, others }: MovingSituation): Offer[] {
+  const given = own.moves?.gift
+  return others.flatMap((from) => {
+    const { gift, isUnsure } = from?.state?.moves ?? {}
+    if (!from || !gift || isUnsure || gift.to !== originOf(group)) return []
+    if (gift.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0)) return []
+    // What this shard gave away first has to be settled before it can come back.
+    return given && overlap(given.range, gift.range) ? [] : [{ gift, from }]
+  })
 }
 
 /**
@@ -126,9 +154,7 @@ export function planned(
 ): ShardState {
   const moves = movesOf(own)
   const { plan } = moves
-  const cluster = originOf(group)
-  const founded = Array.from({ length: own.count }, (_, shard) => groupIdOf(cluster, shard))
-  const known = plan?.groups ?? founded
+  const known = groupsOf(own, group)
   const wanted = firsts ?? plan?.firsts ?? equalFirsts(own.count)
   const groups = Array.from({ length: Math.max(known.length, wanted.length) }, (_, shard) => {
     return known[shard] ?? null
@@ -149,8 +175,14 @@ export function newestPlan(states: readonly (ShardState | null | undefined)[]): 
   return newest
 }
 
-function outcomeOf(gift: Gift, group: string, others: MovingSituation['others']): Taken | null {
+/** What the taker says of a gift; null if nothing yet. */
+export function outcomeOf(
+  gift: Gift,
+  group: string,
+  others: MovingSituation['others'],
+): Taken | null {
   const taker = others.find((other) => other && originOf(other.group) === gift.to)
+  if (taker?.state?.moves?.isUnsure) return null
   const taken = taker?.state?.moves?.taken[originOf(group)]
   return taken?.id === gift.id ? taken : null
 }
@@ -253,60 +285,6 @@ function giveNext(situation: MovingSituation): Moves | null {
   return { ...moves, epoch, gift, ranges: without(moves.ranges, piece.range) }
 }
 
-/**
- * What a recovered shard has, once it has heard from all others: what it remembers, without what they got
- * since then; and what nobody has any more.
- * @returns null as long as others are not heard.
- */
-function sureAgain(moves: Moves, { own, others, group }: MovingSituation): Moves | null {
-  const count = moves.plan?.groups.length ?? own.count
-  const known = Array.from({ length: count }, (_, shard) => {
-    const isThere = shard !== own.index && moves.plan?.groups[shard] !== null
-    return isThere ? (others[shard]?.state ?? null) : undefined
-  })
-  if (known.includes(null)) return null
-  const there = known.filter((state) => state != null)
-  let ranges: readonly HashRange[] = [ALL_HASHES]
-  for (const state of there) {
-    const { epoch, ranges: theirs, gift, isUnsure } = movesOf(state)
-    // Of two that were recovered, the one with the newer data has what both remember.
-    const isOlder = epoch < moves.epoch || (epoch === moves.epoch && state.index > own.index)
-    const mine = isUnsure && isOlder ? moves.ranges : []
-    const taken = theirs.flatMap((range) => mine.reduce<HashRange[]>(without, [range]))
-    for (const range of gift ? [...taken, gift.range] : taken) ranges = without(ranges, range)
-  }
-  const { gift } = moves
-  // In what was lost since, the other shard may have had that gift, and later ones.
-  const isOld = there.some(
-    ({ moves: their }) => (their?.taken[originOf(group)]?.id ?? 0) > (gift?.id ?? 0),
-  )
-  if (gift && !isOld) ranges = without(ranges, gift.range)
-  const isFirst = there.every(({ index, moves: their }) => !their?.isUnsure || index > own.index)
-  if (!isFirst) ranges = ranges.flatMap((range) => partsIn(moves.ranges, range))
-  const epoch = Math.max(moves.epoch, ...there.map((state) => state.moves?.epoch ?? 0)) + 1
-  const since = { since: epoch, returned: null, had: [ALL_HASHES] }
-  return {
-    ...moves,
-    ...since,
-    epoch,
-    gift: isOld ? null : gift,
-    ranges: joined(ranges),
-    isUnsure: undefined,
-  }
-}
-
-/** The parts of a range that are in others. */
-export function partsIn(others: readonly HashRange[], range: HashRange): HashRange[] {
-  return others.flatMap((other): HashRange[] => {
-    const both = overlap(range, other)
-    return both ? [both] : []
-  })
-}
-
-function joined(ranges: readonly HashRange[]): readonly HashRange[] {
-  return ranges.reduce<readonly HashRange[]>(withPiece, [])
-}
-
 // ---------------------------------------------------------------- pieces
 
 /** The range that a shard is to have; null if it is to have none. */
@@ -324,31 +302,42 @@ export function wantedRange({ firsts }: Plan, shard: number): HashRange | null {
 function nextPiece(situation: MovingSituation): Pick<Gift, 'range' | 'to'> | null {
   const { own, others, mayGive, votersMin } = situation
   const { plan, ranges } = movesOf(own)
-  if (!plan || plan.isHeld) return null
-  const width = pieceWidth(situation, widthOf(ranges))
+  if (!plan || plan.isHeld || isAnyUnsure(situation)) return null
   for (const shard of plan.firsts.keys()) {
     const wanted = shard === own.index ? null : wantedRange(plan, shard)
     const other = others[shard]
     if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
     const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
     if (other.leader === null || !isAble || !mayGive(other.group)) continue
+    if (other.state.moves?.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
     for (const range of ranges) {
       const surplus = overlap(range, wanted)
       if (!surplus) continue
-      const [first, last] = surplus
-      const isBelow = rangesOf(other.state).some((theirs) => theirs[1] + 1 === first)
-      const piece: HashRange =
-        isBelow || shard < own.index
-          ? [first, Math.min(last, first + width - 1)]
-          : [Math.max(first, last - width + 1), last]
+      const isBelow = rangesOf(other.state).some((theirs) => theirs[1] + 1 === surplus[0])
+      const piece = cut(surplus, isBelow || shard < own.index, situation)
       return { range: piece, to: originOf(other.group) }
     }
   }
   return null
 }
 
-/** Hashes are spread evenly, so items are too. */
-function pieceWidth({ itemCount, itemBytes }: MovingSituation, hashCount: number): number {
-  const pieceCount = Math.max(itemCount / PIECE_ITEMS, itemBytes / PIECE_BYTES, 1)
-  return Math.max(1, Math.floor(hashCount / pieceCount))
+/** A new shard gets keys once all have logged its name: one that is recovered learns from them whom to ask. */
+function isKnownToAll(taker: number, { groups }: Plan, { own, others }: MovingSituation): boolean {
+  return groups.every((group, shard) => {
+    if (group === null || shard === own.index) return true
+    return others[shard]?.state?.moves?.plan?.groups[taker] === groups[taker]
+  })
+}
+
+/** A piece at one end of a range. Items are mostly spread evenly; where they are not, it is halved. */
+function cut([first, last]: HashRange, isLow: boolean, situation: MovingSituation): HashRange {
+  const { own, itemCount, itemBytes, pieceSize, fits } = situation
+  const bySize = Math.max(itemCount / pieceSize.count, itemBytes / pieceSize.bytes)
+  const pieceCount = Math.max(1, Math.min(bySize, itemCount))
+  const most = { count: 2 * pieceSize.count, bytes: 2 * pieceSize.bytes }
+  let width = Math.min(last - first + 1, Math.ceil(widthOf(rangesOf(own)) / pieceCount))
+  for (; ; width = Math.ceil(width / 2)) {
+    const piece: HashRange = isLow ? [first, first + width - 1] : [last - width + 1, last]
+    if (width === 1 || fits(piece, most)) return piece
+  }
 }

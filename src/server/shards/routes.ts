@@ -5,7 +5,7 @@
  * shard that has it; null while it is on its way. Of two shards that name the same hash, the one with the
  * higher epoch counts. An answer may be out of date: the shard that is asked then says so.
  */
-import { ALL_HASHES, type HashRange, isIn, overlap, without } from '../../protocol/hash-ranges.ts'
+import { ALL_HASHES, difference, type HashRange, isIn } from '../../protocol/hash-ranges.ts'
 import { rangeOf, rangesOf, type ShardState } from '../../protocol/shards.ts'
 
 /** So many changes are remembered; for older ones any key may have another shard. */
@@ -99,12 +99,4 @@ export class Routes {
     }
     return { shard, last }
   }
-}
-
-/** The parts of `ranges` that the others lack. */
-function difference(ranges: readonly HashRange[], others: readonly HashRange[]): HashRange[] {
-  return others.reduce<readonly HashRange[]>(
-    (left, other) => (left.some((range) => overlap(range, other)) ? without(left, other) : left),
-    ranges,
-  ) as HashRange[]
 }

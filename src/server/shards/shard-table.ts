@@ -24,7 +24,6 @@ export class ShardTable {
   readonly #goneTerms: number[] = []
 
   #plan: Pick<Plan, 'groups' | 'ended'> = { groups: [], ended: [] }
-  readonly #sure = new Set<number>()
   /** What others say of the server's own shard. It needs that only until it is a member that has the data. */
   #toldOfOwn: ShardView | null = null
 
@@ -49,18 +48,14 @@ export class ShardTable {
     return (groups[shard] ?? origin) === origin && !ended.includes(origin)
   }
 
-  /** Whether a leader of that shard has told itself which keys that has, and knew all that was committed. */
-  isSure(shard: number): boolean {
-    return this.#sure.has(shard)
-  }
-
   get toldOfOwn(): ShardView | null {
     return this.#toldOfOwn
   }
 
   #learnOfOwn(told: ShardView): void {
     const known = this.#toldOfOwn
-    if (!known || !isSameGroup(told, known)) this.#toldOfOwn = told
+    if (known && isSuccessor(known.group, told.group)) return
+    if (!known || told.group !== known.group) this.#toldOfOwn = told
     else {
       const { term, leader } = told.leader !== null && told.term >= known.term ? told : known
       const { configIndex, members } = told.configIndex > known.configIndex ? told : known
@@ -108,10 +103,9 @@ export class ShardTable {
       this.#learnOfOwn(view)
       return false
     }
-    if (view.leader !== null && view.leader === teller && view.configIndex === view.stateIndex) {
-      this.#sure.add(shard)
-    }
     const known = this.view(shard)
+    // The terms of a recovered group may be lower than those before it.
+    if (known && isSuccessor(view.group, known.group)) delete this.#goneTerms[shard]
     const isOver = view.leader !== teller && view.term >= (known?.term ?? 0)
     if (isOver && teller !== null && teller === known?.leader) this.leaderGone(shard)
     const isGone = view.leader !== teller && view.term <= (this.#goneTerms[shard] ?? -1)
@@ -147,7 +141,8 @@ export class ShardTable {
   /** A load balancer says that there is this server. It counts until the shard's own news come. */
   hint({ cluster: group, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
-    const known = this.view(shard)
+    const before = this.view(shard)
+    const known = before && isSuccessor(group, before.group) ? null : before
     if (known && known.configIndex > 0) return false
     if (known?.members.some(({ id }) => id === address.id)) return false
     const members = [...(known?.members ?? []), { ...address, voter: true }]
@@ -161,8 +156,4 @@ export class ShardTable {
     const members = [...this.views, this.#toldOfOwn].flatMap((view) => view?.members ?? [])
     return new Map(members.map(({ id, sip, sport }) => [id, { host: sip, port: sport }]))
   }
-}
-
-function isSameGroup(one: ShardView, other: ShardView): boolean {
-  return originOf(one.group) === originOf(other.group)
 }

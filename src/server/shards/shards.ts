@@ -86,6 +86,8 @@ const LOOK_MS = 5
 const FOUNDED_MS = 1_000
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
+/** What other servers ask on behalf of their clients. */
+const FOR_CLIENTS = new Set<PeerMessage['type']>(['forward', 'reads', 'readIndex'])
 
 export class Shards implements Companion {
   /** Its count changes when the keys are divided anew. */
@@ -153,15 +155,9 @@ export class Shards implements Companion {
       ...{ io, self: self.id, node, group, send, flush },
       serverCount: () =>
         this.#releases.onTheirWay + this.#sizes.reduce((sum, size) => sum + size, 0),
-      others: () => {
-        // Who was recovered from old data gets its keys by what the others have, and so has to be sure of that.
-        const needsSure = node.machine.config.shard?.moves?.isUnsure === true
-        return this.gossip.views.map((view, index) => {
-          return index === place.index || (needsSure && !this.#table.isSure(index)) ? null : view
-        })
-      },
+      others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       membersOf: (of) => {
-        const view = this.gossip.views.find((known) => known?.group === of)
+        const view = this.#table.views.find((known) => known.group === of)
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
       },
     })
@@ -204,7 +200,13 @@ export class Shards implements Companion {
 
   /** How many members each shard has, as far as is known. */
   get #sizes(): number[] {
-    return this.gossip.views.map((view) => view?.members.length ?? 0)
+    const { index, count } = this.place
+    const sizes: number[] = []
+    for (let shard = 0; shard < count; shard++) {
+      const known = shard === index ? this.#options.node.raft.config : this.#table.view(shard)
+      sizes.push(known?.members.length ?? 0)
+    }
+    return sizes
   }
 
   #isHere(shard: number): boolean {
@@ -329,6 +331,7 @@ export class Shards implements Companion {
 
   stop(): void {
     this.gossip.stop()
+    this.#mover.stop()
     this.#tickTimer?.cancel()
     this.#lookTimer?.cancel()
     this.#options.node.companion = null
@@ -342,6 +345,7 @@ export class Shards implements Companion {
 
   /** Whether a key is another shard's, and its item not at hand. */
   isAway(key: string): boolean {
+    this.#mover.pace.clientCame()
     const hash = hashOf(key)
     const isHere = this.#options.node.hasHash(hash)
     if (!this.#atHand) {
@@ -394,6 +398,7 @@ export class Shards implements Companion {
 
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter): void {
+    this.#mover.pace.clientCame()
     const { count } = this.place
     const why = isOpen(command) ? whyNotOpen(command, count) : null
     if (why !== null) return waiter.done({ kind: 'notStored', why })
@@ -504,6 +509,7 @@ export class Shards implements Companion {
 
   /** Whether all of these plain sets are this shard's own, if this server leads it. */
   areOwn(commands: Buffer, client: ClientState): boolean {
+    this.#mover.pace.clientCame()
     const plain = this.#plain
     const { shard } = this.#options.node.raft.config
     if (!shard || this.#held.has(client) || client.openCount > 0) return false
@@ -608,6 +614,7 @@ export class Shards implements Companion {
   /** @returns whether the message was about another shard; if not, it is for this server's own. */
   receive(message: PeerMessage): boolean {
     const { send, self } = this.#options
+    if (FOR_CLIENTS.has(message.type)) this.#mover.pace.clientCame()
     switch (message.type) {
       case 'shards':
         this.gossip.hear(message)
@@ -646,6 +653,7 @@ export class Shards implements Companion {
 
   /** A long message of this server is still coming in. @returns false if it is one of this shard. */
   receiving(id: ServerId): boolean {
+    this.#mover.receiving(id)
     const shard = this.#table.shardOf(id)
     this.#remotes[shard ?? this.place.index]?.receiving(id)
     return shard !== null
@@ -667,6 +675,7 @@ export class Shards implements Companion {
 
   /** If it leads a shard it may lead on: that is what the members are asked. @returns its shard. */
   #lost(id: ServerId): number | null {
+    this.#mover.lost(id)
     const shard = this.#table.shardOf(id)
     const view = shard === null ? this.#table.toldOfOwn : this.#table.view(shard)
     if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)

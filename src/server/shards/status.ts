@@ -30,7 +30,7 @@ export function statusOfAll(
   })
   const [first] = shards
   const states = views.map((view) => view?.state ?? null)
-  const { isDone, why: moving } = progressOf(newestPlan(states), states)
+  const { isDone, why: moving } = progressOf(newestPlan(states), views)
   const others = views.flatMap((view, shard) => {
     if (!view || shard === ownShard) return []
     return view.members.map((member) => statusOf(member, view))

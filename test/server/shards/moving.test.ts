@@ -5,14 +5,15 @@ import { ALL_HASHES, overlap, widthOf } from '../../../src/protocol/hash-ranges.
 import {
   equalFirsts,
   groupIdOf,
+  movesOf,
   rangesOf,
   type ShardState,
   takesHash,
 } from '../../../src/protocol/shards.ts'
 import {
   type KnownShard,
-  movesOf,
   nextStep,
+  type Offer,
   planned,
   wantedRange,
   withGift,
@@ -43,12 +44,13 @@ class Shards {
         itemCount: 4_000,
         itemBytes: 0,
       },
+      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
       ...{ votersMin: 2, mayGive: () => true },
     })
     if (!step) return false
     if (step.kind === 'change') this.states[index] = step.state
     else {
-      const { gift, from } = step
+      const { gift, from } = step.offers[0] as Offer
       const state = declines ? withoutGift(own, gift, from) : withGift(own, gift, from, 0)
       this.states[index] = state
     }

@@ -1,8 +1,8 @@
 /** Shards hear of each other late, or were recovered from old data. */
 import { expect, test } from 'vitest'
 import { overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
-import { groupIdOf, rangesOf, type ShardState } from '../../../src/protocol/shards.ts'
-import { movesOf, nextStep, planned, withGift } from '../../../src/server/shards/moving.ts'
+import { groupIdOf, movesOf, rangesOf, type ShardState } from '../../../src/protocol/shards.ts'
+import { nextStep, type Offer, planned, withGift } from '../../../src/server/shards/moving.ts'
 import { ShardTable } from '../../../src/server/shards/shard-table.ts'
 
 const VOTERS = [{ voter: true }, { voter: true }]
@@ -25,12 +25,13 @@ class Pair {
     })
     const step = nextStep({
       ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
-      ...{ itemBytes: 0, votersMin: 2, mayGive: () => true },
+      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, itemBytes: 0, mayGive: () => true },
     })
     if (!step) return
     if (step.kind === 'change') this.states[index] = step.state
     else {
-      const { gift, from } = step
+      const { gift, from } = step.offers[0] as Offer
       const isThere = rangesOf(own).some((range) => overlap(range, gift.range))
       if (isThere) this.takenAgain.push(`shard ${index} takes gift ${gift.id}`)
       this.states[index] = withGift(own, gift, from, 0)
@@ -63,6 +64,7 @@ test('a gift that is older than the last one is not taken again', () => {
   const step = nextStep({
     ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
     others: [{ group: 'c', leader: null, members: VOTERS, state, flush: 0 }, null],
+    ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
     ...{ votersMin: 2, mayGive: () => true },
   })
   expect(step).toBe(null)

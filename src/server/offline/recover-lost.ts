@@ -1,0 +1,67 @@
+/**
+ * Begins a shard anew of which no server is left (`store recover --lost`): writes the data of a survivor that
+ * has no items. From there on it is like any recovery (shards/recovered.ts), so the shard gets the hashes that no
+ * other one has, and a piece that was on its way to it.
+ */
+import type { Io } from '../../io/io.ts'
+import { replaceFile } from '../../io/replace-file.ts'
+import { nextEpoch } from '../../protocol/cluster-id.ts'
+import { movesOf, type PlanSettings, shardOfGroup } from '../../protocol/shards.ts'
+import { SINCE } from '../../protocol/versions.ts'
+import { ItemStore } from '../keystore/item-store.ts'
+import { RESTORING, saveIdentity } from '../log/identity.ts'
+import { VoteFile } from '../log/vote-file.ts'
+import type { Config } from '../raft/types.ts'
+import { writeShardFile } from '../shards/shard-file.ts'
+import { beginGroup } from './begin-group.ts'
+import { assertFree, type FirstServer } from './restore-backup.ts'
+
+const GROUP = 0
+
+/** What the rest of the cluster says. */
+export interface LostShard {
+  /** The id that its group had last. */
+  readonly group: string
+  /** How many shards there are. */
+  readonly count: number
+  readonly isSingle: boolean
+  readonly settings: PlanSettings
+}
+
+/** @throws Error if the directory is not empty. */
+export async function recoverLost(
+  io: Io,
+  lost: LostShard,
+  { directory, address }: FirstServer,
+): Promise<void> {
+  const { disk } = io
+  await assertFree(disk, directory)
+  await disk.makeDirectory(directory)
+  const lock = await disk.lock(`${directory}/lock`)
+  if (!lock) throw new Error(`${directory} is in use by another process`)
+  try {
+    await assertFree(disk, directory) // another process may have finished meanwhile
+    const serverId = io.random.hex(4)
+    const clusterId = nextEpoch(lost.group, serverId)
+    const place = { index: shardOfGroup(lost.group), count: lost.count }
+    const config: Config = {
+      ...lost.settings,
+      members: [{ ...address, id: serverId, voter: true }],
+      floor: lost.isSingle ? 1 : 2,
+      protocol: SINCE.shards,
+      shard: { ...place, moves: { ...movesOf(place), ranges: [], isUnsure: true } },
+    }
+    const nowMs = Math.floor(io.clock.wallMs())
+    const empty = { last: { term: 1, index: 0 }, timeMs: nowMs, nowMs, flushAtMs: 0 }
+    await replaceFile(disk, directory, RESTORING, [])
+    const beginning = { directory, clusterId, group: GROUP, config, ...empty }
+    const { term } = await beginGroup(io, beginning, new ItemStore())
+    await VoteFile.create(disk, directory, serverId, { term, vote: '' })
+    await writeShardFile(io, directory, clusterId, { place, views: [] })
+    await saveIdentity(disk, directory, { serverId, clusterId })
+    await disk.remove(`${directory}/${RESTORING}`)
+    await disk.syncDirectory(directory)
+  } finally {
+    await lock.release()
+  }
+}

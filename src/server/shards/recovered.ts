@@ -1,0 +1,129 @@
+/**
+ * Decides which keys a shard has after `store recover`, whose data may be older than any number of moves. Pure.
+ *
+ * 1. The recovered shard is unsure: it has no keys, and nobody takes its gift.
+ * 2. Each other shard logs that it has heard of the recovery. From that entry on it believes nothing that the
+ *    group said before, and takes no keys from anybody until the recovered shard is sure. So whatever it has
+ *    told since then names all that it has, however late that is heard.
+ * 3. The recovered shard takes all hashes that no other one has, with the items that it has of them.
+ *
+ * Several that are unsure at once decide one after the other, the lowest first.
+ */
+import { epochOf, isSuccessor, originOf } from '../../protocol/cluster-id.ts'
+import { GROUP_COMMANDS_MAX } from '../../protocol/commands.ts'
+import { ALL_HASHES, difference, type HashRange, overlap } from '../../protocol/hash-ranges.ts'
+import { groupsOf, type Moves, movesOf, type ShardState } from '../../protocol/shards.ts'
+
+/**
+ * How many indexes are left out after the items' last entry. The next ones were used by entries
+ * that were lost with the other servers, or that were written after the backup. Clients may still
+ * hold the CAS uniques of those. Given again, they would let a `cas` replace a value that its
+ * client has never seen.
+ */
+export const INDEX_GAP = 1_000_000_000
+/** Left out of the numbers of plans: load balancers may know some that no log has any more. */
+const PLAN_GAP = 1_000_000
+
+interface Told {
+  readonly group: string
+  readonly state: ShardState | null
+}
+
+interface Situation {
+  readonly own: ShardState
+  readonly group: string
+  readonly others: readonly (Told | null)[]
+  /** The highest place that any command of this shard can have had. */
+  readonly place: number
+}
+
+/** What is known of the others, without what a group said before its recovery. */
+export function believed<T extends Told>(
+  own: ShardState,
+  others: readonly (T | null)[],
+): (T | null)[] {
+  const heard = own.moves?.heard?.groups ?? []
+  return others.map((other) => {
+    return other && heard.some((group) => isSuccessor(group, other.group)) ? null : other
+  })
+}
+
+/** What a shard logs once it hears of a recovery; null if there is no such news. */
+export function withRecoveryHeard({ own, group, others, place }: Situation): Moves | null {
+  const before = own.moves?.heard?.groups ?? []
+  const news = others.find(
+    (other) => other?.state?.moves?.isUnsure && !before.includes(other.group),
+  )
+  if (!news) return null
+  const rest = groupsOf(own, group).filter((each) => each !== originOf(news.group))
+  const groups = [...before.filter((each) => rest.includes(originOf(each))), news.group]
+  return { ...movesOf(own), heard: { groups, place } }
+}
+
+/** Whether another shard may still have to find out which keys it has. */
+export function isAnyUnsure({ own, group, others }: Situation): boolean {
+  return (own.moves?.heard?.groups ?? []).some((heard) => {
+    const shard = groupsOf(own, group).indexOf(originOf(heard))
+    const state = others[shard]?.state
+    return shard !== -1 && (!state || state.moves?.isUnsure)
+  })
+}
+
+/** What a recovered shard has; null as long as it has to wait for others. */
+export function sureAgain(situation: Situation): Moves | null {
+  const { own, group, place } = situation
+  const answers = answersTo(situation)
+  if (!answers) return null
+  const moves = movesOf(own)
+  const self = originOf(group)
+  const all = [...answers.values()]
+  const held = all.flatMap((their) => (their.isUnsure ? [] : their.ranges))
+  const gifts = []
+  for (const [giver, { gift, isUnsure }] of answers) {
+    if (!gift || isUnsure) continue
+    const last = (gift.to === self ? moves : answers.get(gift.to))?.taken[giver]
+    if (last && last.id > gift.id) return null // newer news of the giver will tell what came of it
+    if (last?.id !== gift.id || !last.isTaken) gifts.push({ ...gift, giver })
+  }
+  const taken = { ...moves.taken }
+  for (const { id, range, to, giver } of gifts.sort((a, b) => b.id - a.id)) {
+    // In what was lost this shard has taken it and passed it on, and the giver has not heard that.
+    const isPassedOn = to === self && held.some((theirs) => overlap(theirs, range))
+    if (isPassedOn) taken[giver] = { id, isTaken: true }
+    else held.push(range)
+  }
+  // Of two that were recovered, the one with the newer data has what both remember.
+  for (const their of all.filter(({ isUnsure }) => isUnsure)) {
+    held.push(...difference(remembered(their), their.epoch > moves.epoch ? [] : remembered(moves)))
+  }
+  const epochs = all.flatMap((their) => [their.epoch, their.taken[self]?.id ?? 0])
+  const epoch = Math.max(moves.epoch, ...epochs) + 1
+  // What was lost may have gone on from the CAS uniques of any shard, and from the gaps of earlier recoveries.
+  const gap = 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX
+  const highest = Math.max(0, ...all.map(({ heard }) => heard?.place ?? 0)) + gap
+  const { plan } = moves
+  return {
+    ...moves,
+    ...{ epoch, since: epoch, returned: null, had: [ALL_HASHES], gift: null, taken },
+    ranges: difference([ALL_HASHES], held),
+    firstPlace: moves.firstPlace + Math.max(0, highest - place),
+    plan: plan && own.index === 0 ? { ...plan, number: plan.number + PLAN_GAP } : plan,
+    isUnsure: undefined,
+  }
+}
+
+/** What all others say, by the first ids of their groups; null unless all have heard of this recovery. */
+function answersTo({ own, group, others }: Situation): Map<string, Moves> | null {
+  const answers = new Map<string, Moves>()
+  for (const [shard, origin] of groupsOf(own, group).entries()) {
+    if (origin === null || shard === own.index) continue
+    const their = others[shard]?.state?.moves
+    if (!their?.heard?.groups.includes(group) || (their.isUnsure && shard < own.index)) return null
+    answers.set(origin, their)
+  }
+  return answers
+}
+
+function remembered({ ranges, gift }: Moves): readonly HashRange[] {
+  return gift ? [...ranges, gift.range] : ranges
+}

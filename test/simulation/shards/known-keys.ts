@@ -1,0 +1,198 @@
+/**
+ * Clients of a few hundred keys, and a plain model of what each key may have. Only one request for a key is
+ * under way at a time, so no search is needed; and the model can be told that a recovery has lost writes.
+ */
+import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { fail } from '../checkers.ts'
+import type { ClientStats } from '../clients.ts'
+import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
+import { Host } from '../host.ts'
+import type { SimNetwork } from '../network.ts'
+import type { World } from '../world.ts'
+
+/** Items that expire live so long: more than a run, and less than the clocks of shards are apart. */
+const LIFETIME_S = 1_800
+const PATIENCE_MS = 8_000
+const MISSING = 0
+
+interface Key {
+  readonly name: string
+  /** How many values were written: each is its number, and dots. */
+  count: number
+  /** What a read may find; and writes of unknown outcome, which may happen at any time. */
+  possible: Set<number>
+  readonly late: Set<number>
+  /** The value that each CAS unique was seen with. */
+  readonly uniques: Map<string, number>
+  /** Counts flushes and losses, to tell whether there was one during a request. */
+  upsets: number
+  isBusy: boolean
+}
+
+export class KnownKeys {
+  readonly stats: ClientStats = {
+    operationCount: 0,
+    storedCount: 0,
+    refusedCount: 0,
+    unknownCount: 0,
+    surprises: [],
+  }
+  /** How many `flush_all` may still reach a shard; and when those ended whose outcome is unknown. */
+  #flushingCount = 0
+  #unknownFlushesMs: number[] = []
+  readonly #world: World
+  readonly #servers: readonly ServerProcess[]
+  readonly #io: ReturnType<Host['boot']>
+  readonly #keys: readonly Key[]
+  readonly #valueBytesMax: number
+
+  constructor(world: World, network: SimNetwork, servers: readonly ServerProcess[]) {
+    this.#world = world
+    this.#servers = servers
+    const host = new Host(world, network, 'client')
+    this.#io = host.boot()
+    this.#valueBytesMax = world.pick([10, 10, 40_000])
+    this.#keys = Array.from({ length: world.pick([20, 60, 200]) }, (_, at) => ({
+      ...{ name: `k${at}`, count: 0, upsets: 0, isBusy: false },
+      ...{ possible: new Set([MISSING]), late: new Set<number>(), uniques: new Map() },
+    }))
+  }
+
+  get isIdle(): boolean {
+    return this.#keys.every(({ isBusy }) => !isBusy)
+  }
+
+  writeAll(): void {
+    for (const key of this.#keys) if (!key.isBusy) this.#write(key, ++key.count)
+  }
+
+  readAll(): void {
+    for (const key of this.#keys) if (!key.isBusy) this.#read(key)
+  }
+
+  /** One request, for a key with such a hash. */
+  askAny(isWanted = (_hash: number) => true): void {
+    const world = this.#world
+    const free = this.#keys.filter(({ name, isBusy }) => !isBusy && isWanted(hashOf(name)))
+    if (free.length === 0) return
+    const key = world.pick(free)
+    if (world.chance(0.5)) this.#read(key)
+    else this.#write(key, world.chance(0.2) ? MISSING : ++key.count)
+  }
+
+  /** Keys with such hashes may have any value that they ever had. */
+  lose(isLost: (hash: number) => boolean): void {
+    for (const key of this.#keys.filter(({ name }) => isLost(hashOf(name)))) {
+      key.upsets++
+      for (let value = 0; value <= key.count; value++) key.possible.add(value)
+    }
+  }
+
+  flush(): void {
+    this.#flushingCount++
+    const before = this.#keys.map((key) => {
+      key.possible.add(MISSING)
+      return { key, upsets: ++key.upsets, count: key.isBusy ? key.count - 1 : key.count }
+    })
+    this.#ask('flush_all\r\n', (reply) => {
+      if (reply !== 'OK\r\n') return void this.#unknownFlushesMs.push(this.#world.nowMs)
+      this.#flushingCount--
+      for (const { key, count, upsets } of before) {
+        if (key.upsets !== upsets) continue
+        for (let value = 1; value <= count; value++) key.possible.delete(value)
+      }
+    })
+  }
+
+  /** Each `flush_all` that was given up before then has happened in all shards, or never will. */
+  flushesSettled(beforeMs: number): void {
+    const open = this.#unknownFlushesMs.filter((ms) => ms >= beforeMs)
+    this.#flushingCount -= this.#unknownFlushesMs.length - open.length
+    this.#unknownFlushesMs = open
+  }
+
+  #write(key: Key, value: number): void {
+    const world = this.#world
+    const text = `${value}`.padEnd(this.#valueBytesMax * world.random() ** 12, '.')
+    const set = `set ${key.name} 0 ${world.pick([0, LIFETIME_S])} ${text.length}\r\n${text}\r\n`
+    this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : set, (reply) => {
+      if (/^(STORED|DELETED|NOT_FOUND)/.test(reply)) {
+        this.stats.storedCount++
+        return value
+      }
+      if (/^SERVER_ERROR (not stored|out of)/.test(reply)) this.stats.refusedCount++
+      else {
+        this.stats.unknownCount++
+        key.late.add(value)
+      }
+      return null
+    })
+  }
+
+  #read(key: Key): void {
+    const before = [...key.possible]
+    this.#askFor(key, `gets ${key.name}\r\n`, (reply) => {
+      if (!reply.endsWith('END\r\n')) {
+        this.stats.refusedCount++
+        return null
+      }
+      const [, unique, text = MISSING] = /^VALUE \S+ 0 \d+ (\d+)\r\n(\d+)/.exec(reply) ?? []
+      const value = Number(text)
+      const allowed = new Set([...before, ...key.possible, ...key.late])
+      if (!allowed.has(value)) {
+        fail(
+          'a key has what was written last',
+          `${key.name} (${hashOf(key.name)}) is ${value}, not ${[...allowed]}`,
+        )
+      }
+      if (unique === undefined) return value
+      if ((key.uniques.get(unique) ?? value) !== value) {
+        fail('a CAS unique names one version', `${key.name}: ${unique}`)
+      }
+      key.uniques.set(unique, value)
+      return value
+    })
+  }
+
+  /** @param judge Returns the value that the key had, if the reply tells that. */
+  #askFor(key: Key, request: string, judge: (reply: string) => number | null): void {
+    const { upsets } = key
+    const wasFlushing = this.#flushingCount > 0
+    key.isBusy = true
+    this.#ask(request, (reply) => {
+      key.isBusy = false
+      const value = judge(reply)
+      if (value === null) return
+      if (key.upsets === upsets) key.possible = new Set(wasFlushing ? [MISSING] : [])
+      key.possible.add(value)
+    })
+  }
+
+  /** @param onReply Gets nothing if there is no answer. */
+  #ask(request: string, onReply: (reply: string) => void): void {
+    const world = this.#world
+    const running = this.#servers.filter(({ server }) => server)
+    const { name } = world.pick(running.length > 0 ? running : this.#servers).host
+    const startMs = world.nowMs
+    let [text, isOver] = ['', false]
+    const end = (reply: string) => {
+      if (isOver) return
+      isOver = true
+      stream.destroy()
+      this.stats.operationCount++
+      world.trace('c', () => {
+        const talk = JSON.stringify([request.slice(0, 30), reply.slice(0, 90)])
+        return `asked ${name} at ${startMs.toFixed(1)}: ${talk}`
+      })
+      onReply(reply)
+    }
+    const onData = (chunk: Buffer) => {
+      text += chunk.toString('latin1')
+      if (text.endsWith(text.startsWith('VALUE') ? 'END\r\n' : '\r\n')) end(text)
+    }
+    const handlers = { onData, onEnd: () => end(''), onClose: () => end('') }
+    const stream = this.#io.network.connect({ host: name, port: CLIENT_PORT }, handlers)
+    stream.write(request)
+    world.after(PATIENCE_MS, () => end(''))
+  }
+}

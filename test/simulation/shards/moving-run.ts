@@ -1,0 +1,300 @@
+/**
+ * A seed that is all about keys that move. Faults are fewer than in simulation.ts, and are aimed at the steps of
+ * a move: right after one a leader dies or sleeps, two shards lose each other, somebody flushes all or asks for
+ * keys of the piece. And whole shards are lost, and recovered from an older disk or from none. That loses writes,
+ * so the clients have a model of their own (known-keys.ts).
+ *
+ * The wall clocks of any two machines, and so the log times of the shards, are hours apart.
+ */
+import { originOf } from '../../../src/protocol/cluster-id.ts'
+import { isIn } from '../../../src/protocol/hash-ranges.ts'
+import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { type ShardState, shardOfGroup } from '../../../src/protocol/shards.ts'
+import type { StateMachine } from '../../../src/server/keystore/state-machine.ts'
+import { recover } from '../../../src/server/offline/recover.ts'
+import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
+import { CRASH_POLICIES, type MemoryDisk } from '../../io/memory-disk.ts'
+import { fail } from '../checkers.ts'
+import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess, Violation } from '../cluster.ts'
+import { divideAnew } from '../faults/move-keys.ts'
+import type { FaultKind } from '../faults.ts'
+import { SimNetwork } from '../network.ts'
+import { Ownership } from '../ownership.ts'
+import type { SimulationResult } from '../simulation.ts'
+import { SETTINGS } from '../small-cluster.ts'
+import { World } from '../world.ts'
+import { KnownKeys } from './known-keys.ts'
+
+const FAULTS_MS = 12_000
+const HEAL_MS = 60_000
+const HOUR_MS = 3_600_000
+/** So long after the end of a fault all shards have leaders, and know of each other. */
+const CALM_MS = 6_000
+/** From then on a piece arrives within so long. */
+const PIECE_MS = 2_000
+const RECOVERIES_MAX = 3
+const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
+
+export class MovingRun {
+  readonly #seed: number
+  readonly #world: World
+  readonly #network: SimNetwork
+  readonly #servers: readonly ServerProcess[]
+  readonly #keys: KnownKeys
+  readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
+  readonly #watched = new WeakSet<StateMachine>()
+  readonly #counts = new Map<FaultKind, number>()
+  /** After so many of the steps there is such a thing. */
+  readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
+  /** For each group, what the disk of one of its servers had some time ago. */
+  readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
+  #recoveryCount = 0
+  #troubledUntilMs = 0
+  #hasFaults = false
+  /** What was thrown inside a server, which would take it for its own failure. */
+  #pending: unknown = null
+
+  constructor(seed: number, onTrace: ((line: string) => void) | null) {
+    const world = new World(seed)
+    const network = new SimNetwork(world)
+    world.onTrace = onTrace
+    this.#seed = seed
+    this.#world = world
+    this.#network = network
+    const balancer = new BalancerProcess(world, network, 'lb')
+    balancer.shards = world.pick([2, 3, 3])
+    const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]) }
+    const onFailure = ({ host }: ServerProcess, { stack }: Error) => {
+      this.#pending ??= new Violation(`no process ends by itself: ${host.name}: ${stack}`)
+    }
+    this.#servers = Array.from({ length: world.pick([6, 6, 6, 7, 9]) }, (_, at) => {
+      return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
+    })
+    for (const [at, { host }] of this.#servers.entries()) {
+      host.setWallClock(at * HOUR_MS)
+      if (world.chance(0.2)) host.syncDelayMs = [5, 60]
+    }
+    for (const each of [balancer, ...this.#servers]) each.startAfter(0)
+    this.#keys = new KnownKeys(world, network, this.#servers)
+    this.#ratios = {
+      fault: world.pick([0, 0.03, 0.1]),
+      flush: world.pick([0, 0.02, 0.2]),
+      loss: world.pick([0, 0.03, 0.1]),
+    }
+    world.onEvent = () => {
+      if (this.#pending) throw this.#pending
+      for (const server of this.#servers) this.#watch(server)
+    }
+  }
+
+  async run(): Promise<SimulationResult> {
+    const violation = await this.#run().then(
+      () => null,
+      (error) => (error instanceof Violation ? error.message : Promise.reject(error)),
+    )
+    const { eventCount, nowMs: simulatedMs } = this.#world
+    const state = this.#servers
+      .map(
+        ({ host, id, group, node }) => `${host.name} ${id} ${group} ${node?.raft.role ?? 'down'}`,
+      )
+      .join('\n')
+    return {
+      ...{ seed: this.#seed, violation, isUndecided: false, state, eventCount, simulatedMs },
+      ...{ faults: this.#counts, stats: this.#keys.stats, leaseCount: 0 },
+      serverCount: this.#servers.length,
+      pieceCount: this.#ownership.takenCount,
+    }
+  }
+
+  async #run(): Promise<void> {
+    const [world, keys] = [this.#world, this.#keys]
+    await this.#until('a cluster', () => this.#areAllMembers)
+    keys.writeAll()
+    await this.#until('answers', () => keys.isIdle)
+    this.#hasFaults = true
+    const endMs = world.nowMs + FAULTS_MS
+    while (world.nowMs < endMs) {
+      // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
+      const least = this.#ratios.loss > 0 ? 2 : 1
+      if (world.chance(0.15) && divideAnew(world, this.#servers, least)) this.#count('moved keys')
+      keys.askAny()
+      await this.#pass()
+    }
+    this.#hasFaults = false
+    const isHealed = () => {
+      const isOver = world.nowMs > this.#troubledUntilMs && keys.isIdle
+      return isOver && this.#areAllMembers && this.#ownership.isComplete
+    }
+    await this.#until('every key its shard, and every server', isHealed)
+    let refusedCount = -1
+    await this.#until('all keys read', () => {
+      if (!keys.isIdle) return false
+      if (refusedCount === keys.stats.refusedCount) return true
+      refusedCount = keys.stats.refusedCount
+      keys.readAll()
+      return false
+    })
+    await this.#until('no items of other shards', () => {
+      return this.#servers.every(({ node }) => {
+        return node && [...node.machine.items].every(([key]) => node.hasHash(hashOf(key)))
+      })
+    })
+  }
+
+  async #until(what: string, isDone: () => boolean): Promise<void> {
+    const endMs = this.#world.nowMs + HEAL_MS
+    while (!isDone()) {
+      if (this.#world.nowMs > endMs) fail('progress once faults are over', `waited for ${what}`)
+      await this.#pass()
+    }
+  }
+
+  async #pass(): Promise<void> {
+    const world = this.#world
+    await world.runUntil(world.nowMs + 100)
+    if (world.nowMs < this.#troubledUntilMs + CALM_MS) return this.#ownership.excuseWaits()
+    this.#ownership.checkWaits(world.nowMs, PIECE_MS)
+    this.#keys.flushesSettled(world.nowMs - CALM_MS)
+  }
+
+  get #areAllMembers(): boolean {
+    return this.#servers.every(({ node, id }) => {
+      return node?.raft.leaderId && node.machine.config.members.some((each) => each.id === id)
+    })
+  }
+
+  #count(kind: FaultKind, lastsMs = 0): void {
+    this.#world.trace('!', () => kind)
+    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
+    if (lastsMs === 0) return
+    this.#troubledUntilMs = Math.max(this.#troubledUntilMs, this.#world.nowMs + lastsMs)
+  }
+
+  #watch(server: ServerProcess): void {
+    const machine = server.node?.machine
+    if (!machine || this.#watched.has(machine)) return
+    this.#watched.add(machine)
+    const group = server.group ?? ''
+    const apply = machine.apply.bind(machine)
+    const look = () => {
+      const { shard } = machine.config
+      if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
+    }
+    look()
+    machine.apply = (entry, onReply) => {
+      const reply = apply(entry, onReply)
+      try {
+        if (entry.config) look()
+      } catch (error) {
+        this.#pending ??= error
+      }
+      return reply
+    }
+  }
+
+  // ---------------------------------------------------------------- faults
+
+  #afterStep(group: string, { moves }: ShardState): void {
+    const world = this.#world
+    const soon = (ratio: number, run: () => void) => {
+      if (!world.chance(ratio)) return
+      world.after(world.between(0, world.pick([3, 30])), () => this.#hasFaults && run())
+    }
+    const gift = moves?.gift
+    // The giver or the taker.
+    const origin = gift && world.chance(0.5) ? gift.to : originOf(group)
+    for (let left = gift ? 3 : 0; gift && left > 0; left--) {
+      soon(1, () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
+    }
+    soon(this.#ratios.fault, () => this.#disturb(origin))
+    soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
+    soon(this.#ratios.loss, () => this.#lose(origin))
+    soon(this.#ratios.flush, () => {
+      this.#count('flush at a step')
+      this.#keys.flush()
+    })
+  }
+
+  #serversOf(origin: string): ServerProcess[] {
+    return this.#servers.filter(({ server }) => originOf(server?.group ?? '') === origin)
+  }
+
+  #disturb(origin: string): void {
+    const world = this.#world
+    const own = this.#serversOf(origin)
+    const leader = own.find(({ node }) => node?.raft.role === 'leader')
+    if (!leader) return
+    const lastsMs = world.between(50, world.pick([300, 3_000]))
+    const kind = world.pick([
+      'kill leader',
+      'power loss',
+      'pause leader',
+      'partition',
+      'out of memory',
+    ] as const)
+    this.#count(kind, lastsMs)
+    if (kind === 'kill leader') leader.kill(lastsMs)
+    else if (kind === 'power loss') leader.losePower(world.pick(CRASH_POLICIES), lastsMs)
+    else if (kind === 'pause leader') {
+      leader.host.pause()
+      world.after(lastsMs, () => leader.host.resume())
+    } else if (kind === 'out of memory') {
+      const limit = (bytes: number) => leader.server?.gateway.setMemoryLimit(bytes)
+      limit((leader.node?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
+      world.after(lastsMs, () => limit(Number.POSITIVE_INFINITY))
+    } else {
+      const { shard } = world.pick(this.#servers)
+      const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
+      for (const cut of own.flatMap((from) =>
+        others.map((to) => `${from.host.name}>${to.host.name}`),
+      )) {
+        this.#network.cuts.add(cut)
+        world.after(lastsMs, () => this.#network.cuts.delete(cut))
+      }
+    }
+  }
+
+  #keepDisk(origin: string): void {
+    const server = this.#serversOf(origin).find(({ node }) => node?.raft.role === 'leader')
+    const group = server?.group
+    if (!server || !group || (this.#olderDisks.has(group) && this.#world.chance(0.7))) return
+    const { host } = server
+    this.#olderDisks.set(group, { server, disk: host.disk.copied(host.diskOptions, false) })
+  }
+
+  /** All servers of a shard lose their disks. */
+  #lose(origin: string): void {
+    const world = this.#world
+    const own = this.#serversOf(origin)
+    const leader = own.find(({ node }) => node?.raft.role === 'leader')
+    const group = leader?.group
+    const count = leader?.node?.machine.config.shard?.count
+    if (!leader || !group || !count || this.#recoveryCount === RECOVERIES_MAX) return
+    // Whoever recovers a shard knows all of its servers; and one shard at least has lost nothing.
+    const isKnown = this.#servers.every(
+      (each) => each.server || each.shard !== shardOfGroup(origin),
+    )
+    if (!isKnown || !this.#ownership.mayLose(origin)) return
+    this.#recoveryCount++
+    const kept = this.#olderDisks.get(group)
+    const older = kept && own.includes(kept.server) && world.chance(0.8) ? kept : null
+    const survivor = older?.server ?? leader
+    const downMs = world.between(100, 2_000)
+    this.#count(older ? 'recovery' : 'lost shard', downMs + 2_000)
+    this.#keys.lose(this.#ownership.lose(origin))
+    for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
+    const { host } = survivor
+    if (older) host.disk = older.disk
+    const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
+    const lost = { group, count, isSingle: false, settings: {} }
+    const recovering = older
+      ? recover(host.boot(), NOBODY, DATA, true)
+      : recoverLost(host.boot(), lost, { directory: DATA, address })
+    recovering.then(
+      () => survivor.kill(downMs),
+      (error) => {
+        this.#pending ??= error
+      },
+    )
+  }
+}
