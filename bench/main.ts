@@ -1,7 +1,7 @@
 /**
  * npm run bench                                    everything; two hours and more
  *   --rows '^write'                                only rows whose names match
- *   --against shards,etcd,redis,memcached,bare            only these beside this store; none: ''
+ *   --against shards,key,tls,etcd,redis,memcached,bare    only these beside this store; none: ''
  *   --against-build DIR                            another build of this store, too
  *   --rounds 3 --seconds 3                         measurements of each system, and how long
  *   --starts 1                                     of each system in each row, with as many rounds each
@@ -44,7 +44,7 @@ interface Flags {
   readonly hourOf: number
 }
 
-const PEERS: readonly SystemName[] = ['shards', 'etcd', 'redis', 'memcached', 'bare']
+const PEERS: readonly SystemName[] = ['shards', 'key', 'tls', 'etcd', 'redis', 'memcached', 'bare']
 
 const flags = new Command('bench')
   .description('Measures this store against others.')

@@ -46,6 +46,7 @@ function row(name: string, changes: Partial<Row> = {}): Row {
 const LEASE: Partial<Row> = { kind: 'read', reads: 'lease', against: READ_PEERS }
 const READ: Partial<Row> = { kind: 'read', against: READ_PEERS }
 const BINARY: Partial<Row> = { isBinary: true, against: [] }
+const GUARDED: Partial<Row> = { against: ['key', 'tls'] }
 const MIX: Partial<Row> = { kind: 'mix', against: ['etcd', 'redis'] }
 const LARGE: Partial<Row> = { valueBytes: 64 * KIB, keyCount: LARGE_KEY_COUNT }
 
@@ -76,6 +77,10 @@ export const ROWS: readonly Row[] = [
   row('write 50x16 binary', { ...BINARY, inFlight: 16 }),
   row('read 50 binary', { ...READ, ...BINARY }),
   row('read 50x16 binary', { ...READ, ...BINARY, inFlight: 16 }),
+  row('write 50 guarded', GUARDED),
+  row('write 50x16 guarded', { ...GUARDED, inFlight: 16 }),
+  row('read 50 guarded', { ...READ, ...GUARDED }),
+  row('read 50x16 guarded', { ...READ, ...GUARDED, inFlight: 16 }),
   row('write 50 half', { isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half', { inFlight: 16, isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half singly', {

@@ -8,6 +8,8 @@ export type Kind = 'read' | 'write' | 'mix'
 export interface Endpoint {
   readonly host: string
   readonly port: number
+  /** If it speaks TLS: the authority that has signed its certificate. */
+  readonly ca?: string | undefined
 }
 
 export interface Job {

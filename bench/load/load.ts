@@ -12,7 +12,9 @@
  * of those before, and latencies count from that time, so that a pause of the server is seen
  * by all that should have been sent meanwhile. (See Gil Tene on "coordinated omission".)
  */
-import net from 'node:net'
+
+import type net from 'node:net'
+import { connectTo } from './connect.ts'
 import { Histogram } from './histogram.ts'
 import type { Endpoint, Job, LoadMessage, LoadResult } from './job.ts'
 import { type ProtocolOfJob, protocolOf } from './protocols.ts'
@@ -177,7 +179,7 @@ class Connection {
     protocol: ProtocolOfJob,
     script: Script,
     startAt: number,
-    { host, port }: Endpoint,
+    { host, port, ca }: Endpoint,
     job: Job,
   ) {
     this.#load = load
@@ -195,17 +197,13 @@ class Connection {
       onReply: (number) => this.#replied(number),
       onError: (what) => load.failed(what),
     })
-    this.#socket = net.connect({
-      ...{ host, port, noDelay: true },
-      onread: {
-        buffer: received,
-        callback: (length: number, bytes: Uint8Array): boolean => {
-          this.#received(bytes as Buffer, length)
-          return true
-        },
+    this.#socket = connectTo({ host, port, ca }, () => this.#session.open(), {
+      buffer: received,
+      callback: (length: number, bytes: Uint8Array): boolean => {
+        this.#received(bytes as Buffer, length)
+        return true
       },
     })
-    this.#socket.on('connect', () => this.#session.open())
     this.#socket.on('error', (error) => load.failed(`${host}:${port}: ${error.message}`))
     this.#socket.on('close', () => load.failed(`${host}:${port} closed the connection`))
   }

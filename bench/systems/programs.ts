@@ -2,6 +2,7 @@
  * Programs that the bench starts: found on the path, run in a directory of their own with
  * what they write in a file there, ended by pid.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import {
   accessSync,
@@ -12,11 +13,11 @@ import {
   readFileSync,
   rmSync,
 } from 'node:fs'
-import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { eventually, kill } from '../../test/e2e/cluster.ts'
 import { atEnd } from '../ending.ts'
+import { connectTo } from '../load/connect.ts'
 import type { Endpoint } from '../load/job.ts'
 
 const LOG_CHARACTERS = 2_000
@@ -101,10 +102,10 @@ function asError(error: unknown): Error {
 }
 
 /** Sends a request on a connection of its own, and returns the reply once it ends so. */
-export function ask({ host, port }: Endpoint, request: string, end: RegExp): Promise<string> {
+export function ask(endpoint: Endpoint, request: string, end: RegExp): Promise<string> {
   return new Promise((resolve, reject) => {
     let reply = ''
-    const socket = net.connect({ host, port }, () => socket.write(request))
+    const socket = connectTo(endpoint, () => socket.write(request))
     socket.setTimeout(ASK_TIMEOUT_MS, () => socket.destroy(new Error('no answer')))
     socket.on('data', (chunk) => {
       reply += chunk.toString('latin1')

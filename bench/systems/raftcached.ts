@@ -2,9 +2,11 @@
  * This store, or another build of it: a load balancer and three servers, each a process of the built
  * commands as `store up` has them, with the settings and the durability they have by default.
  */
+
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { commandPath, type Place, type ServerProcess, TestCluster } from '../../test/e2e/cluster.ts'
+import { addKey, addTls } from '../../test/guards/guarded-cluster.ts'
 import { atEnd } from '../ending.ts'
 import type { Endpoint } from '../load/job.ts'
 import { ask, READY_MS } from './programs.ts'
@@ -32,6 +34,24 @@ export async function startBuild(options: StartOptions): Promise<System> {
 /** The same with six servers, three for each of two shards. */
 export function startShards(options: StartOptions): Promise<System> {
   return start('shards', OWN, options, 2)
+}
+
+/** The same with a cluster key; `tls` has TLS for clients too. */
+export async function startGuarded(name: 'key' | 'tls', { reads }: StartOptions): Promise<System> {
+  const cluster = await TestCluster.prepare(3)
+  addKey(cluster)
+  const ca = name === 'tls' ? String(addTls(cluster).tls.ca) : undefined
+  const raftcached = new Raftcached(cluster, name, ca)
+  cluster.startBalancer()
+  for (const server of cluster.servers) cluster.startServer(server)
+  try {
+    await cluster.ready(READY_MS)
+    await cluster.setReads(reads)
+    return raftcached
+  } catch (error) {
+    await raftcached.stop()
+    throw error
+  }
 }
 
 async function start(
@@ -68,19 +88,21 @@ export class Raftcached implements System {
   readonly protocol = 'memcached'
   readonly stop: () => Promise<void>
   readonly #cluster: TestCluster
+  readonly #ca: string | undefined
 
-  constructor(cluster: TestCluster, name: SystemName = 'raftcached') {
+  constructor(cluster: TestCluster, name: SystemName = 'raftcached', ca?: string) {
+    this.#ca = ca
     this.name = name
     this.#cluster = cluster
     this.stop = atEnd(() => cluster.stop())
   }
 
   async leader(): Promise<Endpoint> {
-    return endpointOf(await this.#cluster.leader())
+    return endpointOf(await this.#cluster.leader(), this.#ca)
   }
 
   everyone(): readonly Endpoint[] {
-    return this.#cluster.servers.map(endpointOf)
+    return this.#cluster.servers.map((server) => endpointOf(server, this.#ca))
   }
 
   async processes(): Promise<readonly NamedProcess[]> {
@@ -106,6 +128,6 @@ export class Raftcached implements System {
   }
 }
 
-function endpointOf({ place, cport }: ServerProcess): Endpoint {
-  return { host: place.cip, port: cport }
+function endpointOf({ place, cport }: ServerProcess, ca: string | undefined): Endpoint {
+  return { host: place.cip, port: cport, ca }
 }

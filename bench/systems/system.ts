@@ -9,8 +9,17 @@ import type { Endpoint, Kind, Protocol } from '../load/job.ts'
 /** This store again: under `leader` asked at its leader alone, under `text` by clients that speak text. */
 export type SubjectName = SystemName | 'leader' | 'text'
 
-/** `build` is another build of this store, and `shards` this one with two shards. */
-export type SystemName = 'raftcached' | 'shards' | 'build' | 'etcd' | 'redis' | 'memcached' | 'bare'
+/** `build` is another build of this store, `shards` this one with two shards, `key` with a cluster key, and `tls` with TLS too. */
+export type SystemName =
+  | 'raftcached'
+  | 'shards'
+  | 'key'
+  | 'tls'
+  | 'build'
+  | 'etcd'
+  | 'redis'
+  | 'memcached'
+  | 'bare'
 
 export interface NamedProcess {
   /** What it is in its system, such as leader; the same process may change. */

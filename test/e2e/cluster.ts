@@ -123,6 +123,9 @@ export class TestCluster {
   #balancer: ChildProcess | null = null
   /** Reaches the servers; to be replaced where they want a login. */
   serversIo: Io = io
+  balancerIo: Io = io
+  /** Of the load balancer and all servers that are started from now on. */
+  readonly sharedFlags: string[] = []
   /** What the processes wrote to standard error. */
   log = ''
 
@@ -186,7 +189,7 @@ export class TestCluster {
     return this.#balancer
   }
 
-  startBalancer(): void {
+  startBalancer(...flags: string[]): void {
     const { cip, sip } = this.#balancerPlace
     this.#balancer = this.#spawn(this.#balancerPlace, [
       'addlb',
@@ -194,6 +197,7 @@ export class TestCluster {
       ...['--sip', sip, '--sport', this.lbsport],
       ...['--data', join(this.directory, 'lb')],
       ...(this.#shards > 1 ? ['--shards', this.#shards] : []),
+      ...flags,
     ])
   }
 
@@ -221,13 +225,18 @@ export class TestCluster {
   }
 
   status(): Promise<ClusterStatus> {
-    return fetchStatus(io, [{ host: this.#balancerPlace.cip, port: this.lbcport }])
+    return fetchStatus(this.balancerIo, [{ host: this.#balancerPlace.cip, port: this.lbcport }])
   }
 
   /** As `store config reads` does. */
   async setReads(mode: ReadMode, timeoutMs = 20_000): Promise<void> {
     const asked = [{ host: this.#balancerPlace.cip, port: this.lbcport }]
-    const cluster = { asked, whom: 'load balancer', io, servers: this.serversIo } as const
+    const cluster = {
+      asked,
+      whom: 'load balancer',
+      io: this.balancerIo,
+      servers: this.serversIo,
+    } as const
     await changeAllShards(cluster, `read-mode ${mode}`, timeoutMs)
   }
 
@@ -289,7 +298,7 @@ export class TestCluster {
   #spawn(place: Place, args: (string | number)[]): ChildProcess {
     const nodeFlags = [...MEMBER_NODE_FLAGS, ...(place.nodeFlags ?? [])]
     const node = [process.execPath, ...nodeFlags, commandPath('store')]
-    const command = [...place.command, ...node, ...args.map(String)]
+    const command = [...place.command, ...node, ...args.map(String), ...this.sharedFlags]
     const child = spawn(command[0] ?? '', command.slice(1), {
       stdio: ['ignore', 'ignore', 'pipe'],
     })

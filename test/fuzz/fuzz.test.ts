@@ -1,10 +1,12 @@
 // Goal: whatever bytes come, the decoders and a live server stay in step and within bounds.
 // Method: a few thousand of the inputs that npm run fuzz has millions of.
+
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { TestCluster } from '../e2e/cluster.ts'
 import { fuzzBinaryDecoder, fuzzEndlessPackets } from './binary.ts'
 import { fuzzDecoder, fuzzEndlessStreams } from './decoder.ts'
 import { fuzzLive } from './live.ts'
+import { fuzzMembers } from './members.ts'
 import { findMalformed } from './replies.ts'
 
 let cluster: TestCluster
@@ -27,6 +29,8 @@ test('the decoders hold no more of a stream without end than of one request', ()
   fuzzEndlessStreams(4 * 1024 * 1024)
   fuzzEndlessPackets(4 * 1024 * 1024)
 })
+
+test('strangers change nothing, and broken members end nobody', () => fuzzMembers(1, 6_000))
 
 test('a live server answers well, closes when its client does, and goes on', async () => {
   const { place, cport } = await cluster.leader()

@@ -7,6 +7,7 @@
  * Feeds the decoders, real servers and a load balancer what nobody would send on purpose, while others
  * hold all the memory that clients may take. Exit status 1 with the input that showed a fault.
  */
+
 import { spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,6 +18,8 @@ import { fuzzBinaryDecoder, fuzzEndlessPackets } from './binary.ts'
 import { fuzzDecoder, fuzzEndlessStreams } from './decoder.ts'
 import { BALANCER, LOGINS, REQUESTS, USER } from './dialects.ts'
 import { fuzzLive, type Target } from './live.ts'
+import { fuzzMembers } from './members.ts'
+import { fuzzPorts } from './ports.ts'
 
 /** Of a server that holds next to nothing. */
 const RSS_BYTES_MAX = 768 * 1024 * 1024
@@ -47,6 +50,15 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 
 try {
   if (liveCount > 0) await timed(`${liveCount} inputs to a live server`, fuzzServer)
+  for (const isGuarded of flags.live === undefined ? [false, true] : []) {
+    await stopCluster()
+    const cluster = await TestCluster.prepare(3)
+    stopCluster = () => cluster.stop()
+    const what = `${liveCount} inputs to all ports, ${isGuarded ? 'with' : 'without'} key and TLS`
+    await timed(what, () => fuzzPorts(cluster, isGuarded, seed, liveCount))
+  }
+  await stopCluster()
+  await timed(`${inputs} inputs to members, with and without key`, () => fuzzMembers(seed, inputs))
   await timed('streams without end', async () => {
     const bytes = [fuzzEndlessStreams(ENDLESS_BYTES), fuzzEndlessPackets(ENDLESS_BYTES)]
     print(`held at most ${bytes[0]} bytes of text, ${bytes[1]} of the binary protocol`)

@@ -1,3 +1,4 @@
+import { randomBytes, scryptSync } from 'node:crypto'
 import { parseAuthFile } from '../../bin/auth-file.ts'
 import { Users } from '../../src/guards/users.ts'
 
@@ -6,3 +7,10 @@ export const accountsOf = (...lines: string[]) =>
 
 /** The users that a file with these lines has. */
 export const usersOf = (...lines: string[]) => new Users(accountsOf(...lines))
+
+/** A hash that takes little time, made without the code that is tested. */
+export function cheapHash(password: string): string {
+  const salt = randomBytes(12)
+  const hash = scryptSync(password, salt, 32, { N: 1024 }).toString('base64').replace('=', '')
+  return `$scrypt$ln=10,r=8,p=1$${salt.toString('base64')}$${hash}`
+}

@@ -1,7 +1,7 @@
 /** Who may ask over HTTP: by which name, from which page, and with which login. */
 import type { OutgoingHttpHeaders } from 'node:http'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { usersOf } from '../guards/users.ts'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { cheapHash, usersOf } from '../guards/users.ts'
 import { ask, expectSoon, Served } from './served.ts'
 
 const KEY = '/v1/keys/k'
@@ -171,4 +171,35 @@ describe('a login', () => {
     wire.destroy()
     expect((await ask(served.port, 'GET', KEY, withLogin('anna:wrong'))).status).toBe(401)
   })
+})
+
+test('users have their rights, and see no key of others', async () => {
+  const users = usersOf(
+    'users 2',
+    'all write * x',
+    'reader read * x',
+    `own write a/* ${cheapHash('x')}`,
+  )
+  const served = await Served.start({ login: { users, refused: () => {} } })
+  onTestFinished(() => served.stop())
+  const as = (user: string, method: string, path: string, body = '') => {
+    const headers = { Authorization: `Basic ${btoa(`${user}:x`)}` }
+    return served.ask(method, `/v1/keys${path}`, { headers, body })
+  }
+  const long = 'v'.repeat(200_000) // comes while the hash is computed
+  expect((await as('own', 'PUT', '/a/k', long)).status).toBe(204)
+  expect((await as('reader', 'GET', '/a/k')).body).toBe(long)
+  expect((await as('all', 'PUT', '/b', 'v')).status).toBe(204)
+  for (const [user, method] of [
+    ['reader', 'PUT'],
+    ['reader', 'DELETE'],
+    ['own', 'GET'],
+    ['own', 'POST'],
+  ]) {
+    const { status, body } = await as(user ?? '', method ?? '', '/b')
+    expect([status, JSON.parse(body).error]).toEqual([403, 'denied'])
+  }
+  const listed = async (query: string) => JSON.parse((await as('own', 'GET', query)).body)
+  expect(await listed('')).toMatchObject({ keys: [{ key: 'a/k' }], next: null })
+  expect(await listed('?prefix=b')).toEqual({ keys: [], next: null })
 })

@@ -34,7 +34,7 @@ async function shown(member: Member | null, ...beginnings: string[]) {
   const server = await new Machine().startServer()
   const source = {
     statsReply: server.gateway.statsReply.bind(server.gateway),
-    gate,
+    gate: server.gateway.gate,
     version: '1.2.3',
   }
   const text = metricsText({ ...source, node: member?.node ?? null }, new Map([[200, 7]]))

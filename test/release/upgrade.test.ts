@@ -5,12 +5,14 @@
  *
  *     RELEASE=DIR npx vitest run test/release/upgrade
  */
+
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, expect, test } from 'vitest'
 import { connect } from '../../src/client/client.ts'
 import { commandPath, eventually, type ServerProcess, TestCluster } from '../e2e/cluster.ts'
 import { placeOf } from '../e2e/other-build.ts'
 import { TextClient } from '../e2e/text-client.ts'
+import { addKey } from '../guards/guarded-cluster.ts'
 import { byKey } from '../simulation/linearizability.ts'
 import { Clients, readAll } from '../torture/clients.ts'
 import type { Reply } from '../torture/connection.ts'
@@ -70,16 +72,23 @@ async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
   await onReplaced()
 }
 
-test.runIf(RELEASE)(
-  'the release becomes this version under load, and nothing is lost',
-  async () => {
+test.runIf(RELEASE).each(['without', 'with'])(
+  'the release becomes this version %s a cluster key, under load, and nothing is lost',
+  async (how) => {
     const { command } = await launchRelease('--segment-bytes', `${SEGMENT_BYTES}`)
     const history = new HistoryWithErrors()
     const clients = new Clients([...cluster.servers], history)
 
     await delay(PEACE_MS)
     command.length = 0 // What is started from now on is this version.
+    if (how === 'with') {
+      addKey(cluster)
+      cluster.sharedFlags.push('--accept-plain')
+      await replaceAll()
+      cluster.sharedFlags.pop()
+    }
     await replaceAll()
+    expect((await cluster.status()).gate?.acceptsPlain).toBe(how === 'without')
     await clients.stop()
     // A server that is stopped in order ends its connections, and nobody is refused anything.
     console.log('in place of an answer:', history.errors)

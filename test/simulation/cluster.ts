@@ -2,10 +2,12 @@
  * The processes of a simulated cluster: the servers and load balancers that are
  * shipped, each on a host of its own, started again when they end.
  */
+
 import type { Logger } from '../../src/io/logger.ts'
 import { type CoordinatorTiming, DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import { Balancer } from '../../src/lb/lb.ts'
 import { shardOfGroup } from '../../src/protocol/shards.ts'
+import { DROP_REASONS } from '../../src/protocol/status.ts'
 import type { Limits, SlownessRules } from '../../src/server/limits/capacity-rules.ts'
 import type { Node } from '../../src/server/node.ts'
 import type { RaftTiming } from '../../src/server/raft/raft.ts'
@@ -55,6 +57,7 @@ export class Violation extends Error {}
 export abstract class Process {
   readonly host: Host
   readonly world: World
+  readonly network: SimNetwork
   /** Why it ended by itself, if it did. */
   lastFailure = ''
   /** When it may start again. */
@@ -64,6 +67,7 @@ export abstract class Process {
 
   constructor(world: World, network: SimNetwork, name: string) {
     this.world = world
+    this.network = network
     this.host = new Host(world, network, name)
   }
 
@@ -125,7 +129,11 @@ export abstract class Process {
   protected logger(): Logger {
     const say = (fields: object, message: string) =>
       this.world.trace(this.host.name, () => `${message} ${JSON.stringify(fields)}`)
-    return { info: say, warn: say, error: say }
+    const warn = (fields: object, message: string) => {
+      say(fields, message)
+      if (message.includes(DROP_REASONS.senseless)) this.network.senseless ??= message
+    }
+    return { info: say, warn, error: say }
   }
 }
 
@@ -160,7 +168,6 @@ export class ServerProcess extends Process {
   copy: ServerProcess | null = null
   #id: string | null = null
   #group: string | null = null
-  readonly #network: SimNetwork
   readonly #balancerHosts: readonly string[]
   readonly #settings: Settings
   /** It speaks the peers' protocol of a version before. */
@@ -176,7 +183,6 @@ export class ServerProcess extends Process {
     onFailure: (process: ServerProcess, error: Error) => void,
   ) {
     super(world, network, name)
-    this.#network = network
     this.#balancerHosts = balancerHosts
     this.#settings = settings
     this.#isOld = world.chance(settings.oldRatio)
@@ -234,7 +240,7 @@ export class ServerProcess extends Process {
     const name = `${host.name}'`
     world.trace(host.name, () => `is copied to ${name}`)
     const copy = new ServerProcess(
-      ...([world, this.#network, name, this.#balancerHosts, this.#settings] as const),
+      ...([world, this.network, name, this.#balancerHosts, this.#settings] as const),
       this.#onFailure,
     )
     copy.host.disk = host.disk.copied(copy.host.diskOptions, isClone)
@@ -261,6 +267,7 @@ export class ServerProcess extends Process {
     const server = await Server.start({
       io,
       logger: this.logger(),
+      keys: this.network.keyring?.keysFor(this),
       directory: DATA,
       client: { host: name, port: CLIENT_PORT },
       peer: { host: name, port: PEER_PORT },
@@ -318,6 +325,7 @@ export class BalancerProcess extends Process {
       client: { host: this.host.name, port: BALANCER_CLIENT_PORT },
       server: { host: this.host.name, port: BALANCER_PORT },
       directory: DATA,
+      keys: this.network.keyring?.keysFor(this),
       timing: BALANCER_TIMING,
       shards: this.shards,
       onFailure,

@@ -12,13 +12,16 @@
 import { type HostAddress, HostAddresses, type OnFound } from '../../src/io/host-addresses.ts'
 import type {
   Address,
+  ConnectTls,
   DatagramSocket,
   Listener,
+  ListenTls,
   Network,
   Stream,
   StreamHandler,
 } from '../../src/io/io.ts'
 import type { Host } from './host.ts'
+import type { Keyring } from './keyring.ts'
 import type { World } from './world.ts'
 
 const RETRY_MS = 120
@@ -55,6 +58,7 @@ interface DatagramBinding extends Binding {
 
 interface ListenerBinding extends Binding {
   readonly hasSharedReads: boolean
+  readonly tls: ListenTls | undefined
   readonly onStream: (stream: Stream) => void
 }
 
@@ -77,6 +81,12 @@ export class SimNetwork {
   readonly streams = new Set<SimStream>()
   /** Sees every datagram that is sent, lost or not. @returns whether it is about a vote. */
   onDatagram: (from: Host, bytes: Uint8Array) => boolean = () => false
+  /** Sees all bytes that are sent; `stream` is null for a datagram. */
+  onSent: ((bytes: Uint8Array, to: Address, stream: SimStream | null) => void) | null = null
+  /** null where members have no key. */
+  keyring: Keyring | null = null
+  /** What the first process has said that took another one for broken. */
+  senseless: string | null = null
   /** Name servers do not answer. */
   areNamesSilent: () => boolean = () => false
   bufferedBytesMax = 0
@@ -176,9 +186,9 @@ export class SimNetwork {
         }
         return socket
       },
-      listen: async (local, onStream, hasSharedReads = false) => {
+      listen: async (local, onStream, hasSharedReads = false, tls = undefined) => {
         const key = keyOf(local)
-        const binding = { host, epoch, onStream, hasSharedReads }
+        const binding = { host, epoch, onStream, hasSharedReads, tls }
         this.#listeners.set(key, binding)
         const listener: Listener = {
           close: async () => {
@@ -190,13 +200,14 @@ export class SimNetwork {
       listenAtFile: async () => {
         throw new Error('Unix sockets are not simulated')
       },
-      connect: (remote, handler) => this.#connect(host, names, remote, handler),
+      connect: (remote, handler, tls) => this.#connect(host, names, remote, handler, tls),
     }
   }
 
   #sendDatagram(from: Host, local: Address, bytes: Uint8Array, to: Address): void {
     const { world, weather } = this
-    const isVote = this.onDatagram(from, bytes)
+    this.onSent?.(bytes, to, null)
+    const isVote = this.onDatagram(from, this.keyring?.see(bytes, local, to) ?? bytes)
     const copies = weather.doubleRatio > 0 && world.chance(weather.doubleRatio) ? 2 : 1
     for (let copy = 0; copy < copies; copy++) {
       if (weather.lossRatio > 0 && world.chance(weather.lossRatio)) continue
@@ -204,14 +215,25 @@ export class SimNetwork {
       const lateMs = isVote ? world.between(0, weather.voteDelayMs) : 0
       const slowMs = this.slowTo.get(to.host) ?? 0
       world.after(this.delayMs() + lateMs + slowMs, () => {
-        const binding = this.#sockets.get(keyOf(to))
-        if (!binding || this.isCut(from.name, to.host)) return
-        binding.host.run(binding.epoch, () => binding.onDatagram(arrived, local))
+        if (!this.isCut(from.name, to.host)) this.inject(arrived, local, to)
       })
     }
   }
 
-  #connect(host: Host, names: HostAddresses, remote: Address, handler: StreamHandler): Stream {
+  /** A datagram arrives now, whoever has sent it. */
+  inject(bytes: Buffer, from: Address, to: Address): void {
+    const binding = this.#sockets.get(keyOf(to))
+    binding?.host.run(binding.epoch, () => binding.onDatagram(bytes, from))
+  }
+
+  /** Of TLS only this is simulated: a stream opens if both ends have its key. */
+  #connect(
+    host: Host,
+    names: HostAddresses,
+    remote: Address,
+    handler: StreamHandler,
+    tls?: ConnectTls,
+  ): Stream {
     const near = new SimStream(this, host, remote)
     near.handle(handler)
     this.streams.add(near)
@@ -229,7 +251,12 @@ export class SimNetwork {
         near.closeWith(new Error('connect ECONNREFUSED'))
         return
       }
+      const keys = binding.tls && 'find' in binding.tls ? binding.tls : null
+      const keyId = tls && 'id' in tls ? tls.id : undefined
+      const fits = keyId === undefined ? (keys?.acceptsPlain ?? true) : keys?.find(keyId)
+      if (!fits) return near.closeWith(new Error('read ECONNRESET'))
       const far = new SimStream(this, binding.host, { host: host.name, port: 0 })
+      near.keyId = far.keyId = keyId
       near.peer = far
       far.accepted(near, binding.hasSharedReads)
       this.streams.add(far)
@@ -267,6 +294,7 @@ export class SimStream implements Stream {
   readonly host: Host
   readonly epoch: number
   peer: SimStream | null = null
+  keyId: string | undefined
   isClosed = false
   /** Nothing of this end's leaves while it is set. */
   isStalled = false
@@ -326,6 +354,7 @@ export class SimStream implements Stream {
 
   writeAll(chunks: readonly Uint8Array[]): boolean {
     if (this.isClosed || this.#isEnding || this.host.epoch !== this.epoch) return true
+    this.#network.onSent?.(Buffer.concat(chunks), this.remote, this)
     for (const { buffer, byteOffset, length } of chunks) {
       this.#queue.push(Buffer.from(buffer, byteOffset, length)) // not to be changed until it has left
       this.#queuedBytes += length

@@ -35,6 +35,7 @@ import {
   withRoom,
 } from './hardware.ts'
 import { Host } from './host.ts'
+import { Keyring } from './keyring.ts'
 import { Lifetimes } from './lifetimes.ts'
 import { byKey, findViolation, type HistoryEntry, UndecidedError } from './linearizability.ts'
 import { SimNetwork } from './network.ts'
@@ -52,6 +53,8 @@ const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
 /** Every so many seeds has shards, so many at most. */
 export const SHARDS_EVERY = 4
 const SHARDS = [2, 2, 3, 4]
+/** Every so many seeds has a cluster key. */
+const KEY_EVERY = 3
 /** Within so long after the faults everything must work. */
 const HEAL_MS = 30_000
 const CONVERGE_MS = 5_000
@@ -147,6 +150,7 @@ class Simulation {
     world.onTrace = onTrace
     this.#world = world
     this.#network = new SimNetwork(world)
+    if (seed % KEY_EVERY === 0) new Keyring(world, this.#network, world.chance(0.6))
     const shardCount = seed % SHARDS_EVERY === 0 ? world.pick(SHARDS) : 1
     const isDivided = shardCount > 1
     const serverCount = isDivided
@@ -263,6 +267,8 @@ class Simulation {
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
+      const { senseless } = this.#network
+      if (senseless) fail('no sound member is taken for a broken one', senseless)
       if (overrun) fail('the disk reserve is never used up', overrun.host.name)
       if (this.#unexpected) fail('no process ends by itself', this.#unexpected)
     }
@@ -309,6 +315,7 @@ class Simulation {
     if (this.#filler) this.#filler.isStopped = true
     this.#lifetimes.isStopped = true
     this.#couriers.isStopped = true
+    if (this.#network.keyring) this.#network.keyring.isStopped = true
     if (this.#program) this.#program.isStopped = true
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
