@@ -1,7 +1,14 @@
 /** `store recover`: explains what a recovery without a quorum means, and does it with `--force`. */
 import type { Io } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
+import { printableMessage } from '../src/server/inspect/printable.ts'
 import { recover } from '../src/server/offline/recover.ts'
+import { recoverLost } from '../src/server/offline/recover-lost.ts'
+import type { Cluster } from './cluster.ts'
+import { fetchStatus } from './fetch-status.ts'
+
+/** Those that the server is started with take their place. */
+const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
 
 export async function recoverServer(
   io: Io,
@@ -23,7 +30,11 @@ export async function recoverServer(
     `  - The ${shard ? 'shard' : 'cluster'} goes on as ${newClusterId}, with this server alone. Keep other members of`,
     `    ${clusterId} from starting until their data directories are moved away: they end when a`,
     '    load balancer that knows of the recovery tells them so; without one, two of three go on.',
-    ...(shard ? ['  - Other shards are not touched, and find this one again.'] : []),
+    ...(shard
+      ? [
+          '  - Other shards keep their keys. This one answers once all of them have said which those are.',
+        ]
+      : []),
     '',
   ]
   if (!isForced) {
@@ -37,4 +48,52 @@ export async function recoverServer(
     'writes are taken again once there are two. What was there before stays beside it.',
   )
   process.stdout.write(`${lines.join('\n')}\n`)
+}
+
+/** `--lost`: begins a shard anew, without items. */
+export async function recoverShard(
+  cluster: Cluster,
+  name: string,
+  directory: string,
+  isForced: boolean,
+): Promise<void> {
+  if (cluster.whom === 'server')
+    throw new Error('only a load balancer knows which servers live: leave out --server')
+  const {
+    members,
+    shards = [],
+    isSingle = false,
+  } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  const lost = shards.find(({ shard }) => `${shard}` === name)
+  if (shards.length < 2)
+    throw new Error('the cluster has one shard: without any server it needs store restore')
+  if (!lost?.group) throw new Error(`no shard ${name} is known: store shards names them`)
+  const { group } = lost
+  const survivor = members.find(
+    (each) => each.cluster === group && each.alive && each.lastIndex !== 0,
+  )
+  if (survivor) {
+    throw new Error(
+      `server ${survivor.id} of shard ${name} lives: stop it, and recover its directory without --lost`,
+    )
+  }
+  const lines = [
+    printableMessage(`shard ${name}, ${group}: no server with its data answers`),
+    '',
+    'What it means to give it up:',
+    '  - All of its items are lost. Other shards keep theirs.',
+    '  - Keep its servers from starting until their data directories are moved away.',
+    '',
+  ]
+  process.stdout.write(`${lines.join('\n')}\n`)
+  if (!isForced) throw new Error('nothing was changed; add --force to do it')
+  await recoverLost(
+    cluster.io,
+    { group, count: shards.length, isSingle },
+    { directory, address: FIRST_ADDRESS },
+  )
+  const more = isSingle ? '' : ', then others with empty directories'
+  process.stdout.write(
+    `Done. Start a server with the same --data${more}.\nSettings of store config have to be given again.\n`,
+  )
 }

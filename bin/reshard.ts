@@ -5,20 +5,31 @@
  * ends.
  */
 import { HASHES, overlap } from '../src/protocol/hash-ranges.ts'
-import { equalFirsts } from '../src/protocol/shards.ts'
+import { equalFirsts, rangeOf } from '../src/protocol/shards.ts'
 import { changeFirstShard, changeShardOf } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
 import { type Observation, overviewOf, shardsOf } from './overview.ts'
+import { describeRanges } from './shards.ts'
 
 /** About so many keys, and bytes, move in a second where nothing else happens. */
 const KEYS_PER_SECOND = 20_000
 const BYTES_PER_SECOND = 15 * 1024 * 1024
+/** A line that differs only in how much is left is written so often. */
+const PROGRESS_MS = 2_000
 
 /** @throws Error with the reason why the keys are not divided like that. */
 export async function reshard(cluster: Cluster, count: number, timeoutMs: number): Promise<void> {
   say(describeMove(await observe(cluster, new Map()), count))
-  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, say)
+  let [saidMs, said] = [0, '']
+  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, (why) => {
+    const nowMs = cluster.io.clock.monotonicMs()
+    const news = why.replace(/^[\d.]+ %/, '')
+    if (news === said && nowMs - saidMs < PROGRESS_MS) return
+    saidMs = nowMs
+    said = news
+    say(why)
+  })
   say(count === 1 ? 'done: one shard has all keys' : `done: ${count} shards have equal parts`)
 }
 
@@ -45,7 +56,7 @@ function say(line: string): void {
 
 /** What it means to have so many shards. */
 export function describeMove(observation: Observation, count: number): string {
-  const { members } = overviewOf(observation)
+  const { members, isSingle } = overviewOf(observation)
   const shards = shardsOf(observation)
   const firsts = equalFirsts(count)
   let [movedKeys, movedBytes, movedWidth] = [0, 0, 0]
@@ -69,7 +80,18 @@ export function describeMove(observation: Observation, count: number): string {
   const keys = Math.round(movedKeys).toLocaleString('en-US')
   const mebibytes = Math.ceil(movedBytes / 2 ** 20).toLocaleString('en-US')
   const live = members.filter(({ alive }) => alive === true).length
-  return `${shards.length} to ${count} shards on ${live} servers: about ${keys} keys move, ${mebibytes} MiB, in ${duration(seconds)} or more`
+  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} keys move, ${mebibytes} MiB, in ${duration(seconds)} or more`
+  const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]
+  const servers = least === most ? `${least}` : `${least} or ${most}`
+  const parts = firsts.map((_, index) => {
+    return `  shard ${index}: ${describeRanges([rangeOf({ index, count })])}, servers: ${servers}`
+  })
+  const ends = shards
+    .slice(count)
+    .map(({ shard }) => `  shard ${shard} ends, and its servers join the others`)
+  // The leader is about to refuse it.
+  const areTooFew = least < (isSingle ? 1 : 2)
+  return areTooFew ? head : [head, ...parts, ...ends].join('\n')
 }
 
 function duration(seconds: number): string {

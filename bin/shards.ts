@@ -110,7 +110,7 @@ function printableLine(text: string): string {
   return printable(Buffer.from(text))
 }
 
-function describeRanges(ranges: readonly HashRange[]): string {
+export function describeRanges(ranges: readonly HashRange[]): string {
   if (ranges.length === 0) return 'no keys'
   const hex = (hash: number) => hash.toString(16).padStart(8, '0')
   const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)

@@ -28,7 +28,7 @@ import { StoreNode } from './node.ts'
 import { planOf } from './node-places.ts'
 import { ignoreUnwritten, printing } from './output.ts'
 import { addressText } from './overview.ts'
-import { recoverServer } from './recover.ts'
+import { recoverServer, recoverShard } from './recover.ts'
 import { removeServer } from './remove.ts'
 import { moveServer, reshard, stopReshard } from './reshard.ts'
 import { restoreFrom } from './restore.ts'
@@ -566,18 +566,30 @@ Example:
   )
   .action((directory: string) => runCommand('store moved', () => confirmMove(io, directory)))
 
-program
-  .command('recover')
+addClusterFlags(program.command('recover'))
   .description('when a majority of the disks is lost for good: let one survivor go on alone')
   .requiredOption('--data <dir>', "the survivor's data directory; the server must not run")
+  .option(
+    '--lost <shard>',
+    'no server of this shard is left: ask the cluster, and begin it anew in an empty --data',
+  )
   .option('--force', 'do it; without, it only says what would be lost')
-  .addHelpText('after', '\nExample:\n  store recover --data ./data/srv-7001 --force')
-  .action((flags: { data: string; force?: boolean }) =>
-    runCommand('store recover', async () =>
-      recoverServer(io, await createLogger('recover'), flags.data, flags.force === true).catch(
-        throwOf(flags.data),
-      ),
-    ),
+  .addHelpText(
+    'after',
+    `
+Examples:
+  store recover --data ./data/srv-7001 --force
+  store recover --lost 1 --data ./data/srv-7004 --force`,
+  )
+  .action((flags: ClusterFlags & { data: string; lost?: string; force?: boolean }) =>
+    runCommand('store recover', async () => {
+      const { data, lost, force = false } = flags
+      const recovering =
+        lost === undefined
+          ? recoverServer(io, await createLogger('recover'), data, force)
+          : recoverShard(await clusterOf(io, flags), lost, data, force)
+      return recovering.catch(throwOf(data))
+    }),
   )
 
 addClusterFlags(program.command('backup <file>'), 'take it from this server')

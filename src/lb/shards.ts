@@ -216,6 +216,13 @@ export class Shards {
     const placed = joins ?? this.#placed.get(id)
     const wanted = this.#division?.wanted ?? this.count
     if (placed !== undefined && placed < wanted) return placed
+    // A shard that is to end can't give its keys away with one server.
+    const alone = this.#coordinators.findIndex((coordinator, shard) => {
+      const leader = shard < wanted ? null : coordinator.leader(nowMs)
+      if (!leader || leader.isSingle) return false
+      return coordinator.liveReports(nowMs).every((each) => each.id === id || each.id === leader.id)
+    })
+    if (alone !== -1) return alone
     const zones = this.#coordinators.slice(0, wanted).map((coordinator) => {
       const others = coordinator.liveReports(nowMs).filter((report) => report.id !== id)
       const zones = others.map((report) => report.zone ?? report.sip)

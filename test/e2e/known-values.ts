@@ -1,5 +1,6 @@
 /** Many keys whose values are known, and clients that read, change and check them. */
 import net from 'node:net'
+import { MemcacheClient } from 'memcache-client'
 import { expect } from 'vitest'
 import type { ServerProcess } from './cluster.ts'
 import { TextClient } from './text-client.ts'
@@ -8,6 +9,10 @@ export interface Values {
   readonly keyCount: number
   readonly bytes: readonly [min: number, max: number]
 }
+
+/** Of each client. */
+const COUNTERS = 50
+const FOR_EVER = { lifetime: 0 }
 
 const keyOf = (k: number) => `key-${k}`
 
@@ -44,16 +49,20 @@ export async function fill({ cport }: ServerProcess, values: Values): Promise<vo
   socket.destroy()
 }
 
-/** Has every so-manieth key for itself, sets and gets them at random, and knows what it must find. */
+/**
+ * A program on the npm package memcache-client. It has every so-manieth key for itself, sets and gets them at
+ * random, counts, and knows what it must find.
+ */
 export class Reader {
   readonly #values: Values
   readonly #first: number
   readonly #step: number
   readonly #versions = new Map<number, number>()
+  readonly #counts = new Map<string, number>()
   readonly #times = { moving: [] as number[], resting: [] as number[], disturbed: [] as number[] }
   #isStopped = false
   #running: Promise<void> = Promise.resolve()
-  #client: TextClient | null = null
+  #client: MemcacheClient | null = null
   /** Whether a server is down, or was just now. */
   isDisturbed = false
   isMoving: (key: string) => boolean = () => false
@@ -65,44 +74,57 @@ export class Reader {
     this.#step = step
   }
 
-  async start({ cport }: ServerProcess): Promise<void> {
-    this.#client = await TextClient.connect(cport)
+  start({ cport }: ServerProcess): void {
+    this.#client = new MemcacheClient({ server: `127.0.0.1:${cport}`, cmdTimeout: 60_000 })
     this.#isStopped = false
-    this.#running = this.#run(this.#client as TextClient)
+    this.#running = this.#run(this.#client).catch((error) => this.#fail(error.message))
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
     await this.#running
-    this.#client?.close()
+    this.#client?.shutdown()
   }
 
-  async #run(client: TextClient): Promise<void> {
+  async #run(client: MemcacheClient): Promise<void> {
     const count = Math.floor((this.#values.keyCount - this.#first - 1) / this.#step) + 1
     while (!this.#isStopped) {
       const k = this.#first + this.#step * Math.floor(Math.random() * count)
       const startMs = performance.now()
       const wasDisturbed = this.isDisturbed
-      if (Math.random() < 0.5) await this.#set(client, k)
+      const counter =
+        Math.random() < 0.3 ? `n${this.#first}-${Math.floor(Math.random() * COUNTERS)}` : null
+      if (counter) await this.#count(client, counter)
+      else if (Math.random() < 0.5) await this.#set(client, k)
       else await this.#get(client, k)
       const isDisturbed = wasDisturbed || this.isDisturbed
-      const kind = isDisturbed ? 'disturbed' : this.isMoving(keyOf(k)) ? 'moving' : 'resting'
+      const kind = isDisturbed
+        ? 'disturbed'
+        : this.isMoving(counter ?? keyOf(k))
+          ? 'moving'
+          : 'resting'
       this.#times[kind].push(performance.now() - startMs)
     }
   }
 
-  async #set(client: TextClient, k: number): Promise<void> {
-    const version = (this.#versions.get(k) ?? 0) + 1
-    const answer = await client.set(keyOf(k), expectedOf(this.#values, k, version))
-    this.#versions.set(k, version)
-    if (answer !== 'STORED') this.#fail(`set ${keyOf(k)}: ${answer}`)
+  async #count(client: MemcacheClient, key: string): Promise<void> {
+    const next = (this.#counts.get(key) ?? -1) + 1
+    this.#counts.set(key, next)
+    if (next === 0) return void (await client.set(key, '0', FOR_EVER))
+    const count = Number(await client.incr(key, 1))
+    if (count !== next) this.#fail(`${key} is ${count} and not ${next}`)
   }
 
-  async #get(client: TextClient, k: number): Promise<void> {
-    const found = await client.get([keyOf(k)]).catch((error) => this.#fail(`get: ${error.message}`))
+  async #set(client: MemcacheClient, k: number): Promise<void> {
+    const version = (this.#versions.get(k) ?? 0) + 1
+    await client.set(keyOf(k), expectedOf(this.#values, k, version), FOR_EVER)
+    this.#versions.set(k, version)
+  }
+
+  async #get(client: MemcacheClient, k: number): Promise<void> {
+    const value = (await client.get<string>(keyOf(k)))?.value
     const expected = expectedOf(this.#values, k, this.#versions.get(k) ?? 0)
-    const value = found?.get(keyOf(k))
-    if (found && value !== expected) {
+    if (value !== expected) {
       this.#fail(`${keyOf(k)} is ${value?.slice(0, 20)} and not ${expected.slice(0, 20)}`)
     }
   }
@@ -126,6 +148,8 @@ export class Reader {
         if (found.get(keyOf(k)) !== expected) throw new Error(`${keyOf(k)} has another value`)
       }
     }
+    const counts = await client.get([...this.#counts.keys()])
+    for (const [key, count] of this.#counts) expect(counts.get(key), key).toBe(`${count}`)
     client.close()
   }
 

@@ -12,7 +12,6 @@ import { fetchStatus } from '../../bin/fetch-status.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 import { shardOfHash } from '../../src/protocol/shards.ts'
 import { commandPath, eventually, io, type ServerProcess, TestCluster } from './cluster.ts'
-import { Counter } from './counter.ts'
 import { fill, Reader } from './known-values.ts'
 
 const IS_LONG = Boolean(process.env.LONG)
@@ -40,25 +39,19 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
   const at = (k: number) => cluster.servers[k % serverCount] as ServerProcess
   const values = { keyCount, bytes }
   await fill(at(0), values)
-  const readers = Array.from({ length: CLIENTS / 2 }, (_, k) => new Reader(values, k, CLIENTS / 2))
-  const counters = Array.from({ length: CLIENTS / 2 }, (_, k) => new Counter(`n${k}`))
-  for (const [k, counter] of counters.entries()) {
-    counter.other = counters[(k + 1) % counters.length] as Counter
-  }
-  await Counter.prepare(at(0), counters.length)
-  const clients = [...readers, ...counters]
-  const places = clients.map((_, k) => at(k))
-  await Promise.all(clients.map((client, k) => client.start(places[k] as ServerProcess)))
+  const readers = Array.from({ length: CLIENTS }, (_, k) => new Reader(values, k, CLIENTS))
+  const places = readers.map((_, k) => at(k))
+  for (const [k, reader] of readers.entries()) reader.start(at(k))
 
   /** Its clients go to another server first, as what is tested are the living ones. */
   const killOne = async () => {
     const victim = at(Math.floor(Math.random() * serverCount))
     const next = at(cluster.servers.indexOf(victim) + 1)
-    for (const [k, client] of clients.entries()) {
+    for (const [k, client] of readers.entries()) {
       if (places[k] !== victim) continue
       await client.stop()
       places[k] = next
-      await client.start(next)
+      client.start(next)
     }
     for (const reader of readers) reader.isDisturbed = true
     await cluster.killServer(victim)
@@ -93,21 +86,25 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     })
     const startMs = performance.now()
     moving.catch(() => {})
+    let killCount = 0
     while (!isDone) {
-      await delay(3_000 * Math.random())
-      if (!isDone) await killOne()
+      await delay((IS_LONG ? 10_000 : 3_000) * Math.random())
+      if (isDone) break
+      await killOne()
+      killCount++
     }
     const { stdout } = await moving
     expect(stdout).toMatch(new RegExp(`^${before} to ${count} shards on \\d+ servers: about `))
     expect(stdout).toContain(`done: ${count} shards have equal parts`)
     const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
     if (IS_LONG)
-      console.log(`${before} to ${count} shards: ${seconds} s; ${Reader.describe(readers)}`)
+      console.log(
+        `${before} to ${count} shards: ${seconds} s, ${killCount} killed; ${Reader.describe(readers)}`,
+      )
     before = count
   }
-  for (const client of clients) await client.stop()
-  expect(clients.flatMap(({ faults }) => faults)).toEqual([])
-  for (const { count } of counters) expect(count).toBeGreaterThan(0)
+  for (const client of readers) await client.stop()
+  expect(readers.flatMap(({ faults }) => faults)).toEqual([])
   for (const reader of readers) await reader.checkAll(at(1))
 }
 

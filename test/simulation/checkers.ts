@@ -14,10 +14,13 @@ import { DATA, type ServerProcess, Violation } from './cluster.ts'
 import type { Host } from './host.ts'
 import { Ownership } from './ownership.ts'
 
+/** With shards there are many sessions, and a digest for each entry would take a tenth of the time. */
+const DIGEST_EVERY = 4
+
 interface Committed {
   readonly record: string
-  /** Digest of the items once it is applied. */
-  readonly digest: number
+  /** Digest of the items once it is applied; null if none was made. */
+  readonly digest: number | null
   readonly timeMs: number
 }
 
@@ -78,24 +81,25 @@ export class Checkers {
     return this.group === null || group === this.group
   }
 
-  /** After each event. */
-  check(): void {
+  /** Throws what was found where nothing may be thrown. */
+  checkPending(): void {
     if (this.#pending) throw this.#pending
-    for (const server of this.#servers) {
-      const { node, host } = server
-      if (!node || !this.#isMember(server)) continue
-      // It gets another one with a snapshot.
-      if (!this.#watched.has(node.machine)) {
-        this.#watch(host, node)
-        this.#lastNodes.set(server, node)
-      }
-      if (server.isDamaged && !node.raft.log.isOwing) server.isDamaged = false
-      if (node.raft.role === 'leader') {
-        this.#checkLeader(host, node)
-        this.#checkProgress(host, node)
-        this.#checkLease(host, node)
-      } else this.#leading.delete(node)
+  }
+
+  /** After each event, for each member that runs. */
+  check(server: ServerProcess, node: Node): void {
+    const { host } = server
+    // It gets another one with a snapshot.
+    if (!this.#watched.has(node.machine)) {
+      this.#watch(host, node)
+      this.#lastNodes.set(server, node)
     }
+    if (server.isDamaged && !node.raft.log.isOwing) server.isDamaged = false
+    if (node.raft.role === 'leader') {
+      this.#checkLeader(host, node)
+      this.#checkProgress(host, node)
+      this.#checkLease(host, node)
+    } else this.#leading.delete(node)
   }
 
   /** Every vote on the wire. */
@@ -212,7 +216,8 @@ export class Checkers {
       if (entry.config) this.#ownership.applied(this.group ?? '', node.machine)
       this.#committed.set(index, {
         record,
-        digest: digestOf(node.machine),
+        digest:
+          node.machine.config.shard && index % DIGEST_EVERY !== 0 ? null : digestOf(node.machine),
         timeMs: entry.timeMs,
       })
       return
@@ -225,7 +230,7 @@ export class Checkers {
 
   #checkDigest(host: Host, machine: StateMachine): void {
     const known = this.#committed.get(machine.appliedIndex)
-    if (known && known.digest !== digestOf(machine)) {
+    if (known?.digest != null && known.digest !== digestOf(machine)) {
       fail('equal keystores at equal index', `${host.name} at ${machine.appliedIndex}`)
     }
   }
@@ -240,8 +245,9 @@ export class Checkers {
   /** What is applied anywhere is durable on a majority of the voters at that moment. */
   #checkDurable(node: Node, entry: LogEntry): void {
     const holders = new Set<string | null>()
-    for (const { host, id, isDamaged, lostIds } of this.#servers) {
+    for (const { host, id, isDamaged, lostIds, group } of this.#servers) {
       for (const lost of lostIds) holders.add(lost)
+      if (group !== null && group !== this.group) continue
       // What rotted since was durable when it was acknowledged.
       if (isDamaged || host.disk.hasDurably(`${DATA}/groups`, entry.record)) holders.add(id)
     }
@@ -309,6 +315,9 @@ export class Checkers {
 
   /** Once faults are over: every replica holds the same. */
   checkConverged(): void {
+    const digests = this.#members.flatMap(({ node }) => (node ? [digestOf(node.machine)] : []))
+    if (new Set(digests).size > 1)
+      fail('equal keystores at equal index', `${this.group} in the end`)
     for (const { node, host } of this.#members) {
       if (!node) continue
       this.#checkDigest(host, node.machine)

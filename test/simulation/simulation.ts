@@ -103,9 +103,9 @@ export async function simulate(
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }
 
-/** Every other seed with shards is one of shards/moving-run.ts. */
+/** Three of four seeds with shards are those of shards/moving-run.ts. */
 export function isMovingRun(seed: number): boolean {
-  return seed % (2 * SHARDS_EVERY) === 0
+  return seed % SHARDS_EVERY === 0 && (seed / SHARDS_EVERY) % 4 !== 1
 }
 
 class Simulation {
@@ -259,6 +259,7 @@ class Simulation {
       this.#takeCopies()
       this.#couriers.check()
       this.#check()
+      votes.checkPending()
       turns.check()
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
@@ -325,11 +326,15 @@ class Simulation {
 
   /** Each group has checkers of its own. */
   #check(): void {
-    for (const { group, node } of this.#servers) {
-      if (!node || this.#checkers.some((each) => each.group === group)) continue
-      this.#checkers.push(new Checkers(this.#servers, group, this.#ownership))
+    for (const each of this.#checkers) each.checkPending()
+    for (const server of this.#servers) {
+      const { group, node } = server
+      if (!node) continue
+      const known = this.#checkers.find((each) => each.group === group)
+      const checkers = known ?? new Checkers(this.#servers, group, this.#ownership)
+      if (!known) this.#checkers.push(checkers)
+      checkers.check(server, node)
     }
-    for (const each of this.#checkers) each.check()
   }
 
   /** A copy that takes part is that server from now on; the original may live on for a while. */

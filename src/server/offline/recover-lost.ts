@@ -6,7 +6,7 @@
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { nextEpoch } from '../../protocol/cluster-id.ts'
-import { movesOf, type PlanSettings, shardOfGroup } from '../../protocol/shards.ts'
+import { movesOf, shardOfGroup } from '../../protocol/shards.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
@@ -25,7 +25,6 @@ export interface LostShard {
   /** How many shards there are. */
   readonly count: number
   readonly isSingle: boolean
-  readonly settings: PlanSettings
 }
 
 /** @throws Error if the directory is not empty. */
@@ -45,7 +44,6 @@ export async function recoverLost(
     const clusterId = nextEpoch(lost.group, serverId)
     const place = { index: shardOfGroup(lost.group), count: lost.count }
     const config: Config = {
-      ...lost.settings,
       members: [{ ...address, id: serverId, voter: true }],
       floor: lost.isSingle ? 1 : 2,
       protocol: SINCE.shards,

@@ -66,6 +66,8 @@ export class Releases {
   /** When each of those on their way has left. */
   #leftMs: number[] = []
   #sinceMs: number | null = null
+  /** How many servers the other shards had at the last look. */
+  #elsewhereCount = 0
 
   constructor(options: ReleasesOptions) {
     this.#options = options
@@ -73,7 +75,7 @@ export class Releases {
 
   /** To be called often. */
   look(): void {
-    const { node, clock } = this.#options
+    const { node, clock, sizes, own } = this.#options
     if (node.raft.role !== 'leader') {
       this.#leaving = null
       this.#sinceMs = null
@@ -81,6 +83,12 @@ export class Releases {
     }
     const nowMs = clock.monotonicMs()
     this.#leftMs = this.#leftMs.filter((leftMs) => nowMs - leftMs < ON_ITS_WAY_MS)
+    const elsewhereCount = sizes().reduce(
+      (sum, size, shard) => (shard === own ? sum : sum + size),
+      0,
+    )
+    this.#leftMs.splice(0, elsewhereCount - this.#elsewhereCount) // so many have arrived
+    this.#elsewhereCount = elsewhereCount
     if (this.#leaving) return this.#goOn(this.#leaving, nowMs)
     if (!this.#isDue(nowMs)) return
     const id = node.spareMember()
@@ -112,8 +120,12 @@ export class Releases {
   #isDue(nowMs: number): boolean {
     const { node, own, sizes } = this.#options
     const { plan } = node.machine.config.shard?.moves ?? {}
-    const wanted = sizes().slice(0, plan?.firsts.length)
-    if (!mayRelease(own, wanted, this.#leftMs.length)) {
+    const all = sizes()
+    const wanted = all.slice(0, plan?.firsts.length)
+    // A shard that is to end can't give its keys away with one server.
+    const isOneAlone = node.raft.config.floor > 1 && all.includes(1, wanted.length)
+    const helps = isOneAlone && (all[own] ?? 0) > 2 && this.onTheirWay === 0
+    if (!helps && !mayRelease(own, wanted, this.onTheirWay)) {
       this.#sinceMs = null
       return false
     }

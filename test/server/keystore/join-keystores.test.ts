@@ -1,5 +1,6 @@
 /** One keystore file of those of several shards: what becomes of times, numbers and sessions. */
 import { expect, test } from 'vitest'
+import { movesOf } from '../../../src/protocol/shards.ts'
 import { type Item, STALE } from '../../../src/server/keystore/item-store.ts'
 import { joinKeystores, type KeystorePart } from '../../../src/server/keystore/join-keystores.ts'
 import {
@@ -124,4 +125,14 @@ test('settings of which a shard has heard already, and another one not', async (
   )
   expect(header.config).toMatchObject({ itemSizeMax: 4 * MIB })
   expect(header.config.reads).toBeUndefined()
+})
+
+test('its index is above the CAS uniques of a shard that has gone on from those of another one', async () => {
+  const place = { index: 1, count: 2 }
+  const shard = { ...place, moves: { ...movesOf(place), firstPlace: 256e10 } }
+  const { header } = await join(
+    { items: [] },
+    { items: [], header: { config: { ...headerOf(1).config, shard } } },
+  )
+  expect(header.index).toBe(1e10 + 10)
 })

@@ -1,7 +1,8 @@
 /** How keys move between shards: several of them, whose leaders take their steps in any order. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ALL_HASHES, overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
+import { nextEpoch } from '../../../src/protocol/cluster-id.ts'
+import { ALL_HASHES, difference, overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
 import {
   equalFirsts,
   groupIdOf,
@@ -19,6 +20,7 @@ import {
   withGift,
   withoutGift,
 } from '../../../src/server/shards/moving.ts'
+import { World } from '../../simulation/world.ts'
 
 const COUNT = 3
 
@@ -27,18 +29,24 @@ class Shards {
   /** What others know, which may be old. */
   known = [...this.states]
 
-  #viewOf(state: ShardState): KnownShard {
+  readonly groups = this.states.map(({ index }) => groupIdOf('c', index))
+
+  viewOf(state: ShardState): KnownShard {
     const members = [{ voter: true }, { voter: true }]
-    return { group: groupIdOf('c', state.index), leader: 'x', members, state, flush: 0 }
+    return { group: this.groups[state.index] as string, leader: 'x', members, state, flush: 0 }
   }
 
-  step(index: number, declines: boolean): boolean {
+  step(
+    index: number,
+    declines: boolean,
+    known = this.known.map((state) => this.viewOf(state)),
+  ): boolean {
     const own = this.states[index] as ShardState
-    const others = this.known.map((state) => (state.index === index ? null : this.#viewOf(state)))
+    const others = known.map((view, shard) => (shard === index ? null : view))
     const step = nextStep({
       ...{
         own,
-        group: groupIdOf('c', index),
+        group: this.groups[index] as string,
         settings: {},
         others,
         itemCount: 4_000,
@@ -51,6 +59,9 @@ class Shards {
     if (step.kind === 'change') this.states[index] = step.state
     else {
       const { gift, from } = step.offers[0] as Offer
+      // A group sends only what it still gives. One that is lost may have done so just before.
+      const giver = this.states[this.groups.indexOf(from.group)]
+      if (this.groups.includes(from.group) && giver?.moves?.gift?.id !== gift.id) return false
       const state = declines ? withoutGift(own, gift, from) : withGift(own, gift, from, 0)
       this.states[index] = state
     }
@@ -104,6 +115,47 @@ test('no hash ever has two shards, and in the end each has the one that is plann
     }),
   )
 })
+
+test('nor if shards are recovered from any earlier state, while news of each comes late to each', () => {
+  for (let seed = 1; seed <= (process.env.LONG ? 20_000 : 150); seed++) {
+    const world = new World(seed)
+    const shards = new Shards()
+    const views = () => shards.states.map((state) => shards.viewOf(state))
+    const told = views().map((view) => [view])
+    const knows = shards.states.map(views)
+    for (let at = 0; at < 400; at++) {
+      const isCalm = at >= 200
+      const index = isCalm ? at % COUNT : world.integer(0, COUNT - 1)
+      const own = shards.states[index] as ShardState
+      const before = told[index] ?? []
+      const known = knows[index] ?? []
+      for (const [other, all] of told.entries()) {
+        // A new leader may know less than the one before.
+        if (isCalm || world.chance(0.4))
+          known[other] = world.pick(all.slice(isCalm ? -1 : -world.integer(1, 4)))
+      }
+      if (!isCalm && world.chance(0.02)) {
+        const group = shards.groups[index] as string
+        const old = world.pick(before.filter((view) => view.group === group)).state as ShardState
+        shards.groups[index] = nextEpoch(group, 'a')
+        shards.states[index] = { ...old, moves: { ...movesOf(old), isUnsure: true } }
+      } else if (!isCalm && index === 0 && !own.moves?.isUnsure && world.chance(0.15)) {
+        const drawn = [0, world.integer(0, 2 ** 32 - 1), world.integer(0, 2 ** 32 - 1)]
+        shards.states[0] = planned(
+          own,
+          drawn.sort((a, b) => a - b),
+          'c',
+          0,
+        )
+      } else if (!shards.step(index, !isCalm && world.chance(0.1), known)) continue
+      before.push(shards.viewOf(shards.states[index] as ShardState))
+      const all = shards.states.flatMap(rangesOf)
+      const width = 2 ** 32 - widthOf(difference([ALL_HASHES], all))
+      if (widthOf(all) !== width) throw new Error(`seed ${seed}: two shards have a hash`)
+    }
+    expect(widthOf(shards.states.flatMap(rangesOf)), `seed ${seed}`).toBe(2 ** 32)
+  }
+}, 600_000)
 
 test('what was sent before a piece left does not belong to a shard once the piece is back', () => {
   const shards = new Shards()

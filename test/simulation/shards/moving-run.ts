@@ -152,6 +152,10 @@ export class MovingRun {
   async #pass(): Promise<void> {
     const world = this.#world
     await world.runUntil(world.nowMs + 100)
+    // A shard with one server takes no writes.
+    const isOneAlone = this.#servers.some(({ node }) => node?.raft.config.members.length === 1)
+    if (isOneAlone)
+      this.#troubledUntilMs = Math.max(this.#troubledUntilMs, world.nowMs - CALM_MS / 2)
     if (world.nowMs < this.#troubledUntilMs + CALM_MS) return this.#ownership.excuseWaits()
     this.#ownership.checkWaits(world.nowMs, PIECE_MS)
     this.#keys.flushesSettled(world.nowMs - CALM_MS)
@@ -286,7 +290,7 @@ export class MovingRun {
     const { host } = survivor
     if (older) host.disk = older.disk
     const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
-    const lost = { group, count, isSingle: false, settings: {} }
+    const lost = { group, count, isSingle: false }
     const recovering = older
       ? recover(host.boot(), NOBODY, DATA, true)
       : recoverLost(host.boot(), lost, { directory: DATA, address })

@@ -1,0 +1,157 @@
+/** How large pieces are, how long they take, and what they bring with them. Most of it only with LONG=1. */
+import { expect, test } from 'vitest'
+import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { divide, Keys, leaderOf } from './dividing.ts'
+
+const long = test.runIf(process.env.LONG)
+
+async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await cluster.pass(6_000)
+  return cluster
+}
+
+/** Notes of each piece how much it has, and from when to when it is on its way. */
+function watchPieces({ world, servers }: SmallCluster) {
+  const pieces = new Map<string, { bytes: number; fromMs: number; ms: number }>()
+  world.onEvent = () => {
+    for (const { node, shard } of servers) {
+      const gift = node?.raft.role === 'leader' && node.machine.config.shard?.moves?.gift
+      if (!gift) continue
+      const known = pieces.get(`${shard} ${gift.id}`)
+      if (known) known.ms = world.nowMs - known.fromMs
+      else {
+        const { items } = node.machine.itemsAfter(null, 1e6, gift.range)
+        const bytes = items.reduce((sum, [, { value }]) => sum + value.length, 0)
+        pieces.set(`${shard} ${gift.id}`, { bytes, fromMs: world.nowMs, ms: 0 })
+      }
+    }
+  }
+  return {
+    pieces,
+    most: (what: 'bytes' | 'ms') => Math.max(...[...pieces.values()].map((piece) => piece[what])),
+  }
+}
+
+test('a delayed flush_all from before the cluster was divided counts for keys that have left', async () => {
+  const cluster = await clusterOf(1, 4)
+  const keys = new Keys(cluster, 50)
+  await keys.store()
+  await cluster.ask('flush_all 15\r\n')
+  expect(await divide(cluster, 2)).toBe('done')
+  expect(await keys.count()).toBe(50)
+  for (const server of cluster.servers) if (server.shard === 0) server.retire()
+  await cluster.pass(17_000)
+  expect(leaderOf(cluster, 1)?.node?.machine.items.count).toBe(0)
+})
+
+long(
+  'a delayed flush_all that was put off too late for one shard does not remove what moves later',
+  async () => {
+    const cluster = await clusterOf(2, 4)
+    await cluster.ask('flush_all 5\r\n')
+    for (const server of cluster.servers) if (server.shard === 1) server.kill(6_000)
+    for (const server of cluster.servers)
+      if (server.shard === 0) cluster.connect(server).send('flush_all 9999\r\n')
+    await cluster.pass(20_000)
+    const keys = new Keys(cluster, 50)
+    await keys.store()
+    expect(await divide(cluster, 1)).toBe('done')
+    expect(await keys.count()).toBe(50)
+  },
+)
+
+long('a giver that is down does not hold up the piece of another one', async () => {
+  const cluster = await clusterOf(3, 6)
+  await new Keys(cluster, 9_000).store()
+  const movesIn = (shard: number) => leaderOf(cluster, shard)?.node?.machine.config.shard?.moves
+  leaderOf(cluster, 0)?.server?.gateway.divide(1)
+  const isHeard = () => Boolean(leaderOf(cluster, 0)?.server?.shards?.states[1]?.moves?.gift)
+  await cluster.world.runUntil(20_000, isHeard)
+  for (const server of cluster.servers) if (server.shard === 1) server.retire()
+  await cluster.pass(6_000)
+  expect(movesIn(2)).toMatchObject({ ranges: [], gift: null })
+  expect(await divide(cluster, 1, 1)).toMatch(
+    /% of all keys are left to move, from shard 1 to 0; shard 1 has no leader$/,
+  )
+})
+
+long('a piece is small where long values have hashes that are close', async () => {
+  const cluster = await clusterOf(2, 4)
+  const close = Array.from({ length: 9_000 }, (_, at) => `k${at}`).filter(
+    (key) => hashOf(key) >>> 24 === 200,
+  )
+  for (const key of close) await cluster.ask(`set ${key} 0 0 200000\r\n${'v'.repeat(200_000)}\r\n`)
+  const { most } = watchPieces(cluster)
+  expect(await divide(cluster, 1)).toBe('done')
+  expect(most('bytes')).toBeLessThanOrEqual(2 * 2 ** 20)
+})
+
+long.each([
+  [400, 10_000, 8_000],
+  [6, 900_000, 18_000],
+])('over 1 Mbit/s, of %i values of %i bytes none is away for %i ms', async (count, bytes, ms) => {
+  const cluster = await clusterOf(2, 4)
+  await new Keys(cluster, count).store(bytes)
+  for (const { name } of cluster.hosts) cluster.network.thinTo.set(name, 125)
+  const { most } = watchPieces(cluster)
+  expect(await divide(cluster, 1, 120)).toBe('done')
+  expect(most('ms')).toBeLessThan(ms)
+})
+
+long('with syncs of a second pieces grow to their full size', async () => {
+  const cluster = await clusterOf(2, 4)
+  await new Keys(cluster, 8_000).store()
+  for (const host of cluster.hosts) host.syncDelayMs = [800, 1_000]
+  const { pieces } = watchPieces(cluster)
+  expect(await divide(cluster, 1, 120)).toBe('done')
+  expect(pieces.size).toBeLessThan(14)
+})
+
+long(
+  'while clients ask, pieces are on their way for little more than half of the time',
+  async () => {
+    const cluster = await clusterOf(2, 4)
+    await new Keys(cluster, 20_000).store()
+    const talks = cluster.servers.map((server) => cluster.connect(server))
+    const ask = () => {
+      for (const talk of talks) talk.send('get a\r\n')
+      cluster.world.after(3, ask)
+    }
+    ask()
+    const { pieces } = watchPieces(cluster)
+    expect(await divide(cluster, 1)).toBe('done')
+    const all = [...pieces.values()]
+    const spanMs = (all.pop()?.fromMs ?? 0) - (all[0]?.fromMs ?? 0)
+    expect(all.reduce((sum, { ms }) => sum + ms, 0) / spanMs).toBeLessThan(0.65)
+  },
+)
+
+long('a shard without room says so, and takes the keys once it has some', async () => {
+  const cluster = await clusterOf(2, 4)
+  const keys = new Keys(cluster, 1_000)
+  await keys.store(100)
+  const gateway = leaderOf(cluster, 0)?.server?.gateway
+  gateway?.setMemoryLimit(110_000)
+  expect(await divide(cluster, 1, 3)).toContain('shard 0 has declined the last piece')
+  expect(await keys.count()).toBe(1_000)
+  gateway?.setMemoryLimit(1e9)
+  expect(await divide(cluster, 1)).toBe('done')
+  expect(await keys.count()).toBe(1_000)
+})
+
+long(
+  'as many shards as there can be become half as many, and as many again',
+  { timeout: 900_000 },
+  async () => {
+    const cluster = await clusterOf(16, 32)
+    const keys = new Keys(cluster, 500)
+    await keys.store()
+    for (const count of [8, 16]) {
+      expect(await divide(cluster, count, 90)).toBe('done')
+      await cluster.pass(5_000)
+    }
+    expect(await keys.count()).toBe(500)
+  },
+)
