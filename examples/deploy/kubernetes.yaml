@@ -226,7 +226,7 @@ spec:
           requests: { storage: 100Mi }
 ---
 # ---------------------------------------------------------------- who may connect
-# The ports between servers ask nobody for a password: only servers and load balancers reach them.
+# Without --cluster-key the ports between servers ask nobody: only servers and load balancers reach them.
 # This works where the network of the cluster enforces such policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -16,6 +16,7 @@
  */
 import { type HashRange, isRange, RANGES_MAX } from './hash-ranges.ts'
 import {
+  countWithin,
   hasShape,
   isBoolean,
   isCount,
@@ -201,12 +202,15 @@ const isTextOrNull = (value: unknown): boolean => value === null || isText(value
 
 const ADDRESS: Shape = { id: isName, cip: isName, cport: isPort, sip: isName, sport: isPort }
 
-const SHARD: Shape = { index: isCount, count: isCount }
+const isShard = countWithin(0, SHARDS_MAX - 1)
+const isShardCount = countWithin(1, SHARDS_MAX)
+
+export const SHARD: Shape = { index: isShard, count: isShardCount }
 
 const DIVISION: Shape = {
   number: isCount,
-  wanted: isCount,
-  groups: listOf(isNameOrNull, SHARDS_MAX),
+  wanted: isShardCount,
+  groups: listOf(isNameOrNull, SHARDS_MAX, 1),
   ended: listOf(isName, ENDED_MAX),
 }
 
@@ -229,9 +233,9 @@ const REPORT: Shape = {
   requestCount: isCount,
   hport: optional(isPort),
   zone: optional(isText),
-  joins: optional(isCount),
+  joins: optional(isShard),
   was: optional(isName),
-  shards: optional(isCount),
+  shards: optional(isShardCount),
   ranges: optional(listOf(isRange, RANGES_MAX)),
   division: optional(shaped(DIVISION)),
   olderBalancers: optional(listOf(isName, BALANCERS_MAX)),

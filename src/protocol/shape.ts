@@ -19,6 +19,10 @@ export const isNameOrNull: Check = (value) => value === null || isName(value)
 export const isPort: Check = (value) =>
   isCount(value) && (value as number) >= 1 && (value as number) <= 65_535
 
+export function countWithin(min: number, max: number): Check {
+  return (value) => isCount(value) && (value as number) >= min && (value as number) <= max
+}
+
 export function oneOf(...values: readonly string[]): Check {
   return (value) => typeof value === 'string' && values.includes(value)
 }
@@ -31,8 +35,12 @@ export function shaped(shape: Shape): Check {
   return (value) => hasShape(value, shape)
 }
 
-export function listOf(check: Check, lengthMax: number): Check {
-  return (value) => Array.isArray(value) && value.length <= lengthMax && value.every(check)
+export function listOf(check: Check, lengthMax: number, lengthMin = 0): Check {
+  return (value) =>
+    Array.isArray(value) &&
+    value.length >= lengthMin &&
+    value.length <= lengthMax &&
+    value.every(check)
 }
 
 export function hasShape(value: unknown, shape: Shape): boolean {

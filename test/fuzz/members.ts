@@ -48,9 +48,15 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
   const who = WHO[seed % WHO.length]
   const dice = new Dice(seed)
   const samples = new Samples()
-  const prepare = ({ world, network, balancer }: SmallCluster) => {
+  const prepare = ({ world, network, balancer, servers }: SmallCluster) => {
     if (who !== 'member without a key') new Keyring(world, network, true).isStopped = true
     network.onSent = (bytes, to, stream) => samples.add(Buffer.from(bytes), to, stream)
+    for (const server of servers) {
+      server.onFailure = (error) => {
+        // That is what it shall do where another process speaks under its id.
+        if (who === 'stranger' || !error.message.includes('is a copy of its data')) throw error
+      }
+    }
     balancer.onFailure = () => {
       throw new Error(`the load balancer has ended: ${balancer.lastFailure}`)
     }

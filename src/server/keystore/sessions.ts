@@ -143,7 +143,10 @@ export class Sessions {
     const session = this.#sessions.get(run.session)
     if (!session || session.isClient) return { isNew: false, outcomes: NO_SESSION }
     session.usedMs = this.#clockMs
-    for (; session.heard < run.heard; session.heard++) this.#forget(session, session.heard + 1)
+    // Only runs that are applied have outcomes, whatever number a broken sender names.
+    const last = Math.min(run.heard, session.run)
+    for (let heard = session.heard + 1; heard <= last; heard++) this.#forget(session, heard)
+    session.heard = Math.max(session.heard, run.heard)
     if (run.run > session.run + 1) return { isNew: false, outcomes: GAP }
     if (run.run <= session.run) {
       return { isNew: false, outcomes: session.outcomes.get(run.run) ?? HEARD }

@@ -24,7 +24,6 @@ import { TlsError } from '../../io/io.ts'
 import {
   decodeToServer,
   encodeDatagram,
-  SERVERS_MAX,
   type ToBalancer,
   type ToServer,
 } from '../../protocol/balancer.ts'
@@ -56,7 +55,7 @@ const RECONNECT_MS = 50
 /** How many incoming streams may not have said who they are yet. */
 const STRANGERS_MAX = 128
 /** So many ids of servers are remembered: twice as many as a cluster can have. */
-const IDS_MAX = 2 * SERVERS_MAX
+const IDS_MAX = 512
 const HELLO_BYTES_MAX = 4 * 1024
 /** How long a stream may take to open. */
 const CONNECT_MS = 1_000

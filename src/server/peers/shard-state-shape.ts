@@ -1,4 +1,5 @@
 /** Verifies what servers say about the keys that their shards have. */
+import { SHARD } from '../../protocol/balancer.ts'
 import { isRange, RANGES_MAX } from '../../protocol/hash-ranges.ts'
 import {
   type Check,
@@ -23,8 +24,8 @@ const orNull =
 const isGift = shaped({ id: isCount, range: isRange, to: isName })
 const isPlan = shaped({
   number: isCount,
-  firsts: listOf(isCount, SHARDS_MAX),
-  groups: listOf(isNameOrNull, SHARDS_MAX),
+  firsts: listOf(isCount, SHARDS_MAX, 1),
+  groups: listOf(isNameOrNull, SHARDS_MAX, 1),
   ended: listOf(isName, ENDED_MAX),
   flush: isCount,
   isHeld: isBoolean,
@@ -48,7 +49,7 @@ const MOVES: Shape = {
   isUnsure: optional(isBoolean),
   heard: optional(shaped({ groups: listOf(isName, SHARDS_MAX), place: isCount })),
 }
-const STATE: Shape = { index: isCount, count: isCount, moves: optional(shaped(MOVES)) }
+const STATE: Shape = { ...SHARD, moves: optional(shaped(MOVES)) }
 
 export const isShardStateOrNull: Check = (value) => {
   return value === null || hasShape(value as Record<string, unknown>, STATE)

@@ -303,3 +303,11 @@ test('the state can be written while a session has read more than its outcomes m
   expect(replica.apply(run({ session: replica.open() }, ...gets))).toHaveLength(5)
   await replica.restart()
 })
+
+test('a sender that claims to have heard of ever so many runs holds nobody up', () => {
+  const { sessions } = new StateMachine()
+  sessions.open(1)
+  sessions.begin({ session: 1, run: 1, heard: 0, count: 1 })
+  sessions.begin({ session: 1, run: 2, heard: 2 ** 48, count: 1 })
+  expect(sessions.outcomesOf(1, 1)).toBeUndefined()
+})
