@@ -72,7 +72,13 @@ export type Request =
   | { readonly kind: 'packetGet'; readonly packet: Packet }
   /** A read that sets the item's expiry; of a touch the value is not answered. */
   | { readonly kind: 'packetTouch'; readonly packet: Packet; readonly options: Options }
-  | { readonly kind: 'stats'; readonly words: readonly string[]; readonly packet?: Packet }
+  | {
+      readonly kind: 'stats'
+      readonly words: readonly string[]
+      /** Lists have only the keys that begin with this. */
+      readonly prefix?: string
+      readonly packet?: Packet
+    }
   | { readonly kind: 'verbosity'; readonly level: number; readonly noreply: boolean }
   | { readonly kind: 'memoryLimit'; readonly limitBytes: number; readonly noreply: boolean }
   | { readonly kind: 'shutdown'; readonly isValid: boolean; readonly noreply: boolean }

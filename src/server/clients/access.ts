@@ -47,11 +47,6 @@ export class Access {
     return this.isKnown && this.#credentials !== null && this.#user === null
   }
 
-  /** With which the keys begin that the client may see. */
-  get prefix(): string {
-    return this.#user?.prefix ?? ''
-  }
-
   /** @param done May be called at once. */
   logIn({ user, password }: Credentials, done: (verdict: Verdict) => void): void {
     this.#check({ user, password }, false, (verdict) => {

@@ -125,6 +125,7 @@ interface LongReply {
 }
 
 type Login = Extract<Request, { readonly kind: 'auth' }>
+type StatsRequest = Extract<Request, { readonly kind: 'stats' }>
 type WriteRequest = Omit<Extract<Request, { readonly kind: 'write' }>, 'kind'>
 
 /** Whether these are local reads, which need no confirmation. */
@@ -487,7 +488,7 @@ export class Connection implements StreamHandler {
         if (request.line === TOO_LARGE) this.#store.stats.add('store_too_large')
         return this.#answer(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
       case 'stats':
-        return this.#answerStats(request.words, request.packet)
+        return this.#answerStats(request)
       case 'shutdown':
         return this.#shutDown(request.isValid, request.noreply)
       case 'quit':
@@ -509,8 +510,8 @@ export class Connection implements StreamHandler {
     this.#scheduleFlush()
   }
 
-  #answerStats(words: readonly string[], packet: Packet | undefined): void {
-    const reply = this.#store.statsReply(words, this.#access?.prefix)
+  #answerStats({ words, prefix, packet }: StatsRequest): void {
+    const reply = this.#store.statsReply(words, prefix)
     if (typeof reply === 'string') return this.#answer(packet ? statsPackets(packet, reply) : reply)
     const slot = new Slot(0)
     this.#push(slot)

@@ -60,6 +60,7 @@ export function confined(user: User, owner: number, request: Request): Request {
   if (request.kind === 'metaGet' && user.right === 'read') {
     return { ...request, get: { ...request.get, options: NO_OPTIONS } }
   }
+  if (request.kind === 'stats') return { ...request, prefix: user.prefix }
   if (request.kind !== 'write' || user.prefix === '') return request
   // With the numbers of another user's session, that one's writes would count as done already.
   if (request.once) return { ...request, once: withOwner(request.once, owner) }

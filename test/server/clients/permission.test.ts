@@ -157,3 +157,11 @@ test('requests behind a login wait for its hash, also where the client has ended
   await expect.poll(() => client.settle()).toBe('STORED\r\nSTORED\r\n')
   expect(client.isEnded).toBe(true)
 })
+
+test("a list that waits while its user is removed has only that user's keys", () => {
+  const own = as('own')
+  own.store.apply(set('b/k'))
+  own.receive(`${set('a/k')}lru_crawler mgdump all\r\n`)
+  own.store.users?.replace(accountsOf('admin:x'))
+  expect(own.settle()).toBe('STORED\r\nOK\r\nmg a/k\r\nEN\r\n')
+})
