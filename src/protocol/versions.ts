@@ -42,4 +42,6 @@ export const SINCE = {
   replaced: 9,
   /** Sessions of clients that belong to one user. */
   owners: 9,
+  /** A `leave` names the term of its sender. */
+  leaveTerm: 9,
 } as const

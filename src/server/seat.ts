@@ -125,7 +125,8 @@ export class Seat {
     const twins = new Twins(electionTimeoutMs)
     this.#twins = twins
     this.#peers = new Peers(options, options.peer, { ...this.#self, protocol }, twins, {
-      refusalOf: (message) => this.#node && this.#sense.refusalOf(message, this.#node.raft),
+      refusalOf: (message, spoken) =>
+        this.#node && this.#sense.refusalOf(message, this.#node.raft, spoken),
       onMessage: (message) => {
         if (!this.#shards && message.type === 'shards') this.#hearOfShards(message)
         if (!this.#shards?.receive(message)) this.#node?.receive(message)

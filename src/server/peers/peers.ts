@@ -15,7 +15,7 @@
  * TCP waits ever longer before it tries again, and may be silent for seconds after datagrams
  * arrive. The peer closes the old stream at the hello of the new one. It also closes a stream whose
  * hello comes later than that of a newer one. So nothing from the old stream is taken after
- * anything from the new one.
+ * anything from the new one. A stream is also replaced when another cluster key becomes the first.
  */
 
 import type { Gate } from '../../guards/gate.ts'
@@ -73,8 +73,8 @@ const BRACE = 123
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
-  /** @returns null if the message is to be taken. */
-  refusalOf(message: PeerMessage): Refusal | null
+  /** @param protocol That of its sender. @returns null if the message is to be taken. */
+  refusalOf(message: PeerMessage, protocol: number | null): Refusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   /** A message from this peer takes long to come in, and is still coming. */
@@ -82,7 +82,7 @@ export interface PeersHandler {
   onBalancer(message: ToServer, from: Address): void
   /** Says which process is which server; maybe from another one with this server's id. */
   onNotice(notice: Notice, from: Address): void
-  /** What was sent to this peer may be lost. */
+  /** What was sent to this peer, or its answers, may be lost. */
   onOutgoingLost(id: ServerId): void
   /** Nothing of what was sent to this peer on this stream can have arrived. */
   onOutgoingNeverOpened(id: ServerId, stream: number): void
@@ -398,7 +398,7 @@ export class Peers {
 
   /** Counts the message if it is not to be taken. */
   #refusalOf(message: PeerMessage, from: Address): Refusal | null {
-    const refusal = this.#handler.refusalOf(message)
+    const refusal = this.#handler.refusalOf(message, this.protocolOf(message.from))
     if (refusal) this.#gate.dropped.add(refusal.reason, from, refusal.why)
     return refusal
   }
@@ -558,6 +558,8 @@ export class Peers {
     this.#protocols.set(from, protocol)
     if (!this.#outgoing.has(from))
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })
+    // Answers that were still on their way on the old stream have to be asked for again.
+    if (before) this.#handler.onOutgoingLost(from)
     return true
   }
 }

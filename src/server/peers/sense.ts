@@ -4,6 +4,7 @@
  *
  * This is no defence against a member that lies within these bounds: Raft has none.
  */
+import { SINCE } from '../../protocol/versions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Append, ServerId } from '../raft/types.ts'
@@ -17,12 +18,8 @@ export const TERMS_AHEAD = 2 ** 20
 
 type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round'>
 
-const OF_LEADERS: ReadonlySet<PeerMessage['type']> = new Set([
-  'append',
-  'heartbeat',
-  'confirm',
-  'snap',
-])
+/** Not `snap`: a piece that was being read when its sender was deposed leaves with the new term. */
+const OF_LEADERS: ReadonlySet<PeerMessage['type']> = new Set(['append', 'heartbeat', 'confirm'])
 
 export interface Refusal {
   /** `senseless` also closes the message's stream. */
@@ -35,8 +32,8 @@ export class Sense {
   /** The last one that this server knew: one that is removed hears from it no more. */
   #leader: { readonly id: ServerId; readonly term: number } | null = null
 
-  /** @returns null if the message is to be taken. */
-  refusalOf(message: PeerMessage, raft: Core): Refusal | null {
+  /** @param protocol That of its sender. @returns null if the message is to be taken. */
+  refusalOf(message: PeerMessage, raft: Core, protocol: number | null): Refusal | null {
     const why = this.#whyNot(message, raft)
     if (why !== null)
       return { reason: 'senseless', why: `${message.type} of ${message.from}: ${why}` }
@@ -45,6 +42,8 @@ export class Sense {
       const isNews = term !== this.#leader?.term || id !== this.#leader.id
       if (term >= raft.term && isNews) this.#leader = { id, term }
     }
+    // Without a term nothing shows whether its sender has become the leader meanwhile.
+    if (message.type === 'leave' && protocol !== null && protocol < SINCE.leaveTerm) return null
     return this.#isOrderOfOther(message, raft) ? { reason: 'foreign' } : null
   }
 
@@ -63,7 +62,6 @@ export class Sense {
       case 'heartbeat':
       case 'confirm':
       case 'timeoutNow':
-      case 'snap':
         return whyNoLeader(message, raft)
       case 'preVote':
       case 'vote':
@@ -87,10 +85,10 @@ export class Sense {
     const isOrder =
       message.type === 'leave' || (message.type === 'release' && message.step !== 'ready')
     if (!isOrder) return false
-    if (raft.role === 'leader') return true
-    if (message.from === this.#leader?.id) return false
     // Who was removed does not hear of a later leader in any other way.
     const term = (message.type === 'leave' && message.term) || 0
+    if (raft.role === 'leader') return term <= raft.term
+    if (message.from === this.#leader?.id) return false
     return term < raft.term || term <= (this.#leader?.term ?? 0)
   }
 

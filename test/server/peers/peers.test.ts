@@ -20,6 +20,7 @@ async function start(...protocols: number[]) {
   const network = new SimNetwork(world)
   const received: string[] = []
   const closed: string[] = []
+  const lost: string[] = []
   const receiving: string[] = []
   const peers = ['a', 'b'].map((id, at) => {
     const host = new Host(world, network, id)
@@ -36,7 +37,7 @@ async function start(...protocols: number[]) {
         refusalOf: () => null,
         onBalancer: () => {},
         onNotice: (notice) => void received.push(`${id} ${notice.type}`),
-        onOutgoingLost: () => {},
+        onOutgoingLost: (peer) => void lost.push(`${id} ${peer}`),
         onReceiving: (peer) => void receiving.push(`${id} ${peer}`),
         onOutgoingNeverOpened: () => {},
         onIncomingClosed: (peer) => void closed.push(`${id} ${peer}`),
@@ -57,6 +58,7 @@ async function start(...protocols: number[]) {
     a,
     b,
     closed,
+    lost,
     receiving,
     run: (ms: number) => world.runUntil(world.nowMs + ms),
     take: () => received.splice(0),
@@ -87,6 +89,19 @@ test('a stream that nothing passes any more is replaced when its peer is heard a
   await run(100)
   expect(take()).toEqual(['a heartbeatResp', 'b appendResp'])
   expect(closed).toEqual([])
+})
+
+test('a server whose peer has replaced its stream is told that answers may be lost', async () => {
+  const { a, b, run, lost } = await start()
+  a.send(ack)
+  b.send(beat('b', 'a'))
+  await run(2_000)
+  a.send(ack)
+  await run(100)
+  expect(lost).toEqual([])
+  b.send(beat('b', 'a'))
+  await run(100)
+  expect(lost.sort()).toEqual(['a b', 'b a'])
 })
 
 test('a message that takes long to come in is told of meanwhile, and no short ones', async () => {

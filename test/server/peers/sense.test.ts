@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { encodeFrame } from '../../../src/protocol/frames.ts'
 import { RecordWriter } from '../../../src/server/log/record.ts'
-import { TERMS_AHEAD } from '../../../src/server/peers/sense.ts'
+import { Sense, TERMS_AHEAD } from '../../../src/server/peers/sense.ts'
 import type { ServerProcess } from '../../simulation/cluster.ts'
 import { Host } from '../../simulation/host.ts'
 import { SmallCluster } from '../../simulation/small-cluster.ts'
@@ -108,4 +108,24 @@ test('ever new ids take a bounded number of streams', async () => {
   }
   expect(await cluster.ask(SET, other)).toBe('STORED\r\n')
   expect(streams.filter(({ isClosed }) => !isClosed).length).toBeLessThan(600)
+})
+
+const ROUTE = { from: 'a', to: 'b' }
+const inTerm5 = (role: string, leaderId: string | null) => ({ term: 5, role, leaderId }) as never
+
+test('a leader that was cut off is sent away by a later one', () => {
+  const leave = { type: 'leave', ...ROUTE, term: 6 } as const
+  expect(new Sense().refusalOf(leave, inTerm5('leader', 'b'), 9)).toBeNull()
+})
+
+test('a leader of 0.1.0, which names no term, sends away a server that has not heard of it', () => {
+  const leave = { type: 'leave', ...ROUTE } as const
+  expect(new Sense().refusalOf(leave, inTerm5('follower', null), 6)).toBeNull()
+  expect(new Sense().refusalOf(leave, inTerm5('follower', null), 9)).not.toBeNull()
+})
+
+test('a last piece of a snapshot may have the term in which its sender was deposed', () => {
+  const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
+  const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
+  expect(new Sense().refusalOf(snap, inTerm5('follower', 'c'), 9)).toBeNull()
 })
