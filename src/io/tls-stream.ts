@@ -4,11 +4,9 @@
  */
 import type { Socket } from 'node:net'
 import type { Address, Stream, StreamHandler, TlsError } from './io.ts'
+import { heldBytes, SLICE_BYTES } from './sliced-writes.ts'
 import { NodeStream } from './socket-stream.ts'
 import type { OnReady } from './tls.ts'
-
-/** TLS passes on a write of up to this length at once, and longer ones maybe in parts. */
-const AT_ONCE_BYTES = 64 * 1024
 
 export class TlsStream implements Stream {
   readonly remote: Address
@@ -54,12 +52,14 @@ export class TlsStream implements Stream {
     stream.handle({
       // TLS may still have some that it has decrypted.
       onData: (chunk) => socket.destroyed || handler.onData(chunk),
-      onEnd: () => handler.onEnd(),
+      onEnd: () => socket.destroyed || handler.onEnd(),
       onDrain: () => handler.onDrain?.(),
       onClose: (error) => handler.onClose(this.#failure ?? error),
     })
     stream.resume()
+    socket.cork() // so it counts them as `write` has, and drains if that has returned false
     for (const early of this.#early.splice(0)) early(stream)
+    socket.uncork()
     if (!this.#isAccepted) handler.onOpen?.()
   }
 
@@ -67,16 +67,16 @@ export class TlsStream implements Stream {
     if (this.#stream) return this.#stream.write(chunk)
     this.#earlyBytes += chunk.length
     this.#early.push((stream) => stream.write(chunk))
-    return true
+    return this.#earlyBytes < this.#socket.writableHighWaterMark
   }
 
   writeAll(chunks: readonly Uint8Array[]): boolean {
-    return this.#stream?.writeAll(chunks) ?? chunks.every((chunk) => this.write(chunk))
+    return this.#stream?.writeAll(chunks) ?? chunks.map((chunk) => this.write(chunk)).every(Boolean)
   }
 
   /**
    * Node counts a write as waiting until the next turn at least, though it was encrypted at once. What is
-   * really left of it is in the queue of the socket below.
+   * really left of it is in the queue of the socket below, or waits for its slice.
    */
   get bufferedBytes(): number {
     if (!this.#secure) return this.#stream?.bufferedBytes ?? this.#earlyBytes
@@ -84,8 +84,9 @@ export class TlsStream implements Stream {
     if (writableLength === 0) return 0
     const underWay = state?.writelen ?? 0
     const queued = (this.#socket as Inner)._handle?.writeQueueSize ?? underWay
-    const least = underWay > AT_ONCE_BYTES ? 1 : 0
-    return writableLength - underWay + Math.min(underWay, Math.max(least, queued))
+    const left = queued + heldBytes(this.#secure)
+    const least = underWay > SLICE_BYTES ? 1 : 0
+    return writableLength - underWay + Math.min(underWay, Math.max(least, left))
   }
 
   pause(): void {

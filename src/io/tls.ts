@@ -14,6 +14,7 @@ import {
   type SharedKeys,
   TlsError,
 } from './io.ts'
+import { writeInSlices } from './sliced-writes.ts'
 
 /** With this suite alone no certificate can stand in for the key, and a key that leaks opens no recording. */
 const WITH_KEY = {
@@ -59,7 +60,9 @@ export class TlsAcceptor {
       // A session that is resumed has shown no key, and its own may have been taken away.
       if (!handshake || ('find' in options && handshake.keyId === undefined)) secure.destroy()
       else {
+        secure.allowHalfOpen = true
         secure.disableRenegotiation()
+        writeInSlices(secure)
         secure.on('error', () => secure.destroy())
         handshake.onReady(secure, handshake.keyId)
       }
@@ -121,6 +124,7 @@ export class TlsAcceptor {
       this.#certificates = this.#tls.current
       this.#server.setSecureContext(this.#certificates)
     }
+    socket.allowHalfOpen = false // who ends before the handshake does will never finish it
     this.#server.emit('connection', socket)
   }
 }
@@ -162,7 +166,10 @@ export function startTls(
   })
   secure.once('secureConnect', () => {
     if (isKey) return onReady(secure, options.id)
-    if (secure.authorized || hasSameCertificate(secure, options)) return onReady(secure)
+    if (secure.authorized || hasSameCertificate(secure, options)) {
+      if (options.cert) explainSilence(secure, onRefused)
+      return onReady(secure)
+    }
     const code = String(secure.authorizationError)
     const why = code.includes('ALTNAME')
       ? `has a certificate that does not name ${name}: use a name that it has`
@@ -170,6 +177,18 @@ export function startTls(
     onRefused(new TlsError(why))
     secure.destroy()
   })
+}
+
+/** A server that does not trust a client's certificate finishes the handshake, and closes without a word. */
+function explainSilence(secure: tls.TLSSocket, onRefused: (error: TlsError) => void): void {
+  const onGone = (error?: NodeJS.ErrnoException) => {
+    if (secure.bytesRead > 0 || error?.code?.startsWith('ERR_SSL')) return
+    const question =
+      'has its --tls-ca signed the certificate that it was shown, and is that valid for clients?'
+    onRefused(new TlsError(`closed the connection after the handshake: ${question}`))
+    secure.destroy()
+  }
+  secure.once('end', onGone).once('error', onGone)
 }
 
 function whyRefused(reason: string): string {

@@ -1,8 +1,11 @@
 /** Streams with TLS, over real sockets. */
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
+import net from 'node:net'
 import tls from 'node:tls'
-import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterKeys, keyOf } from '../../src/guards/cluster-keys.ts'
+import { listenHttp } from '../../src/io/http.ts'
 import type { ConnectTls, ListenTls } from '../../src/io/io.ts'
 import { asClient } from '../../src/io/tls.ts'
 import { freePorts, io, makeDirectory } from '../e2e/cluster.ts'
@@ -125,7 +128,44 @@ test('nothing is sent to a server that has not proved who it is', async () => {
 test('with an authority only its clients get in', async () => {
   const { ask, seen } = await echo({ current: { ...signed, ca }, acceptsPlain: false })
   expect(await ask({ ca })).toContain('check --tls-cert')
-  expect(await ask({ ca, ...stranger })).toMatch(/^failed/)
+  expect(await ask({ ca, ...stranger })).toContain('has its --tls-ca signed')
   expect(seen.text).toBe('')
   expect(await ask({ ca, ...signed })).toBe('>secret')
+})
+
+test('who leaves in the middle of a handshake keeps no place', { timeout: 5_000 }, async () => {
+  const { address } = await echo({ current: signed, acceptsPlain: false })
+  await once(net.connect(address).end('\x16\x03').resume(), 'close')
+})
+
+test('a writer is told to wait before the handshake too', async () => {
+  const { address } = await echo({ current: signed, acceptsPlain: false })
+  const handler = { onData() {}, onEnd() {}, onClose() {}, onDrain: vi.fn() }
+  const stream = io.network.connect(address, handler, { ca })
+  onTestFinished(() => stream.destroy())
+  const long = Buffer.alloc(100_000)
+  expect([stream.write('x'), stream.writeAll([long, long])]).toEqual([true, false])
+  expect(stream.bufferedBytes).toBe(200_001)
+  await vi.waitFor(() => expect(handler.onDrain).toHaveBeenCalledOnce(), 10_000)
+})
+
+test('a long reply is encrypted only as fast as it is taken', async () => {
+  const address = { host: '127.0.0.1', port: await freePorts(1) }
+  let encryptedBytes = Number.NaN
+  const listener = await listenHttp(
+    address,
+    1,
+    {
+      ...{ onAnswered() {}, onBroken() {}, isFull: () => false },
+      onRequest({ socket }, response) {
+        response.end(Buffer.alloc(1_000_000))
+        encryptedBytes = Reflect.get(socket, '_handle').bytesWritten
+      },
+    },
+    { current: signed, acceptsPlain: false },
+  )
+  onTestFinished(() => listener.close())
+  const socket = tls.connect({ ...address, ca }).end('GET / HTTP/1.0\r\n\r\n')
+  expect(Buffer.concat(await socket.toArray()).length).toBeGreaterThan(1_000_000)
+  expect(encryptedBytes).toBeLessThan(100_000)
 })
