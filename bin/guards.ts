@@ -88,7 +88,7 @@ export interface WatchedTls {
 }
 
 export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promise<WatchedTls> {
-  const { tlsCert, tlsKey = '', tlsOptional: acceptsPlain = false } = flags
+  const { tlsCert = '', tlsKey = '', tlsOptional: acceptsPlain = false } = flags
   const paths = tlsPaths(flags)
   if (paths.length === 0 && !acceptsPlain) return { tls: undefined, io }
   const current = await watchFiles(logger, {
@@ -97,11 +97,13 @@ export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promi
     onChange(next): string {
       tls.current = next
       own = asClient(next)
+      warnIfInvalid(io, logger, tlsCert, next.cert)
       return `${tlsCert} was read again: valid until ${certificatesIn(next.cert)[0]?.validTo}`
     },
   })
   const tls = { current, acceptsPlain }
   let own = asClient(current)
+  warnIfInvalid(io, logger, tlsCert, current.cert)
   warnIfOpen(logger, tlsKey, 'key')
   return { tls, io: withTls(io, () => own) }
 }
@@ -118,6 +120,13 @@ export async function watchUsers({ disk }: Io, logger: Logger, path: string): Pr
   const users = new Users(accounts)
   warnIfOpen(logger, path, 'passwords')
   return users
+}
+
+function warnIfInvalid({ clock }: Io, logger: Logger, path: string, pem: Buffer): void {
+  const { validFrom = '', validTo = '' } = certificatesIn(pem)[0] ?? {}
+  if (clock.wallMs() < Date.parse(validFrom) || clock.wallMs() > Date.parse(validTo)) {
+    logger.warn({}, `${path} is valid from ${validFrom} until ${validTo}: clients refuse it now`)
+  }
 }
 
 function warnIfOpen(logger: Logger, path: string, what: string): void {

@@ -32,6 +32,9 @@ export async function passwd(
   const lineFor = (before?: string) => {
     const old = before === undefined ? null : parseAccount(before, `${path}: user ${name}`)
     const { right = old?.right ?? 'write', prefix = textOf(old?.prefix ?? '') } = flags
+    if (right === 'admin' && prefix !== '' && flags.prefix === undefined) {
+      throw new Error(`an admin has all keys, and ${name} has a prefix: --prefix '' removes it`)
+    }
     const line = `${name} ${right} ${prefix}* ${hash}`
     parseAccount(line, `user ${name}`)
     return line

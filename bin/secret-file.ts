@@ -1,5 +1,5 @@
 /** Reads and writes files with passwords, keys or certificates. No error has anything of their contents in it. */
-import { chownSync, realpathSync, statSync } from 'node:fs'
+import { chownSync, existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../src/io/io.ts'
 import { replaceFile } from '../src/io/replace-file.ts'
@@ -61,7 +61,7 @@ export function saysNothing(line: string): boolean {
 
 /** @returns a warning if every user of this machine can read the file. */
 export function warningAbout(path: string, what = 'passwords'): string | null {
-  const file = statSync(path, { throwIfNoEntry: false })
+  const file = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : null
   const isOpen = file?.isFile() === true && (file.mode & 0o004) !== 0
   return isOpen ? `others can read the ${what} in ${path}: chmod o-r removes that` : null
 }

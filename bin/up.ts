@@ -157,9 +157,13 @@ async function awaitReady(
   const describe = view ? describeMembers : describeStatus
   const startedMs = io.clock.monotonicMs()
   let saidMs = startedMs
+  let failure = ''
+  const onFailure = (error: Error) => {
+    failure = error.message
+  }
   while (!supervisor.isStopping) {
     const { isStarted } = supervisor
-    const status = isStarted ? await askBalancer(io, options) : null
+    const status = isStarted ? await askBalancer(io, options, onFailure) : null
     if (supervisor.isStopping) return
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
@@ -172,11 +176,11 @@ async function awaitReady(
       view?.news.becomeReady(false)
       const rest = view ? `\n${examples(options, true, mayLogIn)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
-      return print(isStarted ? 'the load balancer does not answer' : 'not all have started yet')
+      return print(isStarted ? failure : 'not all have started yet')
     }
     if (view && nowMs - saidMs > PROGRESS_MS) {
       saidMs = nowMs
-      view.say(describeProgress(isStarted, status, options))
+      view.say((!status && failure) || describeProgress(isStarted, status, options))
     }
     await delay(100)
   }
@@ -213,8 +217,15 @@ function loginFlags({ cip, lbcport, authFile }: UpOptions): ClusterFlags {
   return { lbip: hereOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
 }
 
-function askBalancer(io: Io, { cip, lbcport }: UpOptions): Promise<ClusterStatus | null> {
-  return fetchStatus(io, [{ host: hereOf(cip), port: lbcport }]).catch(() => null)
+function askBalancer(
+  io: Io,
+  { cip, lbcport }: UpOptions,
+  onFailure = (_: Error) => {},
+): Promise<ClusterStatus | null> {
+  return fetchStatus(io, [{ host: hereOf(cip), port: lbcport }]).catch((error) => {
+    onFailure(error)
+    return null
+  })
 }
 
 function membersOf(options: UpOptions): MemberOptions[] {

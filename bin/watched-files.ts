@@ -32,7 +32,7 @@ export async function watchFiles<T>(logger: Logger, watched: Watched<T>): Promis
 }
 
 async function follow<T>(logger: Logger, { paths, read, onChange }: Watched<T>, first: string) {
-  let [taken, last] = [first, first]
+  let [taken, last, reported] = [first, first, '']
   for (;;) {
     await delay(LOOK_MS, null, { ref: false })
     const before = last
@@ -42,10 +42,14 @@ async function follow<T>(logger: Logger, { paths, read, onChange }: Watched<T>, 
       const value = await read()
       if ((await stampOf(paths)) !== last) continue
       logger.info({}, onChange(value))
+      taken = last
+      reported = ''
     } catch (error) {
-      logger.error({}, `${explain(error)}; what was read before stays in use`)
+      // They are tried again: the cause may pass without a change, as a lack of file descriptors does.
+      const why = explain(error)
+      if (reported !== last + why) logger.error({}, `${why}; what was read before stays in use`)
+      reported = last + why
     }
-    taken = last
   }
 }
 

@@ -1,0 +1,39 @@
+/** The files that say who gets in, when something is wrong with them. */
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, expect, test, vi } from 'vitest'
+import { watchTls } from '../../bin/guards.ts'
+import { warningAbout } from '../../bin/secret-file.ts'
+import { watchFiles } from '../../bin/watched-files.ts'
+import { eventually, io, makeDirectory } from '../e2e/cluster.ts'
+import { makePair } from './certificates.ts'
+
+const directory = makeDirectory()
+afterAll(() => rmSync(directory, { recursive: true }))
+const newLogger = () => ({ debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() })
+
+test('a change that could not be read is tried again, and reported once', async () => {
+  const [path, logger] = [join(directory, 'users'), newLogger()]
+  const read = vi.fn(async () => 'read')
+  await watchFiles(logger, { paths: [path], read, onChange: String })
+  read.mockRejectedValueOnce(new Error('EMFILE')).mockRejectedValueOnce(new Error('EMFILE'))
+  writeFileSync(path, 'changed')
+  await eventually('it is read', () => logger.info.mock.calls.length > 0, 5_000)
+  expect(logger.error).toHaveBeenCalledOnce()
+})
+
+test('a certificate that is not valid now is warned of', async () => {
+  const { certPath: tlsCert, keyPath: tlsKey } = makePair(directory, 'own')
+  const warningsAfter = async (days: number) => {
+    const logger = newLogger()
+    const clock = { ...io.clock, wallMs: () => Date.now() + days * 86_400_000 }
+    await watchTls({ ...io, clock }, logger, { tlsCert, tlsKey })
+    return logger.warn.mock.calls.join()
+  }
+  expect(await warningsAfter(0)).toBe('')
+  for (const days of [-1, 400]) expect(await warningsAfter(days)).toContain('clients refuse it')
+})
+
+test('a file that is out of reach is left to its reader, which names the right flag', () => {
+  expect(warningAbout(join(import.meta.filename, 'keys'))).toBeNull()
+})
