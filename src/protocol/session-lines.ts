@@ -15,8 +15,8 @@
  *     open client <shard> <shards>\r\n          opens one in a cluster of several shards
  *     once <session> <number> <heard>\r\n       the next command is the one that has this number
  *
- * For a user who has only some keys, servers end these lines with ` of <owner>`, a number that stands for
- * that user. Such a `once` counts only in a session that was opened with the same number.
+ * Where there are users, servers end an `open` with ` of <owner>`, a number that stands for the user, and the
+ * `once` of a user who has only some keys too. That one counts only in a session of the same owner.
  *
  * A session belongs to one shard, and its id ends with that shard's number. So no two shards have
  * sessions with the same id, and a number that comes to the wrong shard is never taken for another one.

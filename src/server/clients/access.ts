@@ -76,7 +76,7 @@ export class Access {
   /** @returns the request as it is to be carried out, or the answer that refuses it. */
   permit(request: Request, stats: Stats): Request {
     const user = this.#user
-    if (user?.right === 'admin' || NEED_NO_LOGIN.includes(request.kind)) return request
+    if (NEED_NO_LOGIN.includes(request.kind)) return request
     const why = user ? whyDenied(user, request) : REVOKED
     if (user && why === null) return confined(user, this.#owner, request)
     stats.deniedCount++

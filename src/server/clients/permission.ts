@@ -9,6 +9,7 @@ import { isAboutOthers } from './stats-reply.ts'
 
 /** @returns why the user may not ask this; null if it may. */
 export function whyDenied(user: User, request: Request): string | null {
+  if (user.right === 'admin') return null
   const whyNot = (right: Right, keys: readonly string[] = []) => {
     const strange = keys.find((key) => !key.startsWith(user.prefix))
     return whyNotAllowed(user, right) ?? (strange === undefined ? null : whyNotOwn(user, strange))
@@ -61,9 +62,11 @@ export function confined(user: User, owner: number, request: Request): Request {
     return { ...request, get: { ...request.get, options: NO_OPTIONS } }
   }
   if (request.kind === 'stats') return { ...request, prefix: user.prefix }
-  if (request.kind !== 'write' || user.prefix === '') return request
+  if (request.kind !== 'write') return request
   // With the numbers of another user's session, that one's writes would count as done already.
-  if (request.once) return { ...request, once: withOwner(request.once, owner) }
+  if (request.once && user.prefix !== '')
+    return { ...request, once: withOwner(request.once, owner) }
+  // Every session has its owner, who may get a prefix while it lasts.
   const { command } = request
   return isOpen(command) ? { ...request, command: withOwner(command, owner) } : request
 }

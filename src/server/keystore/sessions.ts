@@ -50,7 +50,7 @@ const TOO_FAR_AHEAD = 'SERVER_ERROR not stored: its number is too far ahead of w
 interface Session {
   readonly id: number
   readonly isClient: boolean
-  /** The user that opened it, if that one has only some keys. */
+  /** The user that opened it, where there are users. */
   readonly owner: number | undefined
   /** The newest run that is applied; 0 for a client. */
   run: number

@@ -131,7 +131,7 @@ test("a user with a prefix can't use up the numbers of another one's session", (
   expect(log.every((command) => isCanonical(Buffer.from(command)))).toBe(true)
   const restored = new Sessions()
   for (const [id, text] of machine.sessions.encoded()) restored.restore(id, text)
-  const owner = Number(/ of (\d+)/.exec(log.join())?.[1])
+  const owner = Number(/once .* of (\d+)/.exec(log.join())?.[1])
   expect(restored.beginOnce({ session: mine ?? 0, number: 2, heard: 0, owner })).toBeNull()
 })
 
@@ -165,3 +165,14 @@ test("a list that waits while its user is removed has only that user's keys", ()
   own.store.users?.replace(accountsOf('admin:x'))
   expect(own.settle()).toBe('STORED\r\nOK\r\nmg a/k\r\nEN\r\n')
 })
+
+test.each(['writer', 'admin'])(
+  'the session of a user (%s) goes on when it gets a prefix',
+  (user) => {
+    const client = as(user)
+    const write = `once ${Number(client.say('session\r\n').slice(8))} 1 0\r\nadd a/k 0 0 1\r\n1\r\n`
+    expect(client.say(write)).toBe('STORED\r\n')
+    client.store.users?.replace(accountsOf('users 2', `${user} write a/* x`))
+    expect(client.say(write)).toBe('STORED\r\n')
+  },
+)
