@@ -170,7 +170,7 @@ export class DiskConditions {
     if (!raft.handOver(isFit)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
-    const why = describeCondition(this.own) ?? `the log is ${slowForMs} ms behind`
+    const why = describeCondition(this.own) ?? `the log is ${Math.round(slowForMs)} ms behind`
     this.#options.logger.warn({ term: raft.term }, `handing over leadership: ${why}`)
     this.#options.onHandOver()
   }
