@@ -51,12 +51,22 @@ export async function changeFirstShard(
   timeoutMs: number,
   say: (line: string) => void,
 ): Promise<void> {
-  const ask = async () => {
-    const { status, shards } = await fetchShards(cluster)
-    const [first] = shards
-    return first ? askLeaderOf(cluster, status, first, request, whyNotDone) : 'no shard is known'
-  }
-  await waitUntil(cluster, ask, timeoutMs, say, true)
+  await waitUntil(cluster, () => askFirstShard(cluster, request), timeoutMs, say, true)
+}
+
+/** Asks once. @returns why the change is not made yet; null if it is. */
+export async function askFirstShard(cluster: Cluster, request: string): Promise<string | null> {
+  const { status, shards } = await fetchShards(cluster)
+  const [first] = shards
+  return first ? askLeaderOf(cluster, status, first, request, whyNotDone) : 'no shard is known'
+}
+
+/**
+ * For requests that older servers do not know. They answer `ERROR` and no `end`, so a question
+ * follows that every version ends.
+ */
+export function ofNewVersion(request: string): string {
+  return `${request}\r\nget-servers`
 }
 
 /**
@@ -128,6 +138,7 @@ function complain(line: string): void {
 
 function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
+  if (line === 'ERROR') throw new RefusedError('the leader is too old for this: upgrade it first')
   if (word === 'refused') throw new RefusedError(why.join(' '))
   return DONE.includes(word) ? null : why.join(' ')
 }
@@ -150,12 +161,12 @@ export async function askAllLeaders<T>(
 }
 
 /** A change that can't be made, however often somebody asks. */
-class RefusedError extends Error {}
+export class RefusedError extends Error {}
 
 type Known = Pick<ShardStatus, 'shard' | 'leader' | 'whyNoLeader' | 'members'>
 
 /** A cluster that is not divided is one shard. */
-async function fetchShards({ io, asked, whom }: Cluster) {
+export async function fetchShards({ io, asked, whom }: Cluster) {
   const status = await fetchStatus(io, asked, whom)
   const { leader, whyNoLeader } = status
   const members = status.members.map(({ id }) => id)

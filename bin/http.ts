@@ -21,12 +21,14 @@ import { CLIENT_MEMORY_BYTES } from '../src/server/limits/client-memory.ts'
 import type { Server } from '../src/server/server.ts'
 import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
-import { addressText, type Observation, type Overview, overviewOf } from './overview.ts'
+import { addressText, type Observation, overviewOf } from './overview.ts'
+import { httpOf } from './page/origins.ts'
+import { pageOfBalancer, pageOfServer } from './page/routes.ts'
 import { explain, isEveryAddress } from './run.ts'
 
 /** From the port for clients to that for HTTP, where no port is typed. */
-const PORT_STEP = 1_000
-const BALANCER_PORT = 8_000
+export const PORT_STEP = 1_000
+export const BALANCER_PORT = 8_000
 /** An observation is shown to everybody who asks for so long. */
 const SHARED_MS = 500
 /** Rates are computed from an earlier observation if it is no older. */
@@ -74,9 +76,10 @@ export async function withHttp(server: Server, parts: ServerParts) {
 /** The same for a load balancer, which has no keys and sends those who ask for one to a server. */
 export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { io, client, events } = parts
-  const status = sharedStatus(io, () => {
-    return { asked: [reachable(client)], whom: 'load balancer', io, servers: io }
-  })
+  const clusterFor = (): Cluster => {
+    return { asked: [reachable(client)], whom: 'load balancer', io, servers: withLogin(io, null) }
+  }
+  const { observed, status } = sharedStatus(io, clusterFor)
   const hosts = () => [
     ...(parts.flags.httpHost ?? []),
     ...balancer.servers.flatMap(({ cip, sip }) => [cip, sip]),
@@ -90,11 +93,16 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
         statusRoute(status),
         eventRoute(events),
         metricsRoute(() => balancerMetricsText(balancer)),
+        ...pageOfBalancer(balancer, client, { io, events, clusterFor, observed }),
         OPENAPI,
         LIVE,
         ready((call) => answerReady(call, balancer.whyNoLeader)),
       ],
     })
+    if (front) {
+      const { host, port } = front.address
+      balancer.http = isEveryAddress(host) ? { port } : { host, port }
+    }
     return { stop: async () => void (await Promise.all([front?.stop(), balancer.stop()])) }
   } catch (error) {
     await balancer.stop()
@@ -103,10 +111,8 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
 }
 
 /** Where servers answer HTTP. */
-export function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] {
-  return servers.flatMap(({ cip, hport }) =>
-    hport ? [addressText({ host: cip, port: hport })] : [],
-  )
+function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] {
+  return httpOf(servers).map(addressText)
 }
 
 /** @returns null if the port was not typed and is taken, or there shall be none. */
@@ -125,18 +131,19 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     const servers = withLogin(io, login)
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
   }
-  const status = sharedStatus(io, clusterFor)
+  const { observed, status } = sharedStatus(io, clusterFor)
+  const page = pageOfServer(server, { io, events, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
     login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
-    origins: () => originsOf(server.registered),
+    origins: () => page.origins.all(parts.flags.httpHost ?? []),
     routes: serverRoutes({
       ...{ store: gateway, lists: () => gateway.lists, io, status, events },
       unixMs: () => gateway.unixMs,
       metrics: () => metricsText(gateway, replies),
-    }),
+    }).concat(page.routes),
   }
 }
 
@@ -186,17 +193,14 @@ async function listen(
 }
 
 /** Shared, so that nobody makes a server ask all others all the time. */
-function sharedStatus(
-  { clock }: Io,
-  clusterFor: (call: Call) => Cluster,
-): (call: Call) => Promise<Overview> {
+function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
   const observed = shared<Observation, Call>({
     clock,
     forMs: SHARED_MS,
     rememberedMs: SAMPLE_AGE_MS,
     make: (before, call) => observe(clusterFor(call), before?.samples),
   })
-  return async (call) => overviewOf(await observed(call))
+  return { observed, status: async (call: Call) => overviewOf(await observed(call)) }
 }
 
 /** Where this process reaches its own port. */

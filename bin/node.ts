@@ -16,7 +16,7 @@ import type { Io } from '../src/io/io.ts'
 import { Balancer } from '../src/lb/lb.ts'
 import { Server } from '../src/server/server.ts'
 import { VERSION } from './environment.ts'
-import { type FrontParts, frontOf, originsOf } from './http.ts'
+import { type FrontParts, frontOf } from './http.ts'
 import { moveCommandFor } from './moved.ts'
 import { ClusterOfNodes, DELETED } from './node-cluster.ts'
 import type { NodePlan } from './node-places.ts'
@@ -43,6 +43,7 @@ export class StoreNode {
   #routes: readonly Route[] = []
   /** Replies by their status, which the server's own metrics show. */
   #replies = new Map<number, number>()
+  #origins: FrontParts['origins'] = () => []
   #balancer: Balancer | null = null
   #front: HttpFront | null = null
   #server: Server | null = null
@@ -119,6 +120,7 @@ export class StoreNode {
       wallMs: () => io.clock.wallMs(),
     })
     this.#routes = [...this.#clusterRoutes, ...keys, ...front.routes]
+    this.#origins = front.origins
     this.#replies = front.replies ?? this.#replies
     return front
   }
@@ -137,7 +139,7 @@ export class StoreNode {
         return replies()
       },
       hosts: () => [plan.self.http.host, ...(this.#server?.clientHosts ?? [])],
-      origins: () => originsOf(this.#server?.registered ?? []),
+      origins: () => this.#origins(),
     })
   }
 

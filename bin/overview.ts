@@ -373,8 +373,8 @@ function positionOf(told: MemberStatus, known: MemberStatus | undefined): number
 
 // ---------------------------------------------------------------- figures
 
-const READS = ['cmd_get']
-const WRITES = [
+export const READS = ['cmd_get']
+export const WRITES = [
   ...['cmd_set', 'cmd_touch', 'cmd_flush', 'delete_hits', 'delete_misses'],
   ...['incr_hits', 'incr_misses', 'decr_hits', 'decr_misses'],
 ]

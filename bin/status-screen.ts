@@ -171,7 +171,7 @@ function membersTable({ members, shards }: Overview, look: Look): string[] {
   return table(columns, rows, look)
 }
 
-function roleOf(member: MemberOverview): Cell {
+export function roleOf(member: MemberOverview): Cell {
   const isNew = member.cluster === null && member.alive !== false
   if (isNew) return { text: 'new' }
   if (!isMember(member)) return { text: 'no member', style: 'dim' }

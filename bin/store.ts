@@ -20,6 +20,7 @@ import { changeConfig, printConfig, SETTING_NAMES, type SettingName } from './co
 import { explainData } from './data-errors.ts'
 import { createProgram, VERSION } from './environment.ts'
 import { watchUsers } from './guards.ts'
+import { handOver } from './hand-over.ts'
 import { type HttpFlags, withBalancerHttp, withHttp } from './http.ts'
 import { ESCAPES, type LogFlags, printKeystore, printLog } from './inspect.ts'
 import { LossyOutput } from './lossy-output.ts'
@@ -510,6 +511,17 @@ addClusterFlags(program.command('remove <id>'))
     runCommand('store remove', async () =>
       removeServer(await clusterOf(io, flags), id, flags.timeout),
     ),
+  )
+
+addClusterFlags(program.command('hand-over'))
+  .argument('[id]', 'the server that leads now; needed where there are several shards')
+  .description('let another voter lead; the server that led stays, and follows')
+  .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
+  .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
+  .action((id: string | undefined, flags: ClusterFlags & { timeout: number }) =>
+    runCommand('store hand-over', async () => {
+      process.stdout.write(`${await handOver(await clusterOf(io, flags), id, flags.timeout)}\n`)
+    }),
   )
 
 addClusterFlags(program.command('config'))

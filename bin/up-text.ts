@@ -59,7 +59,12 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
   return lines.join('')
 }
 
-export function examples(options: UpOptions, isOnTerminal: boolean): string {
+/** @param pagePort Where the web page is; null if there is none. */
+export function examples(
+  options: UpOptions,
+  isOnTerminal: boolean,
+  pagePort: number | null = null,
+): string {
   const { data, cip, cport, lbcport, authFile } = options
   const host = hereOf(cip)
   const login = authFile === undefined ? '' : ` --auth-file ${quoted(resolve(authFile))}`
@@ -73,6 +78,9 @@ export function examples(options: UpOptions, isOnTerminal: boolean): string {
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
   const logs = `The log of each is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
   return [
+    ...(pagePort === null
+      ? []
+      : [`Its web page: http://${addressText({ host, port: pagePort })}/`, '']),
     isOnTerminal ? 'Try, in another terminal:' : 'Try:',
     `  ${client} set greeting hello${flags}`,
     `  ${client} get greeting${flags}`,

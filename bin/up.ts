@@ -21,6 +21,7 @@ import { describeStatus, fetchStatus } from './fetch-status.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { observe } from './observe.ts'
 import { overviewOf } from './overview.ts'
+import { pagePortOf } from './page/address.ts'
 import { exit, onStopSignal } from './signals.ts'
 import { type MemberOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
@@ -80,6 +81,7 @@ export interface UpOptions {
 export async function up(io: Io, command: string, options: UpOptions): Promise<void> {
   divisionOf(options) // says it before anything is made
   await io.disk.makeDirectory(options.data)
+  const pagePort = await pagePortOf(options)
   const output = new LossyOutput(1, (lost) => print(`lines that nobody took are lost: ${lost}`))
   const print = (text: string) => output.write(`${text}\n`)
   const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
@@ -104,7 +106,7 @@ export async function up(io: Io, command: string, options: UpOptions): Promise<v
   })
   onStopSignal(stop)
   supervisor.start()
-  await awaitReady(io, supervisor, options, print, view)
+  await awaitReady(io, supervisor, options, print, view, pagePort)
   if (view) void watch(io, supervisor, options, view)
   await ended
   await view?.end()
@@ -143,6 +145,7 @@ async function awaitReady(
   options: UpOptions,
   print: (text: string) => void,
   view: TerminalView | null,
+  pagePort: number | null,
 ): Promise<void> {
   const describe = view ? describeMembers : describeStatus
   const startedMs = io.clock.monotonicMs()
@@ -154,13 +157,13 @@ async function awaitReady(
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
       view?.news.becomeReady()
-      return print(`\n${describe(status)}\n${examples(options, view !== null)}`)
+      return print(`\n${describe(status)}\n${examples(options, view !== null, pagePort)}`)
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
       supervisor.becomeReady()
       view?.news.becomeReady(false)
-      const rest = view ? `\n${examples(options, true)}` : ''
+      const rest = view ? `\n${examples(options, true, pagePort)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
       return print(isStarted ? 'the load balancer does not answer' : 'not all have started yet')
     }

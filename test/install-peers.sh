@@ -3,6 +3,7 @@
 # tests are skipped, and the benchmark leaves them out.
 set -eu
 packages="
+  chromium
   default-jdk-headless
   docker-compose
   etcd-server

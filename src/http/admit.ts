@@ -7,6 +7,7 @@ import type { Route } from './routes.ts'
 
 /** A wrong password is answered so late. */
 const REFUSAL_MS = 300
+/** It makes browsers open a dialog. A page that has a form of its own says so by `X-Requested-With`. */
 const ASK: Headers = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UTF-8"']
 
 export interface Login {
@@ -17,8 +18,9 @@ export interface Login {
 export function admit(call: Call, route: Route, login: Login, timers: Timers): void {
   const { request } = call
   const { authorization } = request.headers
+  const ask = 'x-requested-with' in request.headers ? [] : ASK
   if (authorization === undefined) {
-    return call.fail('login', 'a user of the --auth-file is needed', ASK)
+    return call.fail('login', 'a user of the --auth-file is needed', ask)
   }
   const credentials = credentialsIn(authorization)
   const { remoteAddress: host = '', remotePort: port = 0 } = request.socket
@@ -29,7 +31,7 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
     }
     if (verdict === 'wrong') {
       login.refused({ host, port })
-      return void timers.after(REFUSAL_MS, () => call.fail('login', 'wrong user or password', ASK))
+      return void timers.after(REFUSAL_MS, () => call.fail('login', 'wrong user or password', ask))
     }
     const why = whyNotAllowed(verdict, route.needs ?? (route.method === 'GET' ? 'read' : 'write'))
     if (why !== null) return call.deny(why)

@@ -155,6 +155,15 @@ class Turns {
   }
 }
 
+/** Whether a process could listen there now. */
+export function isFreePort({ host, port }: Address): Promise<boolean> {
+  return new Promise<boolean>((resolve) => {
+    const server = new Server((socket) => socket.destroy())
+    server.once('error', () => resolve(false))
+    server.listen(port, host, () => server.close(() => resolve(true)))
+  }).catch(() => false) // a number that is no port
+}
+
 /** A time as HTTP's headers have it. */
 export function httpDate(ms: number): string {
   return new Date(ms).toUTCString()

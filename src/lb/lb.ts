@@ -16,6 +16,7 @@ import type { Address, DatagramSocket, Io, Lock, Timer } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
 import {
+  type BalancerHttp,
   decodeToBalancer,
   encodeDatagram,
   type Report,
@@ -61,6 +62,8 @@ export interface BalancerOptions {
 }
 
 export class Balancer {
+  /** Where this process answers HTTP. Servers are told, so that they answer its web page. */
+  http: BalancerHttp | undefined
   readonly #options: BalancerOptions
   readonly #shards: Shards
   readonly #lock: Lock
@@ -180,8 +183,12 @@ export class Balancer {
             'the leader is silent: asking for a campaign',
           )
         }
-        if (action.message.type === 'registered') this.#announceCopy(action.message)
-        this.#socket?.send(encodeDatagram(action.message), action.to)
+        let { message } = action
+        if (message.type === 'registered') {
+          this.#announceCopy(message)
+          message = { ...message, http: this.http }
+        }
+        this.#socket?.send(encodeDatagram(message), action.to)
       } else {
         // One after the other, because they write the same file.
         this.#saving = this.#saving.then(() => this.#save(action.record))

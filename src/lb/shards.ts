@@ -242,8 +242,8 @@ export class Shards {
   #neighboursOf(shard: number): readonly Neighbour[] {
     return this.#coordinators.flatMap((coordinator, index) => {
       if (index === shard) return []
-      return coordinator.reports.flatMap(({ id, cip, cport, sip, sport, cluster }) => {
-        return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster }]
+      return coordinator.reports.flatMap(({ id, cip, cport, sip, sport, cluster, hport }) => {
+        return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster, hport }]
       })
     })
   }

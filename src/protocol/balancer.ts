@@ -135,6 +135,12 @@ export interface Registration extends ServerAddress {
 export interface Neighbour extends ServerAddress {
   /** The id of its group. */
   readonly cluster: string
+  readonly hport?: number | undefined
+}
+
+export interface BalancerHttp {
+  readonly host?: string
+  readonly port: number
 }
 
 export type ToBalancer =
@@ -172,6 +178,8 @@ export type ToServer =
       readonly shard?: ShardPlace | undefined
       /** Servers of the other shards; absent from load balancers that don't know shards. */
       readonly neighbours?: readonly Neighbour[] | undefined
+      /** Where the load balancer answers HTTP; without a host where it listens on all addresses. */
+      readonly http?: BalancerHttp | undefined
     }
   | {
       readonly type: 'form'
@@ -266,7 +274,10 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
     copy: optional(isName),
     waits: optional(isText),
     shard: optional(shaped(SHARD)),
-    neighbours: optional(listOf(shaped({ ...ADDRESS, cluster: isName }), SERVERS_MAX)),
+    neighbours: optional(
+      listOf(shaped({ ...ADDRESS, cluster: isName, hport: optional(isPort) }), SERVERS_MAX),
+    ),
+    http: optional(shaped({ host: optional(isName), port: isPort })),
   },
   form: {
     cluster: isName,

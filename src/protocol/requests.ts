@@ -94,6 +94,8 @@ export type Request =
       /** Whether it may leave its shard with two voters, where there were more. */
       readonly isInsisted?: true
     }
+  /** Another server than this one shall lead. */
+  | { readonly kind: 'handOver'; readonly server: string }
   | { readonly kind: 'itemSizeMax'; readonly bytes: number }
   | { readonly kind: 'readMode'; readonly mode: string }
   /** Lets a server become a member of another shard. */
@@ -174,6 +176,8 @@ export function parseLine(words: readonly string[]): Request | null {
         ...{ kind: 'remove', server: words[1] ?? '' },
         ...(words[2] === 'anyway' ? { isInsisted: true } : {}),
       }
+    case 'hand-over':
+      return { kind: 'handOver', server: words[1] ?? '' }
     case 'item-size-max':
       return { kind: 'itemSizeMax', bytes: Number(canonicalUint32(words[1] ?? '') ?? Number.NaN) }
     case 'read-mode':

@@ -60,6 +60,7 @@ import { GroupClocks } from './members/group-clocks.ts'
 import { LogDistance } from './members/log-distance.ts'
 import { Members } from './members/members.ts'
 import { DEFAULT_RULES, type MembershipRules } from './members/membership.ts'
+import { Reigns } from './members/reigns.ts'
 import { type Changed, Settings } from './members/settings.ts'
 import type { Founding } from './peers/balancer-link.ts'
 import type { PeerMessage, Release, WriteOutcome } from './peers/peer-messages.ts'
@@ -192,6 +193,7 @@ export class Node {
   companion: Companion | null = null
   /** What became of this server's clients' requests. */
   readonly tally = new Tally()
+  readonly reigns = new Reigns()
   readonly #writes: Writes
   readonly #reads: Reads
   readonly #batching: Batching
@@ -796,6 +798,22 @@ export class Node {
     await deposed
   }
 
+  /** Somebody wants another leader than this one, and asks again until there is one. */
+  relieve(id: ServerId): Changed & { readonly isRefused?: boolean } {
+    this.#tick()
+    this.#wake()
+    const { raft } = this
+    if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
+    if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
+    if (!raft.isHandingOver) {
+      if (!this.#conditions.handOverToBest()) {
+        return { isDone: false, isRefused: true, why: 'no other voter answers that could lead' }
+      }
+      this.#options.logger.info({ term: raft.term }, 'handing over leadership: a client asked')
+    }
+    return { isDone: false, why: `server ${id} hands over` }
+  }
+
   /** Returns what this server knows of its cluster. */
   status(): ClusterStatus {
     return clusterStatus({
@@ -1069,6 +1087,7 @@ export class Node {
 
   #announceChange(): void {
     const { role, term, leaderId, log } = this.raft
+    if (leaderId !== null) this.reigns.see(term, leaderId, this.raft.ledAtMs)
     const configIndex = log.config?.index ?? 0
     const appliedConfig = this.machine.config
     const before = this.#announced

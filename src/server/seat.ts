@@ -21,7 +21,12 @@ import { VoteFile } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
 import { type Beginning, Node } from './node.ts'
 import type { ServerOptions } from './options.ts'
-import { BalancerLink, type Founding, type KnownNeighbours } from './peers/balancer-link.ts'
+import {
+  BalancerLink,
+  type Founding,
+  type HeardBalancer,
+  type KnownNeighbours,
+} from './peers/balancer-link.ts'
 import type { Release, ShardNews, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { Twins } from './peers/twins.ts'
@@ -213,9 +218,8 @@ export class Seat {
     return [this.#self, ...members, ...this.#registered].map(({ cip }) => cip)
   }
 
-  /** The servers that load balancers know. */
-  get registered(): readonly Registration[] {
-    return this.#registered
+  get balancers(): readonly HeardBalancer[] {
+    return this.#link.balancers
   }
 
   report(): Report {

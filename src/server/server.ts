@@ -5,7 +5,7 @@
  * server under another id.
  */
 import type { Lock } from '../io/io.ts'
-import type { Registration, Report } from '../protocol/balancer.ts'
+import type { Report } from '../protocol/balancer.ts'
 import { ClientGateway } from './clients/client-gateway.ts'
 import { Clients } from './clients/clients.ts'
 import { UNSETTLED } from './copied-directories/place.ts'
@@ -13,6 +13,7 @@ import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import type { Node } from './node.ts'
 import type { ServerOptions } from './options.ts'
+import type { HeardBalancer } from './peers/balancer-link.ts'
 import { type Found, Seat, type SeatOptions } from './seat.ts'
 import { readShardFile } from './shards/shard-file.ts'
 import type { Shards } from './shards/shards.ts'
@@ -136,9 +137,13 @@ export class Server {
     return this.#seat.clientHosts
   }
 
-  /** The servers that load balancers know. */
-  get registered(): readonly Registration[] {
-    return this.#seat.registered
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Its load balancers, and what they have said of others. */
+  get balancers(): readonly HeardBalancer[] {
+    return this.#seat.balancers
   }
 
   report(): Report {

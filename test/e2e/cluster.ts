@@ -186,7 +186,7 @@ export class TestCluster {
     return this.#balancer
   }
 
-  startBalancer(): void {
+  startBalancer(...flags: string[]): void {
     const { cip, sip } = this.#balancerPlace
     this.#balancer = this.#spawn(this.#balancerPlace, [
       'addlb',
@@ -194,6 +194,7 @@ export class TestCluster {
       ...['--sip', sip, '--sport', this.lbsport],
       ...['--data', join(this.directory, 'lb')],
       ...(this.#shards > 1 ? ['--shards', this.#shards] : []),
+      ...flags,
     ])
   }
 

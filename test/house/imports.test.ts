@@ -36,8 +36,10 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'src/server': ['src/guards', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
   'src/http': ['src/guards', 'src/server', 'src/protocol', 'src/io'],
+  'src/page': [],
   bin: [
     'src/guards',
+    'src/page/snapshot.ts',
     'src/http',
     'src/lb',
     'src/server',
@@ -55,6 +57,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:tty',
     'node:url',
     'node:util',
+    'node:zlib',
     'commander',
     'pino',
     'pino-pretty',
@@ -151,7 +154,8 @@ test('parts of a server import only from those behind them', () => {
 })
 
 test('only src/io reaches clock, dice, timers and process', () => {
-  const inner = files.filter((file) => file.startsWith('src/') && !file.startsWith('src/io/'))
+  // The web page runs in a browser, which has no `Io`.
+  const inner = files.filter((file) => /^src\/(?!io\/|page\/)/.test(file))
   const wrong = inner.filter((file) => {
     const code = readFileSync(join(ROOT, file), 'utf8').replace(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')
     return FORBIDDEN_GLOBALS.test(code)

@@ -6,6 +6,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { serverRoutes } from '../../bin/http.ts'
+import { changeRoutes } from '../../bin/page/changes.ts'
+import { pageRoutes } from '../../bin/page/routes.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { FAILURES, type Failure } from '../../src/http/failures.ts'
 import document from '../../src/http/openapi.json' with { type: 'json' }
@@ -32,6 +34,14 @@ const routes = serverRoutes({
   status: async () => ({}),
   metrics: () => '',
 })
+const unasked = (): never => {
+  throw new Error('these routes are only compared')
+}
+const parts = { io, events, clusterFor: unasked, observed: unasked }
+routes.push(
+  ...pageRoutes(parts, { id: unasked, servers: unasked, ownEvents: unasked }),
+  ...changeRoutes({ ...parts, plan: unasked, log: unasked }),
+)
 
 test('routes', () => {
   const described = Object.entries(PATHS).flatMap(([path, operations]) =>

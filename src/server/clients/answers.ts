@@ -7,6 +7,7 @@ type Kind =
   | 'memoryLimit'
   | 'cluster'
   | 'remove'
+  | 'handOver'
   | 'itemSizeMax'
   | 'readMode'
   | 'division'
@@ -27,6 +28,8 @@ export function answerAtOnce(
       return store.answer(request.question)
     case 'remove':
       return store.remove(request.server, request.isInsisted)
+    case 'handOver':
+      return store.handOver(request.server)
     case 'itemSizeMax':
       return store.changeItemSizeMax(request.bytes)
     case 'readMode':

@@ -6,6 +6,7 @@ import type { Users } from '../../guards/users.ts'
 import type { Address, Io, SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands.ts'
+import { type Recent, recentReply } from '../../protocol/recent.ts'
 import { type ClusterStatus, READ_MODES, type ReadMode } from '../../protocol/status.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { Node } from '../node.ts'
@@ -58,6 +59,8 @@ export class ClientGateway implements ClientStore {
   shards: Shards | null = null
   /** As configured, or as a client has set it since; that is forgotten when the process ends. */
   memoryLimitBytes: number
+  /** Answers `stats recent`; null where nobody keeps a record. */
+  recent: ((isAll: boolean) => Recent) | null = null
   readonly #options: ClientGatewayOptions
   readonly #startedMs: number
   readonly #backups: Backups
@@ -223,6 +226,7 @@ export class ClientGateway implements ClientStore {
   }
 
   statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
+    if (words[0] === 'recent' && this.recent) return recentReply(this.recent(words[1] === 'all'))
     return statsReply(words, this.stats, this.#facts(prefix))
   }
 
@@ -341,6 +345,12 @@ export class ClientGateway implements ClientStore {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
     const { isOut, why } = this.node.remove(server, isInsisted)
     return `${isOut ? 'removed' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  handOver(server: string): string {
+    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
+    const { isDone, isRefused, why } = this.node.relieve(server)
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   openBackup(): Promise<Backup> {

@@ -83,6 +83,11 @@ export interface ClientStore {
    */
   remove(server: string, isInsisted?: boolean): string
   /**
+   * Lets another voter lead in the place of this server.
+   * @returns lines that say whether one does, the last one `end`.
+   */
+  handOver(server: string): string
+  /**
    * Changes the longest value that the cluster takes.
    * @returns lines that say whether it is done, the last one `end`.
    */

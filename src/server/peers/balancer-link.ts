@@ -76,7 +76,12 @@ interface Balancer {
   others: readonly string[]
   /** The servers it knows, as of `heardMs`. */
   servers: readonly Registration[]
+  /** Its last answer that was about this server's cluster. */
+  said?: Registered
 }
+
+/** What a server knows of one of its load balancers. */
+export type HeardBalancer = Readonly<Pick<Balancer, 'address' | 'isSilent' | 'said'>>
 
 export class BalancerLink {
   readonly #options: BalancerLinkOptions
@@ -127,6 +132,10 @@ export class BalancerLink {
   get waits(): string | undefined {
     const balancer = this.#balancers.find(({ waits }) => waits !== undefined)
     return balancer && `load balancer ${nameOf(balancer)} says: ${balancer.waits}`
+  }
+
+  get balancers(): readonly HeardBalancer[] {
+    return this.#balancers
   }
 
   #report(): Report {
@@ -231,6 +240,7 @@ export class BalancerLink {
     const isOurs = cluster !== null && refused === undefined && balancer.waits === undefined
     balancer.servers = isOurs ? servers : [] // or what it said before would look fresh
     if (!isOurs) return
+    balancer.said = message
     this.#options.onCluster(cluster, this.#freshest(), { shard, neighbours })
   }
 

@@ -308,6 +308,11 @@ export class Raft<E extends Entry> {
     return this.#isWaiting
   }
 
+  /** When the present leader was last known to lead. */
+  get ledAtMs(): number {
+    return this.#role === 'leader' ? this.#nowMs : this.#leaderContactMs
+  }
+
   get isHandingOver(): boolean {
     return this.#handover !== null
   }

@@ -145,7 +145,7 @@ export class ShardTable {
   }
 
   /** A load balancer says that there is this server. It counts until the shard's own news come. */
-  hint({ cluster: group, ...address }: Neighbour): boolean {
+  hint({ cluster: group, hport: _, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
     const known = this.view(shard)
     if (known && known.configIndex > 0) return false

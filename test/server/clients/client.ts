@@ -160,6 +160,10 @@ export class ReplicaStore implements ClientStore {
     return `remove ${server}\r\nend\r\n`
   }
 
+  handOver(server: string): string {
+    return `waiting ${server}\r\nend\r\n`
+  }
+
   changeItemSizeMax(bytes: number): string {
     return `item size ${bytes}\r\nend\r\n`
   }

@@ -1,0 +1,89 @@
+/**
+ * The pictures of docs/PAGE.md, taken by Chromium from a real cluster under load, on loopback.
+ *
+ *     npm run docs:page
+ */
+import { mkdirSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Page } from 'playwright-core'
+import sharp from 'sharp'
+import { ask } from '../src/client/balancer-client.ts'
+import { eventually, type ServerProcess } from '../test/e2e/cluster.ts'
+import { logIn, Stage, startBrowser } from '../test/page/stage.ts'
+import { atEnd, endOnSignals } from './ending.ts'
+import { say } from './measure.ts'
+
+const FOLDER = 'docs/page'
+/** So many that their move takes some seconds. */
+const KEYS = 200_000
+const VALUE = JSON.stringify({ name: 'Ada', plan: 'pro', note: 'x'.repeat(200) })
+const WAIT_MS = 120_000
+
+endOnSignals()
+const browser = await startBrowser()
+const stage = await Stage.start(3, 'users')
+const { cluster } = stage
+let isOver = false
+const end = atEnd(async () => {
+  isOver = true
+  await Promise.all([cluster.stop(), browser.close()])
+})
+
+/** Writes so many keys from the first on, and reads others. */
+function use({ cport: port }: ServerProcess, first: number, writes: number, reads: number) {
+  const keys = (count: number) => Array.from({ length: count }, (_, at) => `user:${first + at}`)
+  const sets = keys(writes).map((key) => `set ${key} 0 0 ${VALUE.length} noreply\r\n${VALUE}\r\n`)
+  const requests = `${sets.join('')}get ${keys(reads).join(' ')}`
+  return ask(cluster.serversIo, { host: '127.0.0.1', port }, requests, 'server', WAIT_MS)
+}
+
+async function load(): Promise<void> {
+  for (let first = 0; !isOver; first = (first + 20) % KEYS) {
+    await Promise.allSettled([
+      delay(50),
+      ...stage.running.map((server) => use(server, first, 20, 60)),
+    ])
+  }
+}
+
+async function take(page: Page, name: string, shows: RegExp): Promise<void> {
+  await page.getByText(shows).first().waitFor()
+  for (const colorScheme of ['light', 'dark'] as const) {
+    await page.emulateMedia({ colorScheme })
+    const path = `${FOLDER}/${name}-${colorScheme}.png`
+    const picture = sharp(await page.screenshot()).png({ palette: true, dither: 0, effort: 3 })
+    say(`${path}: ${(await picture.toFile(path)).size} bytes`)
+  }
+}
+
+try {
+  mkdirSync(FOLDER, { recursive: true })
+  void load()
+  const page = await browser.newPage({ viewport: { width: 1280, height: 760 } })
+  page.setDefaultTimeout(WAIT_MS)
+  await page.goto(stage.urlOf(null))
+  await logIn(page, 'anna')
+  await delay(20_000) // for the chart
+  await page.getByLabel('Keys that begin with').fill('user:10')
+  await page.getByRole('button', { name: 'Find' }).click()
+  await take(page, 'healthy', /^All is well/)
+
+  await delay(12_000)
+  const leader = await cluster.leader()
+  await cluster.killServer(leader)
+  await take(page, 'failover', /silent 1\d s/)
+
+  await stage.startServer(leader)
+  for (let more = 3; more > 0; more--) await stage.startServer(await cluster.addServer())
+  const next = await cluster.leader()
+  for (let first = 0; first < KEYS; first += 500) {
+    await Promise.all([use(next, first, 500, 1), delay(60)])
+  }
+  await page.reload()
+  await logIn(page, 'anna')
+  const reshard = () => stage.ask('/v1/changes/reshard?count=2', { method: 'POST' })
+  await eventually('a move', async () => (await reshard()).ok, WAIT_MS)
+  await take(page, 'moving', /[23]\d\.\d % of all keys have to move/)
+} finally {
+  await end()
+}

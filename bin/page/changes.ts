@@ -1,0 +1,117 @@
+/**
+ * The routes that change the cluster: a `GET` says what a change would do, and a `POST` makes it.
+ *
+ * Leaders are asked as `store` asks them, with the caller's own login. So nobody can do more here
+ * than at a terminal.
+ */
+import { LoginError } from '../../src/client/login.ts'
+import type { Call } from '../../src/http/call.ts'
+import type { Route } from '../../src/http/routes.ts'
+import { textOf } from '../../src/protocol/latin1.ts'
+import type { Recent } from '../../src/protocol/recent.ts'
+import { isName } from '../../src/protocol/shape.ts'
+import { equalFirsts, SHARDS_MAX } from '../../src/protocol/shards.ts'
+import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../ask-leader.ts'
+import type { Cluster } from '../cluster.ts'
+import { handOver } from '../hand-over.ts'
+import { observe } from '../observe.ts'
+import type { Observation } from '../overview.ts'
+import { type Change, previewOf } from './previews.ts'
+
+const PATH = '/v1/changes/{change}'
+const QUERY = ['server', 'count']
+const TIMEOUT_MS = 15_000
+const WHICH = `say hand-over?server=ID, remove?server=ID, reshard?count=1 to ${SHARDS_MAX}, or stop-move`
+
+export interface ChangesOptions {
+  /** The cluster as this caller reaches it. */
+  readonly clusterFor: (call: Call) => Cluster
+  readonly observed: (call: Call) => Promise<Observation>
+  /** How the keys are to be divided, as far as this server knows. */
+  readonly plan: () => Recent['plan']
+  readonly log: (text: string) => void
+}
+
+export function changeRoutes(options: ChangesOptions): Route[] {
+  let isBusy = false
+  const preview = async (call: Call, change: Change) => {
+    try {
+      call.json(previewOf(change, await options.observed(call)))
+    } catch (error) {
+      call.fail('notRead', (error as Error).message)
+    }
+  }
+  const post = async (call: Call, change: Change) => {
+    if (!call.user) {
+      return call.fail(
+        'denied',
+        'changes need a login: start the servers with --auth-file, or use the store command',
+      )
+    }
+    if (isBusy)
+      return call.fail('busy', 'another change is under way: try again', ['Retry-After', '1'])
+    isBusy = true
+    try {
+      const cluster = options.clusterFor(call)
+      const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
+      if (obstacle !== null) return call.fail('condition', obstacle)
+      options.log(`user ${textOf(call.user.name)} asks over HTTP for: ${command}`)
+      call.json({ message: await make(change, cluster, options) })
+    } catch (error) {
+      const isRefused = error instanceof RefusedError
+      const failure = error instanceof LoginError ? 'denied' : isRefused ? 'condition' : 'unknown'
+      call.fail(failure, (error as Error).message)
+    } finally {
+      isBusy = false
+    }
+  }
+  const withChange = (handle: typeof post) => (call: Call) => {
+    const change = changeOf(call)
+    if (change) void handle(call, change)
+    else call.fail('invalid', WHICH)
+  }
+  return [
+    { method: 'GET', path: PATH, query: QUERY, handle: withChange(preview) },
+    { method: 'POST', path: PATH, query: QUERY, needs: 'admin', handle: withChange(post) },
+  ]
+}
+
+function changeOf({ parameter: name, query }: Call): Change | null {
+  const server = query.get('server') ?? ''
+  const count = Number(query.get('count'))
+  if (name === 'hand-over' || name === 'remove') return isName(server) ? { name, server } : null
+  if (name === 'stop-move') return { name }
+  const isCount = Number.isInteger(count) && count >= 1 && count <= SHARDS_MAX
+  return name === 'reshard' && isCount ? { name, count } : null
+}
+
+/** @returns what came of it, for people. */
+async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions): Promise<string> {
+  const quiet = () => {}
+  switch (change.name) {
+    case 'hand-over':
+      return handOver(cluster, change.server, TIMEOUT_MS, quiet)
+    case 'remove':
+      await changeShardOf(
+        cluster,
+        change.server,
+        `remove-server ${change.server}`,
+        TIMEOUT_MS,
+        quiet,
+      )
+      return `server ${change.server} is out of the cluster`
+    case 'stop-move':
+      await waitUntil(cluster, () => askFirstShard(cluster, 'shard-count stop'), TIMEOUT_MS, quiet)
+      return 'no more keys move'
+    case 'reshard': {
+      // A move may take hours: the reply waits only until the cluster has the plan.
+      const ask = async () => {
+        const why = await askFirstShard(cluster, `shard-count ${change.count}`)
+        const { isHeld = true, firsts = [] } = plan() ?? {}
+        return !isHeld && `${firsts}` === `${equalFirsts(change.count)}` ? null : why
+      }
+      await waitUntil(cluster, ask, TIMEOUT_MS, quiet)
+      return 'the cluster has the plan, and moves the keys by itself'
+    }
+  }
+}

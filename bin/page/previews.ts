@@ -1,0 +1,110 @@
+/** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
+import type { Preview } from '../../src/page/snapshot.ts'
+import { isMember, type Observation, overviewOf, shardsOf, votesOf } from '../overview.ts'
+import { describeMove } from '../reshard.ts'
+import { describeVotes } from '../status-screen.ts'
+import { movingIn } from './snapshot.ts'
+
+export type Change =
+  | { readonly name: 'hand-over' | 'remove'; readonly server: string }
+  | { readonly name: 'reshard'; readonly count: number }
+  | { readonly name: 'stop-move' }
+
+/** What it does, or the one reason why it can't. */
+type Effects = readonly string[] | string
+
+export function previewOf(change: Change, observation: Observation): Preview {
+  const preview = (command: string, effects: Effects): Preview =>
+    typeof effects === 'string'
+      ? { effects: [], obstacle: effects, command }
+      : { effects, obstacle: null, command }
+  switch (change.name) {
+    case 'hand-over':
+      return preview(`store hand-over ${change.server}`, handingOver(change.server, observation))
+    case 'remove':
+      return preview(`store remove ${change.server}`, removing(change.server, observation))
+    case 'reshard':
+      return preview(`store shards ${change.count}`, resharding(change.count, observation))
+    case 'stop-move':
+      return preview('store shards --cancel', stopping(observation))
+  }
+}
+
+/** A server and the others of its shard; or why nothing can be done about it. */
+function placeOf(id: string, observation: Observation) {
+  const shard = shardsOf(observation).find(({ members }) => members.includes(id))
+  const members = overviewOf(observation).members.filter(
+    (one) => isMember(one) && shard?.members.includes(one.id),
+  )
+  const self = members.find((member) => member.id === id)
+  if (!shard || !self) return `Server ${id} is no member.`
+  if (shard.leader === null) return `That needs a leader: ${shard.whyNoLeader}.`
+  return { self, leader: shard.leader, others: members.filter((member) => member !== self) }
+}
+
+function handingOver(id: string, observation: Observation): Effects {
+  const place = placeOf(id, observation)
+  if (typeof place === 'string') return place
+  if (place.leader !== id) return `Server ${id} does not lead; server ${place.leader} does.`
+  const heirs = place.others.filter(({ voter, alive }) => voter && alive).map((heir) => heir.id)
+  if (heirs.length === 0) return 'No other voter answers that could lead.'
+  return [
+    `Server ${id} brings ${heirs.join(' or ')} up to date, and lets it lead.`,
+    'Requests wait for the new leader meanwhile. No acknowledged write is lost.',
+    `Server ${id} stays a voter, and may be elected again.`,
+  ]
+}
+
+function removing(id: string, observation: Observation): Effects {
+  const place = placeOf(id, observation)
+  if (typeof place === 'string') return place
+  const { self, leader, others } = place
+  const heir = self.voter ? others.find(({ voter, alive }) => !voter && alive) : undefined
+  const before = votesOf(others)
+  if (self.voter && !heir && before.voters < 3) {
+    return `Removing it would leave ${before.voters} ${before.voters === 1 ? 'voter' : 'voters'}. Start another server first, which then takes its place.`
+  }
+  if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
+  const { voters, alive, mayFail } = votesOf(
+    others.map((one) => (one === heir ? { ...one, voter: true } : one)),
+  )
+  return [
+    ...(leader === id ? [`Server ${id} leads, so it hands over first.`] : []),
+    `Server ${id}, ${self.cip}:${self.cport}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
+    ...(heir ? ['A server that stands by gets a vote in its place.'] : []),
+    `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
+    'Its data stays on its disk. If it is started again, it joins again.',
+  ]
+}
+
+function resharding(count: number, observation: Observation): Effects {
+  const { members, isSingle } = overviewOf(observation)
+  const shards = shardsOf(observation)
+  if (shards[0]?.leader === null) return `That needs a leader: ${shards[0].whyNoLeader}.`
+  const live = members.filter((member) => isMember(member) && member.alive).length
+  const needed = count * (isSingle ? 1 : 2)
+  if (live < needed) {
+    return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`
+  }
+  const move = describeMove(observation, count)
+  const isFrail = !isSingle && live < 3 * count
+  return [
+    `${move.charAt(0).toUpperCase()}${move.slice(1)}.`,
+    ...(count === shards.length ? [] : ['Servers change shards as needed, and get new ids there.']),
+    ...(isFrail
+      ? [
+          `A shard with two servers stops when one of them fails; ${3 * count} servers would give each three.`,
+        ]
+      : []),
+    'Reads and writes go on. So does the move if this page is closed; it can be stopped.',
+  ]
+}
+
+function stopping(observation: Observation): Effects {
+  if (movingIn(observation) === null) return 'No keys move.'
+  return [
+    'The piece that is on its way arrives; then no more keys move.',
+    'Keys that have moved stay where they are, and all can be used. Shards may be unequal.',
+    'To reshard again goes on with the move, or takes it back.',
+  ]
+}

@@ -1,0 +1,49 @@
+/**
+ * Puts together who led a shard when, from what each of its servers has seen. Pure.
+ *
+ * A gap lasts from the last word of one leader to the first of the next. Both ends are always read
+ * from the clock of one server, so clocks that differ do not change it.
+ */
+import type { Reign } from '../../src/page/snapshot.ts'
+import { REIGNS_MAX, type SeenReign } from '../../src/protocol/recent.ts'
+
+export interface Witness {
+  readonly id: string
+  /** When it answered. */
+  readonly atMs: number
+  readonly reigns: readonly SeenReign[]
+}
+
+/** @param leader Who leads now. */
+export function reignsOf(witnesses: readonly Witness[], leader: string | null): Reign[] {
+  const sightings = witnesses.flatMap(({ id, atMs, reigns }) =>
+    reigns.map((reign, at) => ({ ...reign, id, atMs, before: reigns[at - 1] })),
+  )
+  const terms = [...new Set(sightings.map(({ term }) => term))].sort((a, b) => a - b)
+  const all = terms.map((term, at) => {
+    const seen = sightings.filter((each) => each.term === term)
+    const gaps = seen.flatMap(({ id, leader, firstMsAgo, before }) => {
+      if (!before || before.term !== terms[at - 1]) return []
+      return [
+        { ms: before.lastMsAgo - firstMsAgo, isLeader: id === leader || id === before.leader },
+      ]
+    })
+    // The two leaders know best: a follower that was held up reads old and new messages at once.
+    const best = gaps.some(({ isLeader }) => isLeader)
+      ? gaps.filter(({ isLeader }) => isLeader)
+      : gaps
+    return {
+      term,
+      leader: seen[0]?.leader ?? '',
+      fromMs: Math.min(...seen.map(({ atMs, firstMsAgo }) => atMs - firstMsAgo)),
+      untilMs: Math.max(...seen.map(({ atMs, lastMsAgo }) => atMs - lastMsAgo)),
+      gapMs: best.length === 0 ? null : Math.max(0, Math.min(...best.map(({ ms }) => ms))),
+    }
+  })
+  const ended = all.map((reign, at): Reign => {
+    const next = all[at + 1]
+    if (!next) return reign.leader === leader ? { ...reign, untilMs: null } : reign
+    return { ...reign, untilMs: Math.min(reign.untilMs, next.fromMs - (next.gapMs ?? 0)) }
+  })
+  return ended.slice(-REIGNS_MAX)
+}

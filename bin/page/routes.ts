@@ -1,0 +1,123 @@
+/** Puts together what the web page needs of an HTTP port: of a server's, and of a load balancer's. */
+import { ask } from '../../src/client/balancer-client.ts'
+import type { Call } from '../../src/http/call.ts'
+import type { EventLog } from '../../src/http/events.ts'
+import type { Route } from '../../src/http/routes.ts'
+import { shared } from '../../src/http/shared.ts'
+import type { Address, Io } from '../../src/io/io.ts'
+import type { Balancer } from '../../src/lb/lb.ts'
+import type { Access, ClusterEvent, Snapshot } from '../../src/page/snapshot.ts'
+import { textOf } from '../../src/protocol/latin1.ts'
+import { readRecent } from '../../src/protocol/recent.ts'
+import type { Server } from '../../src/server/server.ts'
+import { ofNewVersion } from '../ask-leader.ts'
+import type { Cluster } from '../cluster.ts'
+import { addressText, type Observation, overviewOf } from '../overview.ts'
+import { changeRoutes } from './changes.ts'
+import { fileRoutes, replyPacked } from './files.ts'
+import { httpOf, httpOfBalancers, Origins, serversToldBy } from './origins.ts'
+import { keepRecord, planOf, recentEvents } from './record.ts'
+import { snapshotOf, type Told } from './snapshot.ts'
+import { wantsLogin } from './verdict.ts'
+
+/** So long all open pages get the same snapshot. */
+const SHARED_MS = 500
+const PATIENCE_MS = 1_000
+
+interface PageParts {
+  readonly io: Io
+  readonly events: EventLog
+  /** The cluster as this caller reaches it. */
+  readonly clusterFor: (call: Call) => Cluster
+  readonly observed: (call: Call) => Promise<Observation>
+}
+
+/** What differs between a server and a load balancer. */
+interface Teller {
+  readonly id: () => string | null
+  /** Where servers answer HTTP. */
+  readonly servers: () => readonly Address[]
+  readonly ownEvents: (isAll: boolean) => readonly ClusterEvent[]
+}
+
+/** Also begins the server's record, which the pages of all others show too. */
+export function pageOfServer(server: Server, parts: PageParts) {
+  const { io, events } = parts
+  const origins = new Origins()
+  const servers = () => serversToldBy(server.balancers)
+  keepRecord(server, io, events, () => {
+    const balancers = httpOfBalancers(server.balancers, server.clientHosts[0] ?? '')
+    origins.see([...servers(), ...balancers], io.clock.monotonicMs())
+  })
+  const routes = [
+    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [] }),
+    ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
+  ]
+  return { routes, origins }
+}
+
+/** It has no users, so its page asks servers for keys and changes. */
+export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageParts): Route[] {
+  const own = { server: 'balancer', address: addressText(client) }
+  const ownEvents = (isAll: boolean) =>
+    recentEvents(parts.events, isAll, parts.io.clock.wallMs()).map((event) => ({
+      ...event,
+      ...own,
+    }))
+  return pageRoutes(parts, { id: () => null, servers: () => httpOf(balancer.servers), ownEvents })
+}
+
+export function pageRoutes(
+  { io: { clock }, clusterFor, observed }: PageParts,
+  teller: Teller,
+): Route[] {
+  const addresses = () => [...new Set(teller.servers().map(addressText))]
+  const sharing = (isAll: boolean) => {
+    const make = async (_: unknown, call: Call) => {
+      const observation = await observed(call)
+      const records = await askRecords(clusterFor(call).servers, observation, isAll)
+      const heard = {
+        atMs: clock.wallMs(),
+        observation,
+        records,
+        ownEvents: teller.ownEvents(isAll),
+      }
+      return { snapshot: snapshotOf(heard), isLoginWanted: wantsLogin(observation) }
+    }
+    return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
+  }
+  const [all, news] = [sharing(true), sharing(false)]
+  const handle = async (call: Call) => {
+    try {
+      const { snapshot, isLoginWanted } = await (call.query.has('history') ? all : news)(call)
+      const access = accessOf(call, isLoginWanted)
+      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses() }
+      replyPacked(call, 'application/json', JSON.stringify(whole))
+    } catch (error) {
+      call.fail('notRead', (error as Error).message)
+    }
+  }
+  return [
+    ...fileRoutes(addresses),
+    { method: 'GET', path: '/v1/overview', query: ['history'], handle },
+  ]
+}
+
+function accessOf({ user }: Call, isLoginWanted: boolean): Access {
+  if (user) return { right: user.right, prefix: textOf(user.prefix) }
+  return { right: isLoginWanted ? 'login' : 'noUsers', prefix: '' }
+}
+
+/** Asks the servers that have just answered. One that has gone since, or is older, is left out. */
+async function askRecords(io: Io, observation: Observation, isAll: boolean): Promise<Told[]> {
+  const request = ofNewVersion(isAll ? 'stats recent all' : 'stats recent')
+  const members = overviewOf(observation).members.filter(({ id }) => observation.told.has(id))
+  const records = members.map(async ({ id, cip: host, cport: port }) => {
+    const lines = await ask(io, { host, port }, request, 'server', PATIENCE_MS).catch(() => [])
+    const recent = readRecent(lines)
+    return recent
+      ? [{ ...recent, id, address: addressText({ host, port }), atMs: io.clock.wallMs() }]
+      : []
+  })
+  return (await Promise.all(records)).flat()
+}

@@ -1,0 +1,97 @@
+/** The dialog that says what a change of the cluster will do, and makes it if that is wanted. */
+import { byId, draw, onButton, onSubmit, show } from './dom.ts'
+import { jsonOf, messageOf, outcomeOf } from './replies.ts'
+import type { Preview } from './snapshot.ts'
+import type { Sources } from './sources.ts'
+import { tag } from './tree.ts'
+import type { Watch } from './watch.ts'
+import { sentence } from './words.ts'
+
+const TITLES: Readonly<Record<string, string>> = {
+  'hand-over': 'Hand over',
+  remove: 'Remove',
+  reshard: 'Reshard',
+  'stop-move': 'Stop the move',
+}
+const OUTCOMES = { done: 'Done.', never: 'Not done.', unknown: 'Not known whether it is done.' }
+
+export function setUpChanges(sources: Sources, watch: Watch): void {
+  const dialog = byId<HTMLDialogElement>('change')
+  const count = byId<HTMLInputElement>('count')
+  const confirm = byId<HTMLButtonElement>('confirm')
+  /** What the dialog is about. A reply about anything before it is dropped. */
+  let shown = { name: '', server: '', path: '' }
+
+  const preview = async (name: string, server: string) => {
+    const query = name === 'reshard' ? { count: count.value } : server ? { server } : {}
+    const own = { name, server, path: `/v1/changes/${name}?${new URLSearchParams(query)}` }
+    shown = own
+    confirm.disabled = true
+    if (!count.validity.valid) return draw('effects', `A cluster has 1 to ${count.max} shards.`)
+    draw('effects', 'Asking what this would do…')
+    const reply = await sources.request(own.path)
+    if (shown !== own) return
+    const told = reply.status === 200 ? jsonOf<Preview>(reply) : null
+    if (!told || told.obstacle !== null) {
+      const why = sentence(told?.obstacle ?? messageOf(reply))
+      return draw(
+        'effects',
+        tag('p', {}, tag('strong', { class: 'never' }, 'Not possible now. '), why),
+      )
+    }
+    draw(
+      'effects',
+      tag(
+        'ul',
+        {},
+        told.effects.map((effect) => tag('li', {}, effect)),
+      ),
+      tag('p', { class: 'dim' }, 'At a terminal: ', tag('code', {}, told.command)),
+    )
+    confirm.disabled = false
+  }
+
+  onButton('data-change', (value) => {
+    const [name = '', server = ''] = value.split(' ')
+    draw('change-title', TITLES[name] ?? name, server && `: server ${server}`)
+    draw('confirm', TITLES[name] ?? name)
+    draw('cancel', 'Cancel')
+    confirm.className = name === 'remove' ? 'danger' : 'primary'
+    count.value = String(Math.min(Number(count.max), (watch.snapshot?.shards.length ?? 0) + 1))
+    show('count-field', name === 'reshard')
+    show('confirm', true)
+    dialog.showModal()
+    void preview(name, server)
+  })
+  count.addEventListener('input', () => preview('reshard', ''))
+  byId('cancel').addEventListener('click', () => dialog.close())
+
+  onSubmit('change-form', async () => {
+    const own = shown
+    confirm.disabled = true
+    show('confirm', false)
+    show('count-field', false)
+    draw('cancel', 'Close')
+    byId('cancel').focus()
+    draw('effects', 'Under way. It goes on if this is closed.')
+    const reply = await sources.request(
+      own.path,
+      { method: 'POST' },
+      own.name === 'remove' ? own.server : undefined,
+    )
+    watch.wake()
+    if (shown !== own) return
+    const outcome = outcomeOf(reply)
+    draw(
+      'effects',
+      tag(
+        'p',
+        {},
+        tag('strong', { class: outcome }, OUTCOMES[outcome]),
+        ' ',
+        sentence(messageOf(reply)),
+      ),
+    )
+    if (outcome !== 'done' && !dialog.open) dialog.showModal()
+  })
+}

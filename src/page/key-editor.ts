@@ -1,0 +1,143 @@
+/** The dialog that shows a value, and saves it. What somebody has typed is never dropped unasked. */
+import { byId, draw, onSubmit, show } from './dom.ts'
+import { type Item, LOCAL_NOTE, readItem, saveItem } from './items.ts'
+import { whyOnlyReading } from './replies.ts'
+import type { Sources } from './sources.ts'
+import { tag } from './tree.ts'
+import { areSame, type Bytes, bytesOf, type Form, isText, shownAs } from './values.ts'
+import type { Watch } from './watch.ts'
+import { counted, spanText, timeText } from './words.ts'
+
+const OUTCOMES = { done: 'Stored.', never: 'Never stored.', unknown: 'Not known.' }
+const NO_BYTES = 'Write each byte as two hexadecimal digits, such as 0a.'
+
+interface Key {
+  readonly name: string
+  readonly path: string
+  /** Called whenever the item is read or saved. */
+  readonly onItem: (item: Item) => void
+}
+
+export class KeyEditor {
+  readonly #sources: Sources
+  readonly #watch: Watch
+  readonly #dialog = byId<HTMLDialogElement>('item')
+  readonly #field = byId<HTMLTextAreaElement>('value')
+  /** A reply about any other is dropped. */
+  #key: Key | null = null
+  #item: Item | null = null
+  /** null while the field has something that is no value. */
+  #typed: Bytes | null = null
+  #form: Form = 'text'
+  #isSaving = false
+
+  constructor(sources: Sources, watch: Watch) {
+    this.#sources = sources
+    this.#watch = watch
+    this.#field.addEventListener('input', () => {
+      this.#typed = bytesOf(this.#form, this.#field.value)
+      draw('outcome')
+    })
+    byId('forms').addEventListener('change', ({ target }) =>
+      this.#showAs((target as HTMLInputElement).value as Form),
+    )
+    byId('again').addEventListener(
+      'click',
+      () => this.#key && this.#mayDrop() && this.open({ ...this.#key }),
+    )
+    byId('close').addEventListener('click', () => this.#mayDrop() && this.#dialog.close())
+    this.#dialog.addEventListener('cancel', (event) => this.#mayDrop() || event.preventDefault())
+    onSubmit('item-form', () => this.#save())
+  }
+
+  async open(key: Key): Promise<void> {
+    this.#key = key
+    this.#item = null
+    draw('item-title', key.name)
+    draw('outcome', 'Reading…')
+    for (const id of ['item-body', 'save']) show(id, false)
+    this.#showTheirs(null)
+    if (!this.#dialog.open) this.#dialog.showModal()
+    const item = await readItem(this.#sources, key.path)
+    if (this.#key !== key) return
+    if (typeof item === 'string') return draw('outcome', `Not read. ${item}`)
+    draw('outcome', item.isLocal && LOCAL_NOTE)
+    this.#take(item)
+    this.#typed = item.value
+    this.#showAs(formFor(item))
+    show('item-body', true)
+  }
+
+  #take(item: Item): void {
+    const { value, etag, flags, expiresAtMs } = item
+    const { nowMs } = this.#watch
+    this.#item = item
+    this.#key?.onItem(item)
+    const facts = {
+      Size: counted(value.length, 'byte'),
+      Expires:
+        expiresAtMs === null
+          ? 'never'
+          : `${timeText(expiresAtMs, nowMs)}, in ${spanText(expiresAtMs - nowMs)}`,
+      Version: etag.replaceAll('"', ''),
+      Flags: flags,
+    }
+    draw(
+      'facts',
+      Object.entries(facts).map(([name, text]) =>
+        tag('div', {}, tag('dt', {}, name), tag('dd', {}, text)),
+      ),
+    )
+  }
+
+  #showAs(form: Form): void {
+    if (this.#typed) {
+      const { text, whyFixed } = shownAs(form, this.#typed)
+      const { snapshot } = this.#watch
+      const whyNot = snapshot && whyOnlyReading(snapshot.access)
+      this.#form = form
+      this.#field.value = text
+      this.#field.readOnly = (whyNot ?? whyFixed) !== null
+      draw('value-note', [whyFixed, whyNot].join(' '))
+      show('save', whyNot === null)
+    } else draw('outcome', NO_BYTES)
+    byId<HTMLInputElement>(`as-${this.#form}`).checked = true
+  }
+
+  #showTheirs(item: Item | null): void {
+    byId<HTMLTextAreaElement>('theirs').value = item ? shownAs(formFor(item), item.value).text : ''
+    show('theirs-field', item !== null)
+    draw('save', item ? 'Save over theirs' : 'Save')
+  }
+
+  async #save(): Promise<void> {
+    const key = this.#key
+    if (!this.#item || this.#isSaving) return
+    if (!this.#typed) return draw('outcome', NO_BYTES)
+    this.#isSaving = true
+    draw('outcome', 'Saving…')
+    const { outcome, text, now } = await saveItem(
+      this.#sources,
+      this.#item,
+      this.#typed,
+      this.#watch.nowMs,
+    )
+    this.#isSaving = false
+    if (this.#key !== key) return
+    draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text)
+    if (!now) return
+    this.#take(now)
+    this.#showTheirs(outcome === 'done' ? null : now)
+    // Or the same key, pressed twice, would save over what nobody has looked at.
+    if (outcome !== 'done') byId('theirs').focus()
+  }
+
+  #mayDrop(): boolean {
+    const isSame = !this.#item || (this.#typed !== null && areSame(this.#typed, this.#item.value))
+    return isSame || confirm('Drop what you have typed?')
+  }
+}
+
+function formFor({ value }: Item): Form {
+  return isText(value) ? 'text' : 'bytes'
+}

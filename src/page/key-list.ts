@@ -1,0 +1,89 @@
+/** Finds keys by their beginning, a page at a time. */
+import { byId, draw, onButton, onSubmit, show } from './dom.ts'
+import { type Item, KEYS_PATH, LOCAL_NOTE, read } from './items.ts'
+import { KeyEditor } from './key-editor.ts'
+import { jsonOf, messageOf } from './replies.ts'
+import type { Sources } from './sources.ts'
+import { tag } from './tree.ts'
+import type { Watch } from './watch.ts'
+import { counted, countText, sentence, timeText } from './words.ts'
+
+const PAGE_KEYS = 50
+/** Where few keys match a server answers after a second with none. So often it is asked on. */
+const REQUESTS_MAX = 10
+
+interface Listed {
+  /** null if it is not UTF-8. */
+  readonly key: string | null
+  readonly path: string
+  readonly size: number
+  readonly etag: string
+  readonly expiresAtMs: number | null
+}
+
+export function setUpKeys(sources: Sources, watch: Watch): void {
+  const editor = new KeyEditor(sources, watch)
+  let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
+  const nameOf = ({ key, path }: Listed) => key ?? path.slice(KEYS_PATH.length)
+
+  const drawKeys = () => {
+    const rows = page.keys.map((listed) => {
+      const { path, size, etag, expiresAtMs } = listed
+      const expiry = expiresAtMs === null ? 'never' : timeText(expiresAtMs, watch.nowMs)
+      const button = tag(
+        'button',
+        { type: 'button', class: 'link', 'data-path': path },
+        nameOf(listed),
+      )
+      const cells = [countText(size), expiry, etag.replaceAll('"', '')]
+      return tag(
+        'tr',
+        { 'data-key': path },
+        tag('th', { scope: 'row' }, button),
+        cells.map((text) => tag('td', { class: 'number' }, text)),
+      )
+    })
+    draw('key-rows', rows)
+    show('key-table', rows.length > 0)
+  }
+
+  const find = async (prefix: string, after: string | null) => {
+    const own: typeof page = { prefix, keys: [], next: after }
+    page = own
+    draw('key-note', 'Searching…')
+    let note = ''
+    for (let left = REQUESTS_MAX; left > 0 && own.keys.length < PAGE_KEYS; left--) {
+      const limit = String(PAGE_KEYS - own.keys.length)
+      const query = new URLSearchParams({ prefix, limit, ...(own.next ? { after: own.next } : {}) })
+      const reply = await read(sources, `/v1/keys?${query}`)
+      if (page !== own) return
+      const part = reply.status === 200 ? jsonOf<Omit<typeof page, 'prefix'>>(reply) : null
+      if (!part) {
+        note = `Not read. ${sentence(messageOf(reply))}`
+        break
+      }
+      own.keys.push(...part.keys)
+      own.next = part.next
+      const rest = part.next === null ? '' : '; there may be more'
+      note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`
+      if (part.next === null) break
+    }
+    own.keys.sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }))
+    drawKeys()
+    draw('key-note', note)
+    show('more', own.next !== null)
+  }
+
+  onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value, null))
+  byId('more').addEventListener('click', () => find(page.prefix, page.next))
+  onButton('data-path', (path) => {
+    const listed = page.keys.find((key) => key.path === path)
+    const onItem = ({ value, etag, expiresAtMs }: Item) => {
+      page.keys = page.keys.map((key) =>
+        key.path === path ? { ...key, size: value.length, etag, expiresAtMs } : key,
+      )
+      drawKeys()
+    }
+    if (listed) void editor.open({ name: nameOf(listed), path, onItem })
+  })
+}

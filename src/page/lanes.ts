@@ -1,0 +1,67 @@
+/** Shows who led when: a lane for each server, and the same in words. Pure. */
+import type { Period } from './history.ts'
+import type { Reign, ServerRow, Shard } from './snapshot.ts'
+import { type Tree, tag } from './tree.ts'
+import { countText, percent, spanText, timeText } from './words.ts'
+
+/** So much of a lane the label of a gap needs. */
+const LABEL_SHARE = 0.22
+/** What is shorter is drawn so long. */
+const SHARE_MIN = 0.005
+
+export function lane(server: ServerRow, reigns: readonly Reign[], period: Period): Tree {
+  const { nowMs, placeOf } = period
+  const bar = (kind: string, height: number, fromMs: number, untilMs = nowMs) => {
+    const end = placeOf(untilMs)
+    const width = Math.max(SHARE_MIN, end - placeOf(fromMs))
+    const place = { x: percent(end - width), width: percent(width), y: (24 - height) / 2, height }
+    return end > 0 && tag('rect', { class: kind, ...place })
+  }
+  const own = reigns.filter(({ leader }) => leader === server.id)
+  const silentMs = server.heardMs ?? own.at(-1)?.untilMs ?? nowMs
+  const labels = own.map(({ fromMs, gapMs }, at) => {
+    const place = placeOf(fromMs)
+    const hasRoom = place - placeOf(own[at - 1]?.untilMs ?? 0) > LABEL_SHARE
+    return (
+      gapMs !== null &&
+      hasRoom &&
+      tag('text', { x: percent(place), dx: -5, y: 16 }, `${countText(gapMs)} ms`)
+    )
+  })
+  const words = [
+    ...own.map(({ fromMs, untilMs }) => {
+      const from = timeText(fromMs, nowMs)
+      return untilMs === null
+        ? `leads since ${from}`
+        : `led from ${from} to ${timeText(untilMs, nowMs)}`
+    }),
+    ...(server.isSilent ? ['does not answer'] : []),
+    ...(server.startedMs === null ? [] : [`up ${spanText(nowMs - server.startedMs)}`]),
+  ]
+  return tag(
+    'svg',
+    { class: 'lane', role: 'img' },
+    tag('title', {}, words.join(', ') || 'not known'),
+    tag('line', { x2: '100%', y1: 12, y2: 12 }),
+    server.startedMs !== null && bar('up', 6, server.startedMs),
+    server.isSilent && bar('gone', 6, silentMs),
+    own.map(({ fromMs, untilMs }) => bar('led', 18, fromMs, untilMs ?? nowMs)),
+    labels,
+  )
+}
+
+/** A line for each change of the leader, the newest first. */
+export function changesOfLeader({ reigns, leader }: Shard, nowMs: number): Tree[] {
+  const line = (atMs: number, ...parts: Tree[]) =>
+    tag('li', {}, tag('time', {}, timeText(atMs, nowMs)), ' ', parts)
+  const gap = (ms: number) => tag('strong', {}, `${countText(ms)} ms`)
+  const lines = reigns.map(({ leader, fromMs, gapMs }, at) => {
+    if (gapMs !== null)
+      return line(fromMs, `${leader} took over, after `, gap(gapMs), ' without a leader')
+    return at > 0 && line(fromMs, `${leader} took over; no running server saw the gap`)
+  })
+  const untilMs = reigns.at(-1)?.untilMs
+  if (leader === null && untilMs)
+    lines.push(line(untilMs, 'nobody leads since then, for ', gap(nowMs - untilMs)))
+  return lines.filter(Boolean).reverse()
+}

@@ -1,0 +1,47 @@
+/** The form to log in with. Whether a login is right shows with the next look at the cluster. */
+import { byId, draw, onSubmit, show } from './dom.ts'
+import { whyOnlyReading } from './replies.ts'
+import type { Sources } from './sources.ts'
+import type { Watch } from './watch.ts'
+
+const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
+
+/** @returns what has to be called after each look. */
+export function setUpLogin(sources: Sources, watch: Watch): () => void {
+  const user = byId<HTMLInputElement>('user')
+  const password = byId<HTMLInputElement>('password')
+  onSubmit('login', () => {
+    const bytes = new TextEncoder().encode(`${user.value}:${password.value}`)
+    sources.authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`
+    password.value = ''
+    draw('login-note', 'Asking a server…')
+    watch.wake()
+  })
+  byId('logout').addEventListener('click', () => location.reload())
+  return () => {
+    const access = watch.state === 'login' ? undefined : watch.snapshot?.access
+    const right = access?.right
+    const wasShown = !byId('login').hidden
+    const isWanted = watch.state === 'login' || right === 'login'
+    show('login', isWanted)
+    if (isWanted && !wasShown) user.focus()
+    if (wasShown && !isWanted) byId('sentence').focus()
+    if (watch.state === 'login' && sources.authorization !== null) {
+      sources.authorization = null
+      draw('login-note', 'Wrong user or password.')
+      password.focus()
+    } else if (isWanted && sources.authorization !== null) {
+      draw('login-note', 'No server answers this browser, and a load balancer can’t check a login.')
+    }
+    const isIn = right !== undefined && right !== 'login' && right !== 'noUsers'
+    show('logout', isIn && sources.authorization !== null)
+    if (isIn)
+      draw(
+        'who',
+        user.value && `${user.value}: `,
+        MAY[right],
+        !!access?.prefix && `; has ${access.prefix}*`,
+      )
+    else draw('who', access ? whyOnlyReading(access) : null)
+  }
+}

@@ -1,0 +1,116 @@
+/** Starts the page, and draws it anew after each look at the cluster. */
+import { setUpChanges } from './changes.ts'
+import { byId, draw, show } from './dom.ts'
+import { eventList } from './events.ts'
+import { periodOf } from './history.ts'
+import { setUpKeys } from './key-list.ts'
+import { setUpLogin } from './login.ts'
+import { requestsChart } from './requests.ts'
+import { send } from './send.ts'
+import { serversTable } from './servers.ts'
+import { shardsMap } from './shards.ts'
+import type { Snapshot } from './snapshot.ts'
+import { Sources } from './sources.ts'
+import { type Tree, tag } from './tree.ts'
+import { Watch } from './watch.ts'
+import { timeText } from './words.ts'
+
+const MARKS = { well: '✓', warn: '!', down: '✕', unknown: '?' }
+
+/** Those that the content security policy lets this page ask. */
+const others = document.body.dataset.addresses?.split(' ').filter(Boolean) ?? []
+const sources = new Sources(location.host, others, send)
+const watch = new Watch(sources, drawAll)
+const drawLogin = setUpLogin(sources, watch)
+const search = byId<HTMLInputElement>('search')
+
+function drawAll(): void {
+  const { snapshot, state } = watch
+  drawVerdict()
+  drawLogin()
+  show('cluster', snapshot !== null && state !== 'login')
+  byId('cluster').classList.toggle('stale', state === 'lost')
+  if (snapshot) drawCluster(snapshot)
+}
+
+function drawVerdict(): void {
+  const { snapshot, state } = watch
+  if (state === 'login') return say('unknown', 'Log in to see how the cluster is.')
+  if (state === 'lost' || !snapshot) {
+    const addresses = [...new Set([...sources.addresses, ...(snapshot?.addresses ?? [])])]
+    return say(
+      'unknown',
+      'No server answers this page: whether reads and writes go on is not known.',
+      snapshot &&
+        tag('p', {}, tag('strong', {}, `What is below is of ${timeText(snapshot.atMs)}.`)),
+      tag(
+        'p',
+        {},
+        'Check your own network, then the servers. The page keeps trying:',
+        addresses.map((address) => [' ', link(address, address)]),
+      ),
+    )
+  }
+  const { tone, sentence, margin, advice, details } = snapshot.verdict
+  const [first, second] = snapshot.shards
+  say(
+    tone,
+    sentence,
+    tag(
+      'p',
+      {},
+      tag('strong', {}, margin),
+      ' ',
+      advice ?? (!second && !!first?.leader && `Server ${first.leader} leads.`),
+    ),
+    details.length > 0 &&
+      tag(
+        'ul',
+        {},
+        details.map((detail) => tag('li', {}, detail)),
+      ),
+  )
+}
+
+function say(tone: keyof typeof MARKS, sentence: string, ...more: Tree[]): void {
+  byId('verdict').dataset.tone = tone
+  draw('mark', MARKS[tone])
+  draw('sentence', sentence)
+  draw('reasons', more)
+  const title = `${MARKS[tone]} ${sentence} · raftcached`
+  if (document.title !== title) document.title = title
+}
+
+function link(address: string, text: string): Tree {
+  return tag('a', { href: `${location.protocol}//${address}/` }, text)
+}
+
+function drawCluster(snapshot: Snapshot): void {
+  const { cluster, from, atMs, access, addresses, move } = snapshot
+  const period = periodOf(snapshot)
+  const teller = from === null ? 'the load balancer' : `server ${from}`
+  const hasNew = addresses.some((address) => !sources.addresses.includes(address))
+  draw(
+    'source',
+    `cluster ${cluster ?? '(none yet)'} · ${timeText(atMs)} from `,
+    sources.current === location.host ? teller : link(sources.current, teller),
+    hasNew && [' · ', link(sources.current, 'load again'), ' to let this page use new servers'],
+  )
+  draw('servers', serversTable(snapshot, period))
+  draw('requests', requestsChart(snapshot.requests, period))
+  draw('shards', shardsMap(snapshot))
+  show('figures', access.right !== 'login')
+  show('reshard', access.right === 'admin')
+  show('stop-move', access.right === 'admin' && move?.isStopped === false)
+  drawEvents()
+}
+
+function drawEvents(): void {
+  if (watch.snapshot) draw('events', eventList(watch.snapshot, search.value))
+}
+
+setUpKeys(sources, watch)
+setUpChanges(sources, watch)
+search.addEventListener('input', drawEvents)
+document.addEventListener('visibilitychange', () => document.hidden || watch.wake())
+void watch.run()

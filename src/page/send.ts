@@ -1,0 +1,24 @@
+/** Sends one request, with the scheme of the page itself. It never throws. */
+import { NO_REPLY } from './replies.ts'
+import type { Send } from './sources.ts'
+
+export const send: Send = async (address, path, question, timeoutMs) => {
+  // Without it a 401 of the page's own origin would open the browser's dialog beside the page's form.
+  const own = address === location.host ? { 'x-requested-with': 'page' } : {}
+  const abort = new AbortController()
+  const timer = setTimeout(() => abort.abort(), timeoutMs)
+  try {
+    const response = await fetch(`${location.protocol}//${address}${path}`, {
+      ...question,
+      headers: { ...question.headers, ...own },
+      redirect: 'error',
+      signal: abort.signal,
+    })
+    const { status, headers } = response
+    return { status, headers, body: new Uint8Array(await response.arrayBuffer()) }
+  } catch {
+    return NO_REPLY
+  } finally {
+    clearTimeout(timer)
+  }
+}

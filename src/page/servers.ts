@@ -1,0 +1,119 @@
+/** The table of servers, shard by shard. Pure. */
+import type { Period } from './history.ts'
+import { changesOfLeader, lane } from './lanes.ts'
+import type { Gauge, ServerRow, Shard, Snapshot } from './snapshot.ts'
+import { type Tree, tag } from './tree.ts'
+import { countText, percent, spanText } from './words.ts'
+
+interface Column {
+  readonly title: string
+  readonly hint: string
+  readonly kind: 'number' | 'gauge'
+  /** null for what is not known. */
+  readonly cell: (server: ServerRow) => Tree
+}
+
+const COLUMNS: readonly Column[] = [
+  {
+    ...{ title: 'Behind', kind: 'number', hint: "Entries of the leader's log that it lacks" },
+    cell: ({ lag, isBehind }) =>
+      lag === null ? null : tag('span', { class: isBehind ? 'near' : '' }, countText(lag)),
+  },
+  {
+    ...{ title: 'Sync', kind: 'number', hint: 'Mean time of its latest syncs of the log' },
+    cell: ({ syncMs: ms }) =>
+      ms === null ? null : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`,
+  },
+  {
+    ...{ title: 'Requests', kind: 'number', hint: 'Reads and writes of its own clients' },
+    cell: ({ requestsPerSecond: rate }) => (rate === null ? null : `${countText(rate)}/s`),
+  },
+  {
+    ...{ title: 'Memory', kind: 'gauge', hint: 'What its items count, and --memory-limit' },
+    cell: ({ memory }) => gauge(memory),
+  },
+  {
+    ...{ title: 'Disk', kind: 'gauge', hint: 'Its data, and free space; writes end at a full bar' },
+    cell: ({ disk }) => gauge(disk),
+  },
+  {
+    ...{ title: 'Connections', kind: 'gauge', hint: 'Of clients, and --max-connections' },
+    cell: ({ connections }) => gauge(connections),
+  },
+]
+
+export function serversTable({ shards, access }: Snapshot, period: Period): Tree {
+  const mayChange = access.right === 'admin'
+  const head = (attributes: Record<string, string>, ...text: Tree[]) =>
+    tag('th', { scope: 'col', ...attributes }, text)
+  const heads = [
+    head({}, 'Server'),
+    head({}, 'Role'),
+    head({ class: 'time' }, `Who led, last ${spanText(period.spanMs)} `, tag('span', {}, 'now')),
+    ...COLUMNS.map(({ title, hint, kind }) => head({ class: kind, title: hint }, title)),
+    ...(mayChange ? [head({}, tag('span', { class: 'unseen' }, 'Changes'))] : []),
+  ]
+  const bodies = shards.map((shard) => {
+    const title = shards.length > 1 ? `Shard ${shard.shard}` : 'Membership'
+    const changes = changesOfLeader(shard, period.nowMs)
+    const about = [
+      tag('p', {}, tag('strong', {}, title), ' ', shard.membership),
+      changes.length > 0 && tag('ul', { 'aria-label': 'Changes of the leader' }, changes),
+    ]
+    return tag(
+      'tbody',
+      {},
+      tag('tr', { class: 'about' }, tag('td', { colspan: heads.length }, tag('div', {}, about))),
+      shard.servers.map((server) => row(server, shard, period, mayChange)),
+    )
+  })
+  return [tag('thead', {}, tag('tr', {}, heads)), bodies]
+}
+
+function row(
+  server: ServerRow,
+  { leader, reigns }: Shard,
+  period: Period,
+  mayChange: boolean,
+): Tree {
+  const { id, address, role, isSilent, isMember } = server
+  const button = (change: string, text: string) => {
+    const names = { 'data-key': change, 'data-change': `${change} ${id}` }
+    return tag(
+      'button',
+      { type: 'button', ...names, 'aria-label': `${text}: server ${id}` },
+      `${text}…`,
+    )
+  }
+  const unknown = tag('span', { class: 'dim', role: 'img', 'aria-label': 'not known' }, '–')
+  return tag(
+    'tr',
+    { 'data-key': id },
+    tag('th', { scope: 'row' }, tag('code', {}, id), ' ', tag('small', {}, address)),
+    tag(
+      'td',
+      { class: 'role' },
+      tag('span', { class: isSilent ? 'gone' : id === leader ? 'led' : '' }, role),
+    ),
+    tag('td', { class: 'time' }, lane(server, reigns, period)),
+    COLUMNS.map(({ title, kind, cell }) =>
+      tag('td', { class: kind, 'data-title': title }, cell(server) ?? unknown),
+    ),
+    mayChange &&
+      tag(
+        'td',
+        { class: 'changes' },
+        id === leader && button('hand-over', 'Hand over'),
+        isMember && button('remove', 'Remove'),
+      ),
+  )
+}
+
+function gauge(figure: Gauge | null): Tree {
+  if (!figure) return null
+  const { text, share, isNear } = figure
+  const label = { role: 'img', 'aria-label': `${Math.floor(100 * (share ?? 0))} % of the limit` }
+  const bar =
+    share !== null && tag('svg', label, tag('rect', { width: percent(share), height: '100%' }))
+  return tag('div', { class: isNear ? 'near' : '' }, text, bar)
+}

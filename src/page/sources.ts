@@ -1,0 +1,122 @@
+/**
+ * Chooses whom the page asks: the process that served it, and another server when that one does not
+ * answer. It stays with one that does. Sends nothing itself.
+ */
+import { jsonOf, NO_SERVER, type Reply } from './replies.ts'
+import type { Snapshot } from './snapshot.ts'
+import type { Bytes } from './values.ts'
+
+/** A server waits a second or two for others that hang. */
+const LOOK_MS = 5_000
+/** Longer than servers try to make a change. */
+const REQUEST_MS = 30_000
+/** So many are asked in one look. */
+const TRIES_MAX = 3
+
+export interface Question {
+  readonly method?: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: Bytes
+}
+
+export type Send = (
+  address: string,
+  path: string,
+  question: Question,
+  timeoutMs: number,
+) => Promise<Reply>
+
+/** `login`: a server wants one, or another one. */
+export type Look = Snapshot | 'login' | null
+
+export class Sources {
+  /** The page's own first. */
+  readonly addresses: readonly string[]
+  /** The header `Authorization`. It is nowhere but here, so it is gone with the page. */
+  authorization: string | null = null
+  readonly #send: Send
+  /** Who answered at an address when it was last asked; null for a load balancer. */
+  readonly #ids = new Map<string, string | null>()
+  #current: string
+  #turn = 0
+  #cluster: string | null = null
+
+  constructor(own: string, others: readonly string[], send: Send) {
+    this.addresses = [...new Set([own, ...others])]
+    this.#current = own
+    this.#send = send
+  }
+
+  get current(): string {
+    return this.#current
+  }
+
+  /** @returns null if none of those that were asked answers; the next look asks others. */
+  async look(isAll: boolean): Promise<Look> {
+    let best = await this.#lookAt(this.#current, isAll)
+    const others = this.addresses.filter((address) => address !== this.#current)
+    // One that sees an outage may itself be cut off, so it gets a second opinion.
+    const tries = Math.min(others.length, this.#worthOf(best) < 2 ? TRIES_MAX - 1 : 1)
+    for (let left = tries; left > 0 && this.#worthOf(best) < 3; left--) {
+      const address = others[this.#turn++ % others.length] ?? ''
+      const other = await this.#lookAt(address, isAll)
+      if (this.#worthOf(other) <= this.#worthOf(best)) continue
+      best = other
+      this.#current = address
+    }
+    return best
+  }
+
+  /**
+   * Sends a request to a server, once.
+   * @param notTo The id of one that shall not be asked, as it is about to stop.
+   */
+  async request(path: string, question: Question = {}, notTo?: string): Promise<Reply> {
+    const isFit = (address: string) => {
+      const id = this.#ids.get(address)
+      return typeof id === 'string' && id !== notTo
+    }
+    const all = [this.#current, ...this.addresses]
+    for (const address of new Set([...all.filter(isFit), ...all])) {
+      // The current one has just answered. Any other may be dead, and leave the outcome unknown.
+      const isKnown = address === this.#current && this.#ids.has(address)
+      if (!isKnown) await this.#lookAt(address, false)
+      if (isFit(address)) return this.#ask(address, path, question, REQUEST_MS)
+    }
+    return NO_SERVER
+  }
+
+  /** From 0, no answer, to 3, where no other need be asked. */
+  #worthOf(look: Look): number {
+    if (look === null) return 0
+    if (look === 'login') return 3
+    if (look.access.right === 'login') return this.authorization === null ? 3 : 1
+    return look.verdict.tone === 'down' ? 2 : 3
+  }
+
+  async #lookAt(address: string, isAll: boolean): Promise<Look> {
+    const reply = await this.#ask(address, `/v1/overview${isAll ? '?history' : ''}`, {}, LOOK_MS)
+    this.#ids.delete(address)
+    if (reply.status === 401) return 'login'
+    const snapshot = reply.status === 200 ? jsonOf<Snapshot>(reply) : null
+    if (!snapshot?.verdict) return null
+    // Behind a tunnel, the address of another server may lead to a different cluster.
+    const cluster = snapshot.cluster?.split('.')[0] ?? null
+    if (address === this.addresses[0] || this.#cluster === null)
+      this.#cluster = cluster ?? this.#cluster
+    else if (cluster !== this.#cluster) return null
+    this.#ids.set(address, snapshot.from)
+    return snapshot
+  }
+
+  #ask(address: string, path: string, question: Question, timeoutMs: number): Promise<Reply> {
+    const { authorization } = this
+    const login = authorization === null || this.#ids.get(address) === null ? {} : { authorization }
+    return this.#send(
+      address,
+      path,
+      { ...question, headers: { ...question.headers, ...login } },
+      timeoutMs,
+    )
+  }
+}
