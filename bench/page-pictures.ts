@@ -33,7 +33,8 @@ const end = atEnd(async () => {
 function use({ cport: port }: ServerProcess, first: number, writes: number, reads: number) {
   const keys = (count: number) => Array.from({ length: count }, (_, at) => `user:${first + at}`)
   const sets = keys(writes).map((key) => `set ${key} 0 0 ${VALUE.length} noreply\r\n${VALUE}\r\n`)
-  const requests = `${sets.join('')}get ${keys(reads).join(' ')}`
+  // The last question ends the answer also where the get fails.
+  const requests = `${sets.join('')}get ${keys(reads).join(' ')}\r\nget-servers`
   return ask(cluster.serversIo, { host: '127.0.0.1', port }, requests, 'server', WAIT_MS)
 }
 
@@ -41,7 +42,7 @@ async function load(): Promise<void> {
   for (let first = 0; !isOver; first = (first + 20) % KEYS) {
     await Promise.allSettled([
       delay(50),
-      ...stage.running.map((server) => use(server, first, 20, 60)),
+      ...cluster.servers.slice(0, 3).map((server) => use(server, first, 20, 60)),
     ])
   }
 }
@@ -66,6 +67,7 @@ try {
   await delay(20_000) // for the chart
   await page.getByLabel('Keys that begin with').fill('user:10')
   await page.getByRole('button', { name: 'Find' }).click()
+  await page.getByText(/^\d+ keys/).waitFor()
   await take(page, 'healthy', /^All is well/)
 
   await delay(12_000)

@@ -492,7 +492,7 @@ function strangeness(member: MemberOverview, { cluster, leader }: ClusterStatus)
  * The part of a member's note that is a problem. A learner's note begins with its normal state, and
  * keeps that for a moment after the learner has become a voter.
  */
-function conditionIn({ note }: MemberStatus): string {
+export function conditionIn({ note }: MemberStatus): string {
   return note?.replace(/^learner, [^;]*(; )?/, '') ?? ''
 }
 

@@ -3,7 +3,7 @@ import type { Preview } from '../../src/page/snapshot.ts'
 import { isMember, type Observation, overviewOf, shardsOf, votesOf } from '../overview.ts'
 import { describeMove } from '../reshard.ts'
 import { describeVotes } from '../status-screen.ts'
-import { movingIn } from './snapshot.ts'
+import { movingIn } from './verdict.ts'
 
 export type Change =
   | { readonly name: 'hand-over' | 'remove'; readonly server: string }

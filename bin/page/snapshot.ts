@@ -22,7 +22,7 @@ import {
 import { describeVotes, roleOf } from '../status-screen.ts'
 import { connectionsOf, diskOf, memoryOf } from './gauges.ts'
 import { reignsOf } from './reigns.ts'
-import { verdictOf } from './verdict.ts'
+import { movingIn, verdictOf } from './verdict.ts'
 
 /** Of all servers together. */
 const EVENTS_MAX = 300
@@ -83,9 +83,11 @@ function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: He
 }
 
 function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): ServerRow {
-  const { id, cip, cport, lag, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
+  const { id, cip, cport, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
   const syncUs = records.find((record) => record.id === id)?.syncUs ?? null
   const isSilent = isMember(member) && !observation.answering.has(id)
+  // A new leader that has never heard it takes its log for empty.
+  const lag = isSilent && member.lastIndex === 0 ? null : member.lag
   return {
     ...{ id, lag, isSilent },
     address: addressText({ host: cip, port: cport }),
@@ -103,11 +105,6 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): S
   }
 }
 
-/** How far the keys are from where they shall be; null if none move. */
-export function movingIn({ told }: Observation): string | null {
-  return [...told.values()].find(({ moving }) => moving)?.moving ?? null
-}
-
 function moveOf(shards: readonly ShardOverview[], { observation, records }: Heard): Move | null {
   const [plan] = records.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.number - a.number)
   const { firsts = [], isHeld = false } = plan ?? {}
@@ -119,9 +116,9 @@ function moveOf(shards: readonly ShardOverview[], { observation, records }: Hear
     }),
   )
   const text = movingIn(observation)
-  if (text !== null) return { text, isStopped: false, parts }
+  if (text !== null) return { text, isStopped: false, count: firsts.length, parts }
   return isHeld && parts.length > 0
-    ? { text: 'reshard goes on with it', isStopped: true, parts }
+    ? { text: 'to reshard again goes on with it', isStopped: true, count: firsts.length, parts }
     : null
 }
 

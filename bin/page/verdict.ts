@@ -8,6 +8,7 @@
 import type { Verdict } from '../../src/page/snapshot.ts'
 import type { Recent } from '../../src/protocol/recent.ts'
 import {
+  conditionIn,
   countText,
   isMember,
   LAG_SHOWN,
@@ -18,7 +19,6 @@ import {
   type Problem,
   type ShardOverview,
   shardsOf,
-  whyNoneMayStop,
 } from '../overview.ts'
 import { connectionsOf, memoryOf } from './gauges.ts'
 
@@ -61,10 +61,13 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
   const [outage] = outages.sort((a, b) => a.rank - b.rank)
   const findings = findingsOf(overview, observation, records)
   if (refusals.size > 0) findings.push({ what: 'Some requests have just failed', advice: null })
+  const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
   const worst = outage ?? findings[0]
   // A load balancer has no login. That is nothing wrong with the cluster, and the page asks for one.
   const problems = overview.problems.filter(({ text }) => !isAboutLogin(text))
-  const leaderless = shards.filter(({ leader }) => leader === null).map(({ shard }) => shard)
+  const leaderless = shards
+    .filter(({ leader, ranges }) => leader === null && ranges.length > 0)
+    .map(({ shard }) => shard)
   return {
     tone: outage ? 'down' : worst ? 'warn' : 'well',
     sentence:
@@ -72,8 +75,8 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
         ? `Shards ${listed(leaderless)} have no leader: reads and writes of their keys fail.`
         : outage
           ? `${outage.what}: ${outage.effect}.`
-          : `${worst?.what ?? 'All is well'}; reads and writes go on.`,
-    margin: marginOf(shards, observation),
+          : `${worst?.what ?? well}; reads and writes go on.`,
+    margin: marginOf(shards),
     advice: worst?.advice ?? null,
     details: [
       ...problems.map(({ text }) => text),
@@ -86,6 +89,11 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
 /** Whether servers gave no figures because the one who asked has no login. */
 export function wantsLogin({ silences }: Observation): boolean {
   return [...silences.values()].some(isAboutLogin)
+}
+
+/** How far the keys are from where they shall be; null if none move. */
+export function movingIn({ told }: Observation): string | null {
+  return [...told.values()].find(({ moving }) => moving)?.moving ?? null
 }
 
 function isAboutLogin(text: string): boolean {
@@ -115,7 +123,11 @@ function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): 
     }
   }
   const unsure = { rank: 2, effect: `reads and writes${keys} may fail` }
-  if (spare < 0 && missing.length > 0) {
+  if (voters.length === 0) {
+    const advice = 'If servers run, look at the page of one of them; if not, start them.'
+    return { ...unsure, what: `No voter${where} is known here`, advice }
+  }
+  if (spare < 0) {
     const count = voters.length - missing.length
     const what = `${count === 0 ? 'None' : `Only ${count}`} of ${voters.length} voters${where} ${count > 1 ? 'answer' : 'answers'}`
     const some = -spare < missing.length ? `at least ${-spare} of ` : ''
@@ -206,7 +218,7 @@ function nearLimits(member: MemberOverview, { samples }: Observation): Finding[]
   return findings
 }
 
-function marginOf(all: readonly Standing[], observation: Observation): string {
+function marginOf(all: readonly Standing[]): string {
   const shards = all.filter(({ ranges }) => ranges.length > 0)
   const tight = shards.filter(({ spare, leader }) => spare <= 0 || leader === null)
   if (tight.length > 0 || shards.length === 0) {
@@ -220,17 +232,17 @@ function marginOf(all: readonly Standing[], observation: Observation): string {
   const servers = `${spare === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
   const count = spare === 1 ? 'one' : spare
   // A voter that answers may still be unable to stand in: it is behind, damaged, or out of space.
-  const isUnwell = ({ note, lag }: MemberOverview) => note !== null || (lag ?? 0) >= LAG_SHOWN
+  const isUnwell = (voter: MemberOverview) =>
+    conditionIn(voter) !== '' || (voter.lag ?? 0) >= LAG_SHOWN
   if (
     shards.some(({ voters, missing }) =>
       voters.some((one) => !missing.includes(one) && isUnwell(one)),
     )
   ) {
-    const why = whyNoneMayStop(observation)
-    if (why !== null) return 'Stop no server now: not every voter is fit to stand in.'
+    return 'Stop no server now: not every voter is fit to stand in.'
   }
   const more = shards.some(({ missing }) => missing.length > 0) ? ' more' : ''
-  return `Any ${count}${more} ${servers} may fail now.`
+  return `The cluster can lose ${count}${more} ${servers} and go on.`
 }
 
 function startAgain(servers: readonly MemberOverview[], some = ''): string {

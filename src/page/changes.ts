@@ -57,7 +57,8 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     draw('confirm', TITLES[name] ?? name)
     draw('cancel', 'Cancel')
     confirm.className = name === 'remove' ? 'danger' : 'primary'
-    count.value = String(Math.min(Number(count.max), (watch.snapshot?.shards.length ?? 0) + 1))
+    const { shards = [], move } = watch.snapshot ?? {}
+    count.value = String(move?.count || Math.min(Number(count.max), shards.length + 1))
     show('count-field', name === 'reshard')
     show('confirm', true)
     dialog.showModal()

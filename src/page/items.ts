@@ -44,13 +44,17 @@ export async function readItem(asker: Asker, listed: string): Promise<Item | str
   const reply = await read(asker, path)
   if (reply.status !== 200) return sentence(messageOf(reply))
   const { headers, body: value, isLocal } = reply
-  const expires = headers.get('expires')
   return {
     ...{ path, value, isLocal },
     etag: headers.get('etag') ?? '',
     flags: headers.get('raftcached-flags') ?? '0',
-    expiresAtMs: expires === null ? null : Date.parse(expires),
+    expiresAtMs: expiryIn(headers),
   }
+}
+
+export function expiryIn(headers: Headers): number | null {
+  const expires = headers.get('expires')
+  return expires === null ? null : Date.parse(expires)
 }
 
 /** Stores the value only if the key still has that item's version. Flags and expiry stay. */

@@ -30,6 +30,8 @@ export class KeyEditor {
   #typed: Bytes | null = null
   #form: Form = 'text'
   #isSaving = false
+  /** Whether the outcome of a save since the last read is unknown. */
+  #isInDoubt = false
 
   constructor(sources: Sources, watch: Watch) {
     this.#sources = sources
@@ -53,6 +55,7 @@ export class KeyEditor {
   async open(key: Key): Promise<void> {
     this.#key = key
     this.#item = null
+    this.#isInDoubt = false
     draw('item-title', key.name)
     draw('outcome', 'Reading…')
     for (const id of ['item-body', 'save']) show(id, false)
@@ -124,7 +127,10 @@ export class KeyEditor {
     )
     this.#isSaving = false
     if (this.#key !== key) return
-    draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text)
+    const doubt =
+      outcome === 'never' && this.#isInDoubt && ' Of the save before it that is not known.'
+    if (outcome !== 'never') this.#isInDoubt = outcome === 'unknown'
+    draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text, doubt)
     if (!now) return
     this.#take(now)
     this.#showTheirs(outcome === 'done' ? null : now)

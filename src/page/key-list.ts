@@ -1,6 +1,6 @@
 /** Finds keys by their beginning, a page at a time. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { type Item, KEYS_PATH, LOCAL_NOTE, read } from './items.ts'
+import { expiryIn, type Item, KEYS_PATH, LOCAL_NOTE, read } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
@@ -19,6 +19,20 @@ interface Listed {
   readonly size: number
   readonly etag: string
   readonly expiresAtMs: number | null
+}
+
+async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
+  const path = KEYS_PATH + encodeURIComponent(key)
+  const { status, headers } = await sources.request(path, { method: 'HEAD' })
+  const etag = headers.get('etag')
+  if (status !== 200 || etag === null) return null
+  return {
+    key,
+    path,
+    etag,
+    size: Number(headers.get('content-length')),
+    expiresAtMs: expiryIn(headers),
+  }
 }
 
 export function setUpKeys(sources: Sources, watch: Watch): void {
@@ -51,6 +65,11 @@ export function setUpKeys(sources: Sources, watch: Watch): void {
     const own: typeof page = { prefix, keys: [], next: after }
     page = own
     draw('key-note', 'Searching…')
+    // Among millions of keys a search takes long to come to the one that was typed in full.
+    const exact = prefix === '' || after ? null : await lookUp(sources, prefix)
+    if (page !== own) return
+    if (exact) own.keys.push(exact)
+    drawKeys()
     let note = ''
     for (let left = REQUESTS_MAX; left > 0 && own.keys.length < PAGE_KEYS; left--) {
       const limit = String(PAGE_KEYS - own.keys.length)
@@ -62,7 +81,7 @@ export function setUpKeys(sources: Sources, watch: Watch): void {
         note = `Not read. ${sentence(messageOf(reply))}`
         break
       }
-      own.keys.push(...part.keys)
+      own.keys.push(...part.keys.filter(({ key }) => key !== exact?.key))
       own.next = part.next
       const rest = part.next === null ? '' : '; there may be more'
       note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`

@@ -17,7 +17,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
     draw('login-note', 'Asking a server…')
     watch.wake()
   })
-  byId('logout').addEventListener('click', () => location.reload())
+  byId('logout').addEventListener('click', () => location.replace(`//${sources.current}/`))
   return () => {
     const access = watch.state === 'login' ? undefined : watch.snapshot?.access
     const right = access?.right

@@ -33,11 +33,12 @@ export function messageOf(reply: Reply): string {
   return jsonOf<{ message?: string }>(reply)?.message ?? `the reply has status ${reply.status}`
 }
 
-/** Only a server's own refusal says that nothing has happened: an error of a proxy does not. */
+/** Only a refusal says that nothing has happened: an error of a proxy does not. */
 export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
   if (reply.status >= 200 && reply.status < 300) return 'done'
-  const { error = 'unknown' } = jsonOf<{ error?: string }>(reply) ?? {}
-  return error === 'unknown' ? 'unknown' : 'never'
+  if (reply.status >= 400 && reply.status < 500) return 'never'
+  const { error = '' } = jsonOf<{ error?: string }>(reply) ?? {}
+  return ['busy', 'noRoom', 'notStored'].includes(error) ? 'never' : 'unknown'
 }
 
 /** Why keys can't be changed; null if they can. */

@@ -11,8 +11,9 @@ const LABEL_SHARE = 0.05
 
 export function shardsMap({ shards, move }: Snapshot): Tree {
   const colour = (shard: number) => `shard-${shard % COLOURS}`
-  const piece = (range: Range, shard: number, y: number, height: number, text: string) => {
+  const piece = (range: Range, shard: number, y: number, height: number, word: string) => {
     const [x, width] = [range[0] / HASHES, shareOf([range])]
+    const text = width > 4 * LABEL_SHARE ? `${word} ${shard}` : `${shard}`
     return [
       tag('rect', { class: colour(shard), x: percent(x), width: percent(width), y, height, rx: 4 }),
       width > LABEL_SHARE &&
@@ -24,10 +25,8 @@ export function shardsMap({ shards, move }: Snapshot): Tree {
   const bar = tag(
     'svg',
     { class: 'map', height: parts.length > 0 ? 48 : 28, 'aria-hidden': 'true' },
-    shards.map(({ shard, ranges }) =>
-      ranges.map((range) => piece(range, shard, 0, 28, `${shard}`)),
-    ),
-    parts.map(({ range, to }) => piece(range, to, 28, 20, `to ${to}`)),
+    shards.map(({ shard, ranges }) => ranges.map((range) => piece(range, shard, 0, 28, 'shard'))),
+    parts.map(({ range, to }) => piece(range, to, 28, 20, 'to shard')),
   )
   const owners = shards.map(({ shard, ranges, items, leader }) => {
     const keys = items === null ? '' : `, ${counted(items, 'key')}`

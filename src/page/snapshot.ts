@@ -94,6 +94,8 @@ export interface Gauge {
 export interface Move {
   readonly text: string
   readonly isStopped: boolean
+  /** How many shards there shall be; 0 if no server has told. */
+  readonly count: number
   /** What still has to move. */
   readonly parts: readonly { readonly range: Range; readonly from: number; readonly to: number }[]
 }

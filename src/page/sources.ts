@@ -12,6 +12,8 @@ const LOOK_MS = 5_000
 const REQUEST_MS = 30_000
 /** So many are asked in one look. */
 const TRIES_MAX = 3
+/** Of answers: the page goes where it gets a better one. */
+const WORTH = { nothing: 0, noFigures: 1, login: 2, outage: 3, enough: 4 } as const
 
 export interface Question {
   readonly method?: string
@@ -54,15 +56,17 @@ export class Sources {
   /** @returns null if none of those that were asked answers; the next look asks others. */
   async look(isAll: boolean): Promise<Look> {
     let best = await this.#lookAt(this.#current, isAll)
+    if (best === 'login') return best
     const others = this.addresses.filter((address) => address !== this.#current)
     // One that sees an outage may itself be cut off, so it gets a second opinion.
-    const tries = Math.min(others.length, this.#worthOf(best) < 2 ? TRIES_MAX - 1 : 1)
-    for (let left = tries; left > 0 && this.#worthOf(best) < 3; left--) {
+    const tries = Math.min(others.length, this.#worthOf(best) < WORTH.outage ? TRIES_MAX - 1 : 1)
+    for (let left = tries; left > 0 && this.#worthOf(best) < WORTH.enough; left--) {
       const address = others[this.#turn++ % others.length] ?? ''
       const other = await this.#lookAt(address, isAll)
       if (this.#worthOf(other) <= this.#worthOf(best)) continue
       best = other
       this.#current = address
+      if (best === 'login') break
     }
     return best
   }
@@ -86,12 +90,12 @@ export class Sources {
     return NO_SERVER
   }
 
-  /** From 0, no answer, to 3, where no other need be asked. */
   #worthOf(look: Look): number {
-    if (look === null) return 0
-    if (look === 'login') return 3
-    if (look.access.right === 'login') return this.authorization === null ? 3 : 1
-    return look.verdict.tone === 'down' ? 2 : 3
+    if (look === null) return WORTH.nothing
+    if (look === 'login') return WORTH.login
+    if (look.access.right === 'login')
+      return this.authorization === null ? WORTH.enough : WORTH.noFigures
+    return look.verdict.tone === 'down' ? WORTH.outage : WORTH.enough
   }
 
   async #lookAt(address: string, isAll: boolean): Promise<Look> {

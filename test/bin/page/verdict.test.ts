@@ -1,0 +1,129 @@
+/** The sentence of the web page, and what it says of changes before they are made. */
+import { expect, test } from 'vitest'
+import type { Observation } from '../../../bin/overview.ts'
+import { previewOf } from '../../../bin/page/previews.ts'
+import { verdictOf } from '../../../bin/page/verdict.ts'
+import type { ClusterStatus } from '../../../src/protocol/status.ts'
+import { member, observation, sample, status } from '../sightings.ts'
+
+const id = (at: number) => `0000000${at}`
+const DEAD = { alive: false }
+
+/** All answer that are taken for alive. */
+function seen(told: Partial<ClusterStatus> = {}, differs: Partial<Observation> = {}): Observation {
+  const own = status(told)
+  const answering = new Set(own.members.filter(({ alive }) => alive).map((one) => one.id))
+  return observation({ status: own, answering, ...differs })
+}
+
+const third = (differs: Parameters<typeof member>[1]) =>
+  seen({ members: [member(1), member(2), member(3, differs)] })
+const answering = (...ats: number[]) => seen({}, { answering: new Set(ats.map(id)) })
+const telling = (stats: Record<string, number>, ...ats: number[]) =>
+  seen({}, { samples: new Map(ats.map((at) => [id(at), sample(0, stats)])) })
+const shard = (index: number, leader: string | null, ats: number[]) => {
+  return {
+    shard: index,
+    group: 'c1',
+    leader,
+    whyNoLeader: null,
+    membership: null,
+    members: ats.map(id),
+  }
+}
+
+const GO_ON = 'reads and writes go on.'
+const ONE = 'The cluster can lose one server and go on.'
+const NONE = 'No other server may fail now.'
+const UNFIT = 'Stop no server now: not every voter is fit to stand in.'
+
+test.each([
+  [`well: All is well; ${GO_ON} ${ONE}`, seen()],
+  [
+    `well: All is well; ${GO_ON} No server may fail now.`,
+    seen({ members: [member(1), member(2)] }),
+  ],
+  [`warn: Server 00000003 does not answer; ${GO_ON} ${NONE}`, third(DEAD)],
+  // The others still take it for alive.
+  [`warn: Server 00000002 does not answer; ${GO_ON} ${NONE}`, answering(1, 3)],
+  [`down: The leader does not answer: reads and writes may fail. ${NONE}`, answering(2, 3)],
+  [`down: Only 1 of 3 voters answers: reads and writes may fail. ${NONE}`, answering(1)],
+  ['down: No server leads: reads and writes fail. No server may fail now.', seen({ leader: null })],
+  [
+    'down: There is no cluster yet: reads and writes fail.',
+    seen({ cluster: null, leader: null, members: [] }),
+  ],
+  [
+    'down: There is only one voter: reads go on, writes are refused.',
+    seen({ members: [member(1)] }),
+  ],
+  [
+    'can lose one more server',
+    seen({ members: [1, 2, 3, 4, 5].map((at) => member(at, { alive: at < 5 })) }),
+  ],
+  [
+    `warn: Server 00000003 has a slow disk; ${GO_ON} ${UNFIT}`,
+    third({ note: 'slow disk: writes late for 2.0 s' }),
+  ],
+  [`warn: Server 00000003 is far behind; ${GO_ON} ${UNFIT}`, third({ lastIndex: 0 })],
+  [
+    'warn: Server 00000002 is near its memory limit',
+    telling({ bytes: 95, limit_maxbytes: 100 }, 2),
+  ],
+  [
+    'warn: Server 00000002 is near its limit of connections',
+    telling({ curr_connections: 9, max_connections: 10 }, 2),
+  ],
+  ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
+  [
+    'down: Too few servers have disk space: reads go on, writes are refused.',
+    telling({ disk_free: 5, disk_kept_free: 10 }, 2, 3),
+  ],
+  [
+    'down: Only 1 of 3 voters of shard 1 answers: reads and writes of its keys fail. No other server of shard 1 may',
+    seen({
+      members: [1, 2, 3, 4, 5, 6].map((at) => member(at, { alive: at < 5 })),
+      shards: [shard(0, id(1), [1, 2, 3]), shard(1, null, [4, 5, 6])],
+    }),
+  ],
+])('%s', (expected, heard) => {
+  const { tone, sentence, margin } = verdictOf(heard, [])
+  expect(`${tone}: ${sentence} ${margin}`).toContain(expected)
+})
+
+test('what only the records of servers tell', () => {
+  const said = (refusals: string[], silentBalancers: string[] = []) =>
+    verdictOf(seen(), [{ refusals, silentBalancers }]).sentence
+  expect(said(['memory'])).toBe('Memory is full: reads go on, writes that need room are refused.')
+  expect(said(['no_leader'])).toBe(`Some requests have just failed; ${GO_ON}`)
+  expect(said([], ['lb:5001'])).toBe(`A load balancer does not answer; ${GO_ON}`)
+})
+
+test('a removal: who takes its place, or why nobody can', () => {
+  const removing = (at: number, ...members: ClusterStatus['members']) => {
+    const { effects, obstacle } = previewOf(
+      { name: 'remove', server: id(at) },
+      seen({ members: [member(1), member(2), ...members] }),
+    )
+    return obstacle ?? effects.join(' ')
+  }
+  expect(removing(1, member(3), member(4, { voter: false }))).toMatch(
+    /hands over first.*gets a vote in its place.*3 voters, 1 may fail/,
+  )
+  expect(removing(2, member(3), member(4, DEAD))).toContain(
+    '3 voters, of them 2 answer, none may fail',
+  )
+  expect(removing(3, member(3, DEAD))).toContain('would leave 2 voters')
+  expect(removing(2, member(3), member(4, DEAD), member(5, DEAD))).toContain('no live majority')
+  expect(removing(9)).toBe('Server 00000009 is no member.')
+})
+
+test('other changes that there is nothing to do for', () => {
+  expect(previewOf({ name: 'hand-over', server: id(2) }, seen()).obstacle).toContain(
+    'does not lead',
+  )
+  expect(previewOf({ name: 'stop-move' }, seen()).obstacle).toBe('No keys move.')
+  expect(previewOf({ name: 'reshard', count: 1 }, seen({ leader: null })).obstacle).toContain(
+    'needs a leader',
+  )
+})

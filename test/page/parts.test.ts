@@ -1,0 +1,158 @@
+/** The parts of the page that decide, without a browser. */
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import { merged } from '../../src/page/history.ts'
+import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../src/page/replies.ts'
+import type { Snapshot } from '../../src/page/snapshot.ts'
+import { Sources } from '../../src/page/sources.ts'
+import { bytesOf, SHOWN_BYTES_MAX, shownAs } from '../../src/page/values.ts'
+
+const WELL: Snapshot = {
+  ...{
+    atMs: 0,
+    cluster: 'c1',
+    from: 'a',
+    addresses: [],
+    shards: [],
+    move: null,
+    requests: [],
+    events: [],
+  },
+  access: { right: 'admin', prefix: '' },
+  verdict: { tone: 'well', sentence: '', margin: '', advice: null, details: [] },
+}
+const DOWN = { verdict: { ...WELL.verdict, tone: 'down' } } as const
+
+const bytes = (text: string) => new Uint8Array(Buffer.from(text))
+const reply = (status: number, body: unknown): Reply => ({
+  ...NO_REPLY,
+  status,
+  body: bytes(JSON.stringify(body)),
+})
+
+describe('whom the page asks', () => {
+  /** Of the servers a to e these answer, with a snapshot or a status. */
+  function among(answers: Record<string, Partial<Snapshot> | number>) {
+    const asked: string[] = []
+    const sources = new Sources('a', [...'abcde'], async (address, _, { method }) => {
+      asked.push(method ? `${method} ${address}` : address)
+      const answer = answers[address] ?? 0
+      return typeof answer === 'number'
+        ? reply(answer, {})
+        : reply(200, { ...WELL, from: address, ...answer })
+    })
+    const look = async () => {
+      await sources.look(false)
+      return asked.splice(0).join('')
+    }
+    return { sources, asked, look, answers }
+  }
+
+  test('a few at a time, past older ones, and then only the one that answers', async () => {
+    const { look } = among({ b: 404, e: {} })
+    expect([await look(), await look(), await look()]).toEqual(['abc', 'ade', 'e'])
+  })
+
+  test('one that sees an outage is left only for one that sees none', async () => {
+    const { look } = among({ a: DOWN, b: DOWN, c: 401, d: {} })
+    expect([await look(), await look(), await look(), await look()]).toEqual([
+      'ab',
+      'ac',
+      'ad',
+      'd',
+    ])
+  })
+
+  test('never a server of another cluster', async () => {
+    const { sources, look, answers } = among({ a: {}, b: { cluster: 'c2' } })
+    await look()
+    answers.a = 0
+    expect(await sources.look(false)).toBeNull()
+    expect(await sources.request('/', { method: 'PUT' })).toBe(NO_SERVER)
+  })
+
+  test('a change is sent once: not to a load balancer, a dead server, or one that it removes', async () => {
+    const { sources, look, asked } = among({ a: { from: null }, c: {}, d: {}, e: {} })
+    await look()
+    await sources.request('/', { method: 'POST' }, 'c')
+    expect(asked).toEqual(['b', 'c', 'd', 'POST d'])
+  })
+})
+
+test('only a refusal of a server means that nothing was stored', () => {
+  const replies = [
+    reply(204, ''),
+    reply(503, { error: 'notStored' }),
+    reply(403, { error: 'denied' }),
+    reply(504, { error: 'unknown' }),
+    reply(503, 'of a proxy'),
+    reply(502, { error: 'Bad Gateway' }),
+    NO_REPLY,
+  ]
+  expect(replies.map(outcomeOf).join(' ')).toBe('done never never unknown unknown unknown unknown')
+})
+
+describe('history', () => {
+  const at = (atS: number, reads = 1): Snapshot => ({
+    ...WELL,
+    atMs: 1_000 * atS,
+    requests: [[atS, reads, 0, 0]],
+    events: [{ atMs: atS, number: atS, server: 'a', address: '', level: 'info', text: '' }],
+  })
+
+  test('has the newest of all, within bounds', () => {
+    let all = at(0)
+    for (let atS = 1; atS <= 1_100; atS++) all = merged(all, at(atS), 1_000)
+    expect([
+      all.requests.length,
+      all.requests[0]?.[0],
+      all.events.length,
+      all.events[0]?.number,
+    ]).toEqual([900, 201, 1_000, 101])
+  })
+
+  test('keeps the requests of a server that has died, and no event twice', () => {
+    expect(merged(at(5, 30), at(5, 20), 0)).toEqual(at(5, 30))
+  })
+
+  test('lays no seconds of different clocks over each other', () => {
+    expect(merged(at(500), at(5), 1_000).requests).toEqual(at(5).requests)
+  })
+})
+
+describe('values', () => {
+  test('what may be edited comes back from a text field byte for byte', () => {
+    const texts = fc.string({ unit: fc.constantFrom('\ufeff', '\r', '\n', 'a', '☃', '\0') })
+    const values = fc.oneof(
+      fc.uint8Array().map((value) => new Uint8Array(value)),
+      texts.map(bytes),
+    )
+    const property = fc.property(
+      values,
+      fc.constantFrom('text' as const, 'bytes' as const),
+      (value, form) => {
+        const { text, whyFixed } = shownAs(form, value)
+        if (form === 'bytes' || whyFixed === null)
+          expect(bytesOf(form, text.replace(/\r\n?/g, '\n'))).toEqual(value)
+      },
+    )
+    fc.assert(property, { numRuns: 1_000 })
+  })
+
+  test('JSON is indented as usual', () => {
+    fc.assert(
+      fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
+        expect(shownAs('json', bytes(JSON.stringify(value))).text).toBe(
+          JSON.stringify(value, null, 2),
+        )
+      }),
+    )
+  })
+
+  test('half a byte is no value, and a part of a long one is not edited', () => {
+    expect(['0', '0 a', 'zz'].map((text) => bytesOf('bytes', text))).toEqual([null, null, null])
+    expect(shownAs('bytes', new Uint8Array(SHOWN_BYTES_MAX + 1)).whyFixed).toContain(
+      'first 256 KiB',
+    )
+  })
+})
