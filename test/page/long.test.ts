@@ -98,5 +98,7 @@ describe.runIf(process.env.LONG)('a page that stays open', { timeout: 900_000 },
     await expectText(page, 'h1').toMatch(
       /^None of 2 voters of shard \d answers: reads and writes of its keys fail/,
     )
+    await Promise.all(Array.from({ length: 20 }, (_, at) => stage.ask(`/v1/keys/0:${at}`)))
+    await expectText(page, '#requests .sum').toMatch(/^[1-9]\d* error/)
   })
 })

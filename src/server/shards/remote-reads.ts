@@ -167,17 +167,21 @@ export class RemoteReads {
     this.#new = [...again, ...this.#new].filter((read) => this.#open.has(read))
   }
 
-  /** Fails reads whose time is over, because of `why`; asks again where an answer seems lost. */
-  expire(nowMs: number, why: string): void {
+  /**
+   * Fails reads whose time is over, because of `why`; asks again where an answer seems lost.
+   * @returns how many have failed.
+   */
+  expire(nowMs: number, why: string): number {
     if (nowMs >= this.#askAgainMs) this.#askAgain()
     const late: RemoteRead[] = []
     for (const read of this.#open) {
       if (read.deadlineMs > nowMs) break
       late.push(read)
     }
-    if (late.length === 0) return
+    if (late.length === 0) return 0
     this.#new = this.#new.filter(({ deadlineMs }) => deadlineMs > nowMs)
     for (const read of late) this.#end(read, why)
+    return late.length
   }
 
   /** When an answer seems lost. */

@@ -199,10 +199,11 @@ export class RemoteShard {
     const nowMs = this.#nowMs
     this.#writes.expire(nowMs)
     const { requestTimeoutMs, shard } = this.#options
-    this.#reads.expire(
+    const failedCount = this.#reads.expire(
       nowMs,
       `shard ${shard} did not confirm the read within ${requestTimeoutMs} ms`,
     )
+    this.#options.tally.refuse('no_leader', failedCount)
     this.send(nowMs)
     this.#options.flush()
     this.#options.onSettled()
