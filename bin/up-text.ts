@@ -59,15 +59,27 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
   return lines.join('')
 }
 
-/** @param pagePort Where the web page is; null if there is none. */
+/** The flags with which a command of this machine speaks TLS to the cluster. */
+function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
+  if (tlsCert === undefined) return ''
+  const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) => quoted(resolve(path)))
+  return ` --tls-ca ${ca}${tlsCa === undefined ? '' : ` --tls-cert ${cert} --tls-key ${key}`}`
+}
+
+/**
+ * @param mayLogIn Whether the auth file has the password of its first user, if there is one.
+ * @param pagePort Where the web page is; null if there is none.
+ */
 export function examples(
   options: UpOptions,
   isOnTerminal: boolean,
+  mayLogIn = true,
   pagePort: number | null = null,
 ): string {
   const { data, cip, cport, lbcport, authFile } = options
   const host = hereOf(cip)
-  const login = authFile === undefined ? '' : ` --auth-file ${quoted(resolve(authFile))}`
+  const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
+  const login = `${authFile === undefined ? '' : ` --auth-file ${file}`}${tlsFlags(options)}`
   const flags = [
     ...(host === '127.0.0.1' ? [] : [` --lbip ${host}`]),
     ...(lbcport === 5002 ? [] : [` --lbport ${lbcport}`]),
@@ -76,16 +88,18 @@ export function examples(
   const [client, store] = [commandLineOf('client'), commandLineOf('store')]
   const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
+  const scheme = options.tlsCert === undefined ? 'http' : 'https'
   const logs = `The log of each is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
   return [
     ...(pagePort === null
       ? []
-      : [`Its web page: http://${addressText({ host, port: pagePort })}/`, '']),
+      : [`Its web page: ${scheme}://${addressText({ host, port: pagePort })}/`, '']),
     isOnTerminal ? 'Try, in another terminal:' : 'Try:',
     `  ${client} set greeting hello${flags}`,
     `  ${client} get greeting${flags}`,
     ...status,
     ...(login ? [] : [plain]),
+    ...(mayLogIn ? [] : ['LOGIN is a file with a line user:password.']),
     '',
     ...(isOnTerminal ? [logs] : []),
     ...elsewhere(options),

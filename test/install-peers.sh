@@ -14,6 +14,7 @@ packages="
   libspymemcached-java
   memcached
   netcat-openbsd
+  openssl
   php-cli
   php-memcached
   php-symfony-cache
@@ -26,6 +27,7 @@ packages="
   ruby
   ruby-dalli
   systemd
+  tcpdump
   zsh
 "
 if dpkg -s $packages >/dev/null 2>&1; then

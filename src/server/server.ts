@@ -4,6 +4,7 @@
  * It opens its client port at once. Clients stay connected when it moves to another shard, where it is a new
  * server under another id.
  */
+import { Gate } from '../guards/gate.ts'
 import type { Lock } from '../io/io.ts'
 import type { Report } from '../protocol/balancer.ts'
 import { ClientGateway } from './clients/client-gateway.ts'
@@ -26,6 +27,7 @@ export class Server {
   readonly #options: ServerOptions
   readonly #lock: Lock
   readonly #gateway: ClientGateway
+  readonly #gate: Gate
   readonly #clients: Clients
   #seat: Seat
   #httpPort = 0
@@ -40,7 +42,9 @@ export class Server {
     this.#lock = lock
     const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
+    this.#gate = new Gate(io, options.logger, options.keys)
     this.#gateway = new ClientGateway({
+      gate: this.#gate,
       io,
       logger: options.logger,
       version: options.version ?? null,
@@ -60,7 +64,7 @@ export class Server {
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
-    this.#clients = new Clients({ io, address, socket, ...limits }, this.#gateway)
+    this.#clients = new Clients({ io, address, socket, tls: options.tls, ...limits }, this.#gateway)
     this.#seat = this.#seatFor(found)
   }
 
@@ -94,6 +98,7 @@ export class Server {
   #seatFor(found: Found, joins?: number, before: SeatOptions['before'] = null): Seat {
     const options = {
       ...this.#options,
+      gate: this.#gate,
       gateway: this.#gateway,
       clients: this.#clients,
       httpPort: () => this.#httpPort,

@@ -35,12 +35,14 @@ import {
   withRoom,
 } from './hardware.ts'
 import { Host } from './host.ts'
+import { Keyring } from './keyring.ts'
 import { Lifetimes } from './lifetimes.ts'
 import { byKey, findViolation, type HistoryEntry, UndecidedError } from './linearizability.ts'
 import { SimNetwork } from './network.ts'
 import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
+import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
 import type { Mix } from './workload.ts'
 import { World } from './world.ts'
@@ -49,11 +51,15 @@ const FAULTS_MS = 60_000
 /** Mostly three, as in most places; more cost more time and find little more. */
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
 /** Every so many seeds has shards, so many at most. */
-const SHARDS_EVERY = 4
+export const SHARDS_EVERY = 4
 const SHARDS = [2, 2, 3, 4]
+/** Every so many seeds has a cluster key. */
+const KEY_EVERY = 3
 /** Within so long after the faults everything must work. */
 const HEAL_MS = 30_000
 const CONVERGE_MS = 5_000
+/** No piece is on its way for longer then, with the starts and elections that it has to wait for. */
+const PIECE_MS = 15_000
 /** On bad hardware nobody else comes to lead for so long. */
 const STEADY_MS = 10_000
 /** A probe that has no answer by then asks again. */
@@ -85,6 +91,8 @@ export interface SimulationResult {
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly stats: ClientStats
   readonly serverCount: number
+  /** How many pieces have moved from one shard to another. */
+  readonly pieceCount: number
   readonly eventCount: number
   /** At how many of the events a lease held. */
   readonly leaseCount: number
@@ -95,8 +103,12 @@ export async function simulate(
   seed: number,
   onTrace: ((line: string) => void) | null = null,
 ): Promise<SimulationResult> {
-  const simulation = new Simulation(seed, onTrace)
-  return simulation.run()
+  return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
+}
+
+/** Three of four seeds with shards are those of shards/moving-run.ts. */
+export function isMovingRun(seed: number): boolean {
+  return seed % SHARDS_EVERY === 0 && (seed / SHARDS_EVERY) % 4 !== 1
 }
 
 class Simulation {
@@ -138,6 +150,7 @@ class Simulation {
     world.onTrace = onTrace
     this.#world = world
     this.#network = new SimNetwork(world)
+    if (seed % KEY_EVERY === 0) new Keyring(world, this.#network, world.chance(0.6))
     const shardCount = seed % SHARDS_EVERY === 0 ? world.pick(SHARDS) : 1
     const isDivided = shardCount > 1
     const serverCount = isDivided
@@ -250,10 +263,13 @@ class Simulation {
       this.#takeCopies()
       this.#couriers.check()
       this.#check()
+      votes.checkPending()
       turns.check()
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
+      const { senseless } = this.#network
+      if (senseless) fail('no sound member is taken for a broken one', senseless)
       if (overrun) fail('the disk reserve is never used up', overrun.host.name)
       if (this.#unexpected) fail('no process ends by itself', this.#unexpected)
     }
@@ -277,6 +293,7 @@ class Simulation {
       faults: this.#faults.counts,
       stats: this.#stats,
       serverCount: this.#servers.length,
+      pieceCount: this.#ownership.takenCount,
       eventCount: this.#world.eventCount,
       leaseCount: this.#checkers.reduce((sum, { leaseCount }) => sum + leaseCount, 0),
       simulatedMs: this.#world.nowMs,
@@ -299,11 +316,13 @@ class Simulation {
     if (this.#filler) this.#filler.isStopped = true
     this.#lifetimes.isStopped = true
     this.#couriers.isStopped = true
+    if (this.#network.keyring) this.#network.keyring.isStopped = true
     if (this.#program) this.#program.isStopped = true
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
     world.trace('!', () => 'faults stop')
     for (const { host } of this.#servers) equip(host, this.#network, withRoom(this.#hardware))
+    this.#checkWaits()
     await this.#heal()
     for (const client of this.#clients) client.isStopped = true
     this.#checkHistory()
@@ -314,11 +333,15 @@ class Simulation {
 
   /** Each group has checkers of its own. */
   #check(): void {
-    for (const { group, node } of this.#servers) {
-      if (!node || this.#checkers.some((each) => each.group === group)) continue
-      this.#checkers.push(new Checkers(this.#servers, group, this.#ownership))
+    for (const each of this.#checkers) each.checkPending()
+    for (const server of this.#servers) {
+      const { group, node } = server
+      if (!node) continue
+      const known = this.#checkers.find((each) => each.group === group)
+      const checkers = known ?? new Checkers(this.#servers, group, this.#ownership)
+      if (!known) this.#checkers.push(checkers)
+      checkers.check(server, node)
     }
-    for (const each of this.#checkers) each.check()
   }
 
   /** A copy that takes part is that server from now on; the original may live on for a while. */
@@ -355,6 +378,11 @@ class Simulation {
   }
 
   // ---------------------------------------------------------------- phase two
+
+  #checkWaits(): void {
+    this.#ownership.checkWaits(this.#world.nowMs, PIECE_MS + this.#hardware.moreHealMs)
+    this.#world.after(100, () => this.#checkWaits())
+  }
 
   async #heal(): Promise<void> {
     const world = this.#world

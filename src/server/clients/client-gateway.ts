@@ -2,6 +2,7 @@
  * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
+import type { Gate } from '../../guards/gate.ts'
 import type { Users } from '../../guards/users.ts'
 import type { Address, Io, SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -26,6 +27,7 @@ import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-repl
 export interface ClientGatewayOptions {
   readonly io: Io
   readonly logger: Logger
+  readonly gate: Gate
   /** This program's version, which `stats` shows. */
   readonly version: string | null
   /** Where clients connect. */
@@ -265,10 +267,9 @@ export class ClientGateway implements ClientStore {
     const { node } = this
     if (!node) return { isDone: false, why: this.#options.whyNoNode() }
     const { shards } = this
-    const states = shards?.states ?? [node.machine.config.shard ?? null]
     const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
-    return divide({ node, group, liveCount, states }, wanted)
+    return divide({ node, group, liveCount, shards: shards?.gossip.views ?? [] }, wanted)
   }
 
   setVerbosity(level: number): void {
@@ -292,6 +293,10 @@ export class ClientGateway implements ClientStore {
 
   get needsAuth(): boolean {
     return this.#options.users !== undefined
+  }
+
+  get gate(): Gate {
+    return this.#options.gate
   }
 
   get users(): Users | null {
@@ -337,8 +342,8 @@ export class ClientGateway implements ClientStore {
   }
 
   answer(question: 'get-servers' | 'status'): string {
-    const line = question === 'status' ? JSON.stringify(this.#status()) : this.#leaderLine()
-    return `${line}\r\nend\r\n`
+    if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
+    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status })}\r\nend\r\n`
   }
 
   remove(server: string, isInsisted = false): string {

@@ -190,6 +190,9 @@ export interface PullResp {
   readonly last: string | null
   /** The number of the newest `flush_all` that was carried out there. */
   readonly flush: number
+  /** That of a delayed one that is pending there, or 0; and how long it is until then. */
+  readonly nextFlush: number
+  readonly nextFlushMs: number
   /** The highest place that any command there can have had. */
   readonly place: number
   readonly lines: Buffer
@@ -276,6 +279,8 @@ export interface ShardNews {
 /** From a leader to a server that was removed on purpose, and now has to stop. */
 export interface Leave {
   readonly type: 'leave'
+  /** In which the sender leads; earlier versions do not say. */
+  readonly term?: number
   readonly from: ServerId
   readonly to: ServerId
 }
