@@ -14,35 +14,36 @@ export interface Witness {
   readonly reigns: readonly SeenReign[]
 }
 
-/** @param leader Who leads now. */
-export function reignsOf(witnesses: readonly Witness[], leader: string | null): Reign[] {
+/** @param present Who leads now. */
+export function reignsOf(witnesses: readonly Witness[], present: string | null): Reign[] {
   const sightings = witnesses.flatMap(({ id, atMs, reigns }) =>
     reigns.map((reign, at) => ({ ...reign, id, atMs, before: reigns[at - 1] })),
   )
   const terms = [...new Set(sightings.map(({ term }) => term))].sort((a, b) => a - b)
   const all = terms.map((term, at) => {
     const seen = sightings.filter((each) => each.term === term)
-    const gaps = seen.flatMap(({ id, leader, firstMsAgo, before }) => {
+    const leader = seen[0]?.leader ?? ''
+    const gaps = seen.flatMap(({ id, firstMsAgo, before }) => {
       if (!before || before.term !== terms[at - 1]) return []
-      return [
-        { ms: before.lastMsAgo - firstMsAgo, isLeader: id === leader || id === before.leader },
-      ]
+      return [{ id, ms: Math.max(0, before.lastMsAgo - firstMsAgo), hasLed: id === before.leader }]
     })
-    // The two leaders know best: a follower that was held up reads old and new messages at once.
-    const best = gaps.some(({ isLeader }) => isLeader)
-      ? gaps.filter(({ isLeader }) => isLeader)
-      : gaps
+    // Only the new leader was surely there. The old one has a later last word, if it handed over.
+    const isSure = gaps.some(({ id }) => id === leader)
+    const [gap] = gaps
+      .filter(({ id, hasLed }) => !isSure || id === leader || hasLed)
+      .sort((a, b) => a.ms - b.ms)
     return {
       term,
-      leader: seen[0]?.leader ?? '',
+      leader,
       fromMs: Math.min(...seen.map(({ atMs, firstMsAgo }) => atMs - firstMsAgo)),
       untilMs: Math.max(...seen.map(({ atMs, lastMsAgo }) => atMs - lastMsAgo)),
-      gapMs: best.length === 0 ? null : Math.max(0, Math.min(...best.map(({ ms }) => ms))),
+      gapMs: gap?.ms ?? null,
+      ...(gap && !isSure ? { seenBy: gap.id } : {}),
     }
   })
   const ended = all.map((reign, at): Reign => {
     const next = all[at + 1]
-    if (!next) return reign.leader === leader ? { ...reign, untilMs: null } : reign
+    if (!next) return reign.leader === present ? { ...reign, untilMs: null } : reign
     return { ...reign, untilMs: Math.min(reign.untilMs, next.fromMs - (next.gapMs ?? 0)) }
   })
   return ended.slice(-REIGNS_MAX)

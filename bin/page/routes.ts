@@ -82,15 +82,15 @@ export function pageRoutes(
         records,
         ownEvents: teller.ownEvents(isAll),
       }
-      return { snapshot: snapshotOf(heard), isLoginWanted: wantsLogin(observation) }
+      return { snapshot: snapshotOf(heard), observation }
     }
     return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
   }
   const [all, news] = [sharing(true), sharing(false)]
   const handle = async (call: Call) => {
     try {
-      const { snapshot, isLoginWanted } = await (call.query.has('history') ? all : news)(call)
-      const access = accessOf(call, isLoginWanted)
+      const { snapshot, observation } = await (call.query.has('history') ? all : news)(call)
+      const access = accessOf(call, observation)
       const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses() }
       replyPacked(call, 'application/json', JSON.stringify(whole))
     } catch (error) {
@@ -103,9 +103,10 @@ export function pageRoutes(
   ]
 }
 
-function accessOf({ user }: Call, isLoginWanted: boolean): Access {
+function accessOf({ user }: Call, observation: Observation): Access {
   if (user) return { right: user.right, prefix: textOf(user.prefix) }
-  return { right: isLoginWanted ? 'login' : 'noUsers', prefix: '' }
+  if (wantsLogin(observation)) return { right: 'login', prefix: '' }
+  return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }
 }
 
 /** Asks the servers that have just answered. One that has gone since, or is older, is left out. */

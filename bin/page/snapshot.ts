@@ -22,7 +22,7 @@ import {
 import { describeVotes, roleOf } from '../status-screen.ts'
 import { connectionsOf, diskOf, memoryOf } from './gauges.ts'
 import { reignsOf } from './reigns.ts'
-import { movingIn, verdictOf } from './verdict.ts'
+import { lagOf, movingIn, verdictOf } from './verdict.ts'
 
 /** Of all servers together. */
 const EVENTS_MAX = 300
@@ -86,15 +86,15 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): S
   const { id, cip, cport, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
   const syncUs = records.find((record) => record.id === id)?.syncUs ?? null
   const isSilent = isMember(member) && !observation.answering.has(id)
-  // A new leader that has never heard it takes its log for empty.
-  const lag = isSilent && member.lastIndex === 0 ? null : member.lag
+  const heardMsAgo = isSilent ? lastHeardMsAgo : 0
+  const lag = lagOf(member, observation)
   return {
     ...{ id, lag, isSilent },
     address: addressText({ host: cip, port: cport }),
     role: isSilent && member.alive !== false ? 'silent' : roleOf(member).text,
     isMember: isMember(member),
     startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
-    heardMs: lastHeardMsAgo === null ? null : atMs - lastHeardMsAgo,
+    heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,
     isBehind: lag !== null && lag >= LAG_SHOWN,
     syncMs: syncUs === null ? null : syncUs / 1_000,
     memory: memoryOf(member),

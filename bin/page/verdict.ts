@@ -61,7 +61,6 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
   const [outage] = outages.sort((a, b) => a.rank - b.rank)
   const findings = findingsOf(overview, observation, records)
   if (refusals.size > 0) findings.push({ what: 'Some requests have just failed', advice: null })
-  const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
   const worst = outage ?? findings[0]
   // A load balancer has no login. That is nothing wrong with the cluster, and the page asks for one.
   const problems = overview.problems.filter(({ text }) => !isAboutLogin(text))
@@ -75,8 +74,8 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
         ? `Shards ${listed(leaderless)} have no leader: reads and writes of their keys fail.`
         : outage
           ? `${outage.what}: ${outage.effect}.`
-          : `${worst?.what ?? well}; reads and writes go on.`,
-    margin: marginOf(shards),
+          : goingOn(worst?.what, observation),
+    margin: marginOf(shards, observation),
     advice: worst?.advice ?? null,
     details: [
       ...problems.map(({ text }) => text),
@@ -94,6 +93,18 @@ export function wantsLogin({ silences }: Observation): boolean {
 /** How far the keys are from where they shall be; null if none move. */
 export function movingIn({ told }: Observation): string | null {
   return [...told.values()].find(({ moving }) => moving)?.moving ?? null
+}
+
+/**
+ * Not known without a login, as load balancers hear followers only once a second; nor of a silent
+ * server that a new leader has never heard, and whose log it takes for empty.
+ */
+export function lagOf(
+  { id, lag, lastIndex }: MemberOverview,
+  observation: Observation,
+): number | null {
+  const isUnheard = lastIndex === 0 && !observation.answering.has(id)
+  return isUnheard || wantsLogin(observation) ? null : lag
 }
 
 function isAboutLogin(text: string): boolean {
@@ -148,6 +159,15 @@ function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): 
   return { ...refused, what: `Too few servers${where} have disk space`, advice: MORE_DISK }
 }
 
+/** The sentence where no outage is known. */
+function goingOn(what: string | undefined, observation: Observation): string {
+  // Memory may be full, for example, which a load balancer can't see.
+  if (wantsLogin(observation))
+    return `${what ?? 'All servers answer'}; log in to see whether all requests are served.`
+  const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
+  return `${what ?? well}; reads and writes go on.`
+}
+
 function isFull({ diskFreeBytes: free, diskKeptBytes: kept }: MemberOverview): boolean {
   return free !== null && kept !== null && free < kept
 }
@@ -182,11 +202,19 @@ function findingsOf(
   ]
 }
 
-function findingOf({ kind, server, text }: Problem): Finding | null {
+function findingOf({ kind, server, text, shard }: Problem): Finding | null {
+  // Were it a shard with keys, there would be an outage.
+  if (server === null && shard !== undefined && kind !== 'figures') {
+    return { what: `Shard ${shard} has no keys, and is not ready for any`, advice: null }
+  }
   if (kind === 'disk') return { what: `Server ${server} is low on disk space`, advice: MORE_DISK }
   if (kind === 'figures' && !isAboutLogin(text))
     return { what: 'Not every server gives its figures', advice: null }
-  if (server === null) return null
+  if (server === null) {
+    return kind === 'figures'
+      ? null
+      : { what: 'Something needs a look', advice: 'The lines below say what.' }
+  }
   if (kind === 'balancer') {
     return { what: `A load balancer does not hear server ${server}`, advice: 'Check its --lb.' }
   }
@@ -196,15 +224,16 @@ function findingOf({ kind, server, text }: Problem): Finding | null {
   return { what: `Server ${server} ${how}`, advice }
 }
 
-function nearLimits(member: MemberOverview, { samples }: Observation): Finding[] {
-  const { id, lag, voter } = member
+function nearLimits(member: MemberOverview, observation: Observation): Finding[] {
+  const { id, voter } = member
+  const lag = lagOf(member, observation)
   const findings: Finding[] = []
   const add = (how: string, figure: string, advice: string) => {
     findings.push({ what: `Server ${id} ${how}`, detail: `server ${id} ${how}: ${figure}`, advice })
   }
   const memory = memoryOf(member)
   if (memory?.isNear) add('is near its memory limit', memory.text, MORE_MEMORY)
-  const connections = connectionsOf(member, samples.get(id))
+  const connections = connectionsOf(member, observation.samples.get(id))
   if (connections?.isNear) {
     add('is near its limit of connections', connections.text, 'Raise its --max-connections.')
   }
@@ -218,8 +247,10 @@ function nearLimits(member: MemberOverview, { samples }: Observation): Finding[]
   return findings
 }
 
-function marginOf(all: readonly Standing[]): string {
+function marginOf(all: readonly Standing[], observation: Observation): string {
   const shards = all.filter(({ ranges }) => ranges.length > 0)
+  if (shards.some(({ spare }) => spare < 0))
+    return 'Too many servers are missing already: stop none.'
   const tight = shards.filter(({ spare, leader }) => spare <= 0 || leader === null)
   if (tight.length > 0 || shards.length === 0) {
     const other = tight.some(({ missing }) => missing.length > 0) ? 'other ' : ''
@@ -233,7 +264,7 @@ function marginOf(all: readonly Standing[]): string {
   const count = spare === 1 ? 'one' : spare
   // A voter that answers may still be unable to stand in: it is behind, damaged, or out of space.
   const isUnwell = (voter: MemberOverview) =>
-    conditionIn(voter) !== '' || (voter.lag ?? 0) >= LAG_SHOWN
+    conditionIn(voter) !== '' || (lagOf(voter, observation) ?? 0) >= LAG_SHOWN
   if (
     shards.some(({ voters, missing }) =>
       voters.some((one) => !missing.includes(one) && isUnwell(one)),

@@ -2,7 +2,7 @@
  * Adds each snapshot to those before it, within bounds. So what a server has told stays on the page
  * when that server dies. Pure.
  */
-import type { ClusterEvent, Second, Snapshot } from './snapshot.ts'
+import type { ClusterEvent, Second, Shard, Snapshot } from './snapshot.ts'
 
 const SECONDS_MAX = 15 * 60
 const EVENTS_MAX = 1_000
@@ -24,11 +24,32 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
   const events = new Map([...next.events, ...before.events].map((event) => [nameOf(event), event]))
   return {
     ...next,
+    shards: next.shards.map((shard, at) =>
+      isSameClock ? completed(shard, before.shards[at]) : shard,
+    ),
     requests: [...seconds.values()].sort((a, b) => a[0] - b[0]).slice(-SECONDS_MAX),
     events: [...events.values()]
       .sort((a, b) => a.atMs - b.atMs || a.number - b.number)
       .slice(-EVENTS_MAX),
   }
+}
+
+/** With what servers have told that answer no more. */
+function completed(shard: Shard, before: Shard | undefined): Shard {
+  const reigns = shard.reigns.map((reign) => {
+    const known = before?.reigns.find(
+      ({ term, leader }) => term === reign.term && leader === reign.leader,
+    )
+    const isVague = reign.gapMs === null || reign.seenBy !== undefined
+    return known && known.gapMs !== null && isVague ? { ...known, untilMs: reign.untilMs } : reign
+  })
+  const servers = shard.servers.map((server) => {
+    const known = before?.servers.find(({ id }) => id === server.id)
+    return known && server.isSilent
+      ? { ...server, startedMs: known.startedMs, heardMs: known.heardMs ?? server.heardMs }
+      : server
+  })
+  return { ...shard, reigns, servers }
 }
 
 function sumOf([, reads, writes, errors]: Second): number {

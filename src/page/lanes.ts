@@ -18,7 +18,7 @@ export function lane(server: ServerRow, reigns: readonly Reign[], period: Period
     return end > 0 && tag('rect', { class: kind, ...place })
   }
   const own = reigns.filter(({ leader }) => leader === server.id)
-  const silentMs = server.heardMs ?? own.at(-1)?.untilMs ?? nowMs
+  const silentMs = Math.max(server.heardMs ?? 0, own.at(-1)?.untilMs ?? 0) || nowMs
   const labels = own.map(({ fromMs, gapMs }, at) => {
     const place = placeOf(fromMs)
     const hasRoom = place - placeOf(own[at - 1]?.untilMs ?? 0) > LABEL_SHARE
@@ -36,7 +36,9 @@ export function lane(server: ServerRow, reigns: readonly Reign[], period: Period
         : `led from ${from} to ${timeText(untilMs, nowMs)}`
     }),
     ...(server.isSilent ? ['does not answer'] : []),
-    ...(server.startedMs === null ? [] : [`up ${spanText(nowMs - server.startedMs)}`]),
+    ...(server.startedMs === null || server.isSilent
+      ? []
+      : [`up ${spanText(nowMs - server.startedMs)}`]),
   ]
   return tag(
     'svg',
@@ -55,9 +57,15 @@ export function changesOfLeader({ reigns, leader }: Shard, nowMs: number): Tree[
   const line = (atMs: number, ...parts: Tree[]) =>
     tag('li', {}, tag('time', {}, timeText(atMs, nowMs)), ' ', parts)
   const gap = (ms: number) => tag('strong', {}, `${countText(ms)} ms`)
-  const lines = reigns.map(({ leader, fromMs, gapMs }, at) => {
+  const lines = reigns.map(({ leader, fromMs, gapMs, seenBy }, at) => {
     if (gapMs !== null)
-      return line(fromMs, `${leader} took over, after `, gap(gapMs), ' without a leader')
+      return line(
+        fromMs,
+        `${leader} took over, after `,
+        gap(gapMs),
+        ' without a leader',
+        !!seenBy && `, as ${seenBy} saw it`,
+      )
     return at > 0 && line(fromMs, `${leader} took over; no running server saw the gap`)
   })
   const untilMs = reigns.at(-1)?.untilMs

@@ -33,7 +33,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
     } else if (isWanted && sources.authorization !== null) {
       draw('login-note', 'No server answers this browser, and a load balancer can’t check a login.')
     }
-    const isIn = right !== undefined && right !== 'login' && right !== 'noUsers'
+    const isIn = right === 'read' || right === 'write' || right === 'admin'
     show('logout', isIn && sources.authorization !== null)
     if (isIn)
       draw(

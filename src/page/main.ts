@@ -56,13 +56,8 @@ function drawVerdict(): void {
   say(
     tone,
     sentence,
-    tag(
-      'p',
-      {},
-      tag('strong', {}, margin),
-      ' ',
-      advice ?? (!second && !!first?.leader && `Server ${first.leader} leads.`),
-    ),
+    advice !== null && tag('p', {}, tag('strong', {}, advice)),
+    tag('p', {}, margin, !second && !!first?.leader && ` Server ${first.leader} leads.`),
     details.length > 0 &&
       tag(
         'ul',

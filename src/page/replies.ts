@@ -44,6 +44,7 @@ export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
 /** Why keys can't be changed; null if they can. */
 export function whyOnlyReading({ right }: Access): string | null {
   if (right === 'noUsers') return 'For reading only: the servers have no users (--auth-file).'
+  if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'
   return right === 'read' ? 'For reading only: this user may not write.' : null
 }

@@ -21,8 +21,11 @@ export interface Snapshot {
 
 /** What the one who asks may do. */
 export interface Access {
-  /** `noUsers`: nobody can log in. `login`: servers have users, and a load balancer answers. */
-  readonly right: 'noUsers' | 'login' | 'read' | 'write' | 'admin'
+  /**
+   * `noUsers`: nobody can log in. A load balancer also says `login` where servers have users, and
+   * `unknown` where none answers.
+   */
+  readonly right: 'noUsers' | 'login' | 'unknown' | 'read' | 'write' | 'admin'
   /** What the user's keys begin with. */
   readonly prefix: string
 }
@@ -63,6 +66,8 @@ export interface Reign {
   readonly untilMs: number | null
   /** How long nobody led before it; null if no server that answers has seen both ends of that. */
   readonly gapMs: number | null
+  /** Who saw that gap, if the leader can't tell itself. That server may have been cut off. */
+  readonly seenBy?: string
 }
 
 /** What is not known is null. */

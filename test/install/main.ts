@@ -13,7 +13,7 @@ import { promisify } from 'node:util'
 import { fetchStatus } from '../../bin/fetch-status.ts'
 import { eventually, freePorts, io, makeDirectory } from '../e2e/cluster.ts'
 
-const PORTS = 8
+const PORTS = 9
 const SERVERS = 3
 /** Of what the cluster says, shown when something fails. */
 const LOG_CHARACTERS = 4_000
@@ -37,8 +37,16 @@ async function install(folder: string, spec: string): Promise<string> {
 async function use(folder: string, port: number): Promise<string> {
   const program = join(folder, 'node_modules', '.bin', 'raftcached')
   const balancer = { host: '127.0.0.1', port: port + 2 * SERVERS }
+  const httpPort = balancer.port + 2
   const ports = ['--cport', port, '--sport', port + SERVERS]
-  const ofBalancer = ['--lbcport', balancer.port, '--lbsport', balancer.port + 1]
+  const ofBalancer = [
+    '--lbcport',
+    balancer.port,
+    '--lbsport',
+    balancer.port + 1,
+    '--lbhport',
+    httpPort,
+  ]
   const cluster = spawn(program, ['up', ...ports, ...ofBalancer].map(String), {
     cwd: folder,
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -61,12 +69,16 @@ async function use(folder: string, port: number): Promise<string> {
       const { leader, members } = await fetchStatus(io, [balancer])
       return leader !== null && members.filter(({ voter }) => voter).length === SERVERS
     })
+    for (const path of ['/', '/page/main.js', '/page/page.css']) {
+      const { status } = await fetch(`http://127.0.0.1:${httpPort}${path}`, { method: 'HEAD' })
+      if (status !== 200) throw new Error(`${path} of the web page is answered with ${status}`)
+    }
     await client('set', 'greeting', 'hello')
     await expectHello()
     const pid = Number(/\bpid (\d+)/.exec(await client('stats'))?.[1])
     process.kill(pid, 'SIGKILL')
     await expectHello()
-    return `set, read, kill -9 of the leader (${pid}), read again`
+    return `the page, set, read, kill -9 of the leader (${pid}), read again`
   } catch (error) {
     throw new Error(`${(error as Error).message}\nThe cluster said:\n${log}`)
   } finally {

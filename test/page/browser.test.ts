@@ -51,7 +51,7 @@ describe('with users', () => {
     const note = (request: Request) => requests.set(request.url(), request)
     page.on('requestfinished', note)
     await page.goto(stage.urlOf(null))
-    await expectText(page, 'h1').toBe(WELL)
+    await expectText(page, 'h1').toMatch(/^All servers answer; log in/)
     page.off('requestfinished', note)
     const sizes = await Promise.all([...requests.values()].map((request) => request.sizes()))
     const bytes = sizes.reduce(
@@ -231,7 +231,7 @@ describe('with users', () => {
 
     await expectText(page, 'h1').toBe(`Server ${id} does not answer; reads and writes go on.`)
     await expectText(page, '#reasons').toContain(
-      `No other server may fail now. Start ${id} at 127.0.0.1:${leader.cport}`,
+      `Start ${id} at 127.0.0.1:${leader.cport} again; if it runs, check the network.No other server may fail now.`,
     )
     await expectText(page, `${row} .lane`).toMatch(/led from [^,]* to [^,]*, does not answer/)
     await expectText(page, `${row} [data-title=Memory]`).toBe('–')

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../src/page/history.ts'
 import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../src/page/replies.ts'
-import type { Snapshot } from '../../src/page/snapshot.ts'
+import type { Reign, Snapshot } from '../../src/page/snapshot.ts'
 import { Sources } from '../../src/page/sources.ts'
 import { bytesOf, SHOWN_BYTES_MAX, shownAs } from '../../src/page/values.ts'
 
@@ -113,6 +113,14 @@ describe('history', () => {
 
   test('keeps the requests of a server that has died, and no event twice', () => {
     expect(merged(at(5, 30), at(5, 20), 0)).toEqual(at(5, 30))
+  })
+
+  test('keeps the gap that a leader has told before it died', () => {
+    const shard = { shard: 0, leader: null, membership: '', items: null, ranges: [], servers: [] }
+    const told = { term: 2, leader: 'b', fromMs: 700, untilMs: null, gapMs: 700 }
+    const vague = { ...told, fromMs: 9_000, untilMs: 9_500, gapMs: 9_000, seenBy: 'a' }
+    const of = (reign: Reign) => ({ ...WELL, shards: [{ ...shard, reigns: [reign] }] })
+    expect(merged(of(told), of(vague), 0)).toEqual(of({ ...told, untilMs: 9_500 }))
   })
 
   test('lays no seconds of different clocks over each other', () => {

@@ -41,6 +41,14 @@ test('a gap is from the last word of a leader to the first of the next, as a lea
   expect(reignsOf([next], null).at(-1)?.untilMs).toBe(9_990)
 })
 
+test('without the new leader, one that hung does not decide, and the witness is named', () => {
+  const hung = witness('a', '1 a 1000', '2 b 9000')
+  expect(reignsOf([hung, witness('c', '1 a 990', '2 b 1700')], null)[1]).toMatchObject({
+    gapMs: 710,
+    seenBy: 'c',
+  })
+})
+
 test('a gap that nobody saw both ends of is not made up', () => {
   const away = witness('c', '1 a 0', '3 c 9000')
   expect(reignsOf([away, witness('b', '2 b 4000')], 'c').map(({ gapMs }) => gapMs)).toEqual([

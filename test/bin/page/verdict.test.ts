@@ -47,7 +47,7 @@ test.each([
   // The others still take it for alive.
   [`warn: Server 00000002 does not answer; ${GO_ON} ${NONE}`, answering(1, 3)],
   [`down: The leader does not answer: reads and writes may fail. ${NONE}`, answering(2, 3)],
-  [`down: Only 1 of 3 voters answers: reads and writes may fail. ${NONE}`, answering(1)],
+  ['down: Only 1 of 3 voters answers: reads and writes may fail. Too many', answering(1)],
   ['down: No server leads: reads and writes fail. No server may fail now.', seen({ leader: null })],
   [
     'down: There is no cluster yet: reads and writes fail.',
@@ -80,7 +80,7 @@ test.each([
     telling({ disk_free: 5, disk_kept_free: 10 }, 2, 3),
   ],
   [
-    'down: Only 1 of 3 voters of shard 1 answers: reads and writes of its keys fail. No other server of shard 1 may',
+    'down: Only 1 of 3 voters of shard 1 answers: reads and writes of its keys fail. Too many',
     seen({
       members: [1, 2, 3, 4, 5, 6].map((at) => member(at, { alive: at < 5 })),
       shards: [shard(0, id(1), [1, 2, 3]), shard(1, null, [4, 5, 6])],
@@ -89,6 +89,18 @@ test.each([
 ])('%s', (expected, heard) => {
   const { tone, sentence, margin } = verdictOf(heard, [])
   expect(`${tone}: ${sentence} ${margin}`).toContain(expected)
+})
+
+test('all is never well where store status has a problem, or where figures need a login', () => {
+  const balancers = [{ host: 'lb', port: 1, failure: 'it is gone', status: null }]
+  expect(verdictOf(seen({}, { balancers }), [])).toMatchObject({
+    tone: 'warn',
+    details: ['it is gone'],
+  })
+  const silences = new Map([[id(1), 'wants a login']])
+  expect(verdictOf({ ...third({ lastIndex: 0 }), silences }, []).sentence).toMatch(
+    /^All servers answer; log in/,
+  )
 })
 
 test('what only the records of servers tell', () => {
