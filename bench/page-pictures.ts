@@ -85,7 +85,7 @@ try {
   await logIn(page, 'anna')
   const reshard = () => stage.ask('/v1/changes/reshard?count=2', { method: 'POST' })
   await eventually('a move', async () => (await reshard()).ok, WAIT_MS)
-  await take(page, 'moving', /[23]\d\.\d % of all keys have to move/)
+  await take(page, 'moving', /[23]\d\.\d % of all keys/)
 } finally {
   await end()
 }

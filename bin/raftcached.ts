@@ -18,6 +18,7 @@ Run it:
   node                    both, and JSON over HTTP, for a sharded store
   status, shards          what is wrong, the members, and who leads
   config, remove          change a setting, take a server out
+  hand-over               let another server lead
   backup, restore         all items to a file, and a new cluster from it
   recover, moved          when most disks are lost for good; when data was moved
   log, keystore, verify   what is in a server's files, and is it whole?

@@ -203,6 +203,9 @@ function findingsOf(
 }
 
 function findingOf({ kind, server, text, shard }: Problem): Finding | null {
+  if (text.endsWith('the same --cluster-key')) {
+    return { what: 'Not all have the same cluster key', advice: 'Give all the same --cluster-key.' }
+  }
   // Were it a shard with keys, there would be an outage.
   if (server === null && shard !== undefined && kind !== 'figures') {
     return { what: `Shard ${shard} has no keys, and is not ready for any`, advice: null }

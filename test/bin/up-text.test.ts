@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { isComplete, type UpOptions } from '../../bin/up.ts'
-import { describeMembers, describeProgress, greeting } from '../../bin/up-text.ts'
+import { describeMembers, describeProgress, examples, greeting } from '../../bin/up-text.ts'
 import type { ShardStatus } from '../../src/protocol/status.ts'
 import { member, status } from './sightings.ts'
 
@@ -16,6 +16,14 @@ const shard = (at: number, ...members: number[]): ShardStatus => ({
 })
 const members = [1, 2, 3, 4].map((at) => member(at))
 const divided = status({ members, shards: [shard(0, 1, 3), shard(1, 2, 4)] })
+
+test('the address of the web page, where there is one', () => {
+  const first = (differs: Partial<UpOptions>, port: number | null) =>
+    examples(options(differs), false, true, port).split('\n')[0]
+  expect(first({ cip: '0.0.0.0' }, 8000)).toBe('Its web page: http://127.0.0.1:8000/')
+  expect(first({ tlsCert: 'cert' }, 8001)).toBe('Its web page: https://127.0.0.1:8001/')
+  expect(first({}, null)).toBe('Try:')
+})
 
 describe('the greeting', () => {
   const first = 'A cluster starts here: 4 servers and a load balancer, data and logs in /data'

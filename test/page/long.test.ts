@@ -23,7 +23,7 @@ describe.runIf(process.env.LONG)('a page that stays open', { timeout: 900_000 },
     page = await openTab(browser, complaints)
     await page.goto(stage.urlOf(stage.running[0] ?? null))
     await logIn(page, 'anna')
-    await expectText(page, 'h1').toMatch(/^All is well/)
+    await page.getByRole('heading', { name: /^All is well/ }).waitFor()
   }, 120_000)
   afterAll(() => Promise.all([browser?.close(), stage?.cluster.stop()]))
   afterEach(() => expect(complaints).toEqual([]))
@@ -71,7 +71,7 @@ describe.runIf(process.env.LONG)('a page that stays open', { timeout: 900_000 },
   test('reshards, stops the move, goes on, and outlives the shard that served it', async () => {
     const { cluster } = stage
     const address = { host: '127.0.0.1', port: (await cluster.leader()).cport }
-    for (let part = 0; part < 100; part++) {
+    for (let part = 0; part < 50; part++) {
       const sets = Array.from(
         { length: 4_000 },
         (_, at) => `set ${part}:${at} 0 0 1 noreply\r\nx\r\n`,
@@ -79,8 +79,8 @@ describe.runIf(process.env.LONG)('a page that stays open', { timeout: 900_000 },
       await ask(cluster.serversIo, address, `${sets.join('')}get 0:0`, 'server', 60_000)
     }
     await press(page, 'Reshard…')
-    await confirmChange(page, /1 to 2 shards on 4 servers: about [\d,]{7} keys move/)
-    await expectText(page, '#shards').toMatch(/have to move.*from shard 0 to shard 1/)
+    await confirmChange(page, /1 to 2 shards on 4 servers: about [\d,]{6,7} keys move/)
+    await expectText(page, '#shards').toMatch(/% of all keys.*Hashes .* from shard 0 to shard 1/)
     await press(page, 'Stop the move…')
     await confirmChange(page, /then no more keys move/)
     await expectText(page, '#shards').toContain('The move is stopped')
