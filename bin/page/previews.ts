@@ -86,10 +86,10 @@ function resharding(count: number, observation: Observation): Effects {
   if (live < needed) {
     return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`
   }
-  const move = describeMove(observation, count)
+  const lines = describeMove(observation, count).split(/\n */)
   const isFrail = !isSingle && live < 3 * count
   return [
-    `${move.charAt(0).toUpperCase()}${move.slice(1)}.`,
+    ...lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`),
     ...(count === shards.length ? [] : ['Servers change shards as needed, and get new ids there.']),
     ...(isFrail
       ? [

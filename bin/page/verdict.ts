@@ -49,17 +49,30 @@ const CONDITIONS = [
   ['shall leave', 'shall leave', null],
   ['has data of cluster', 'has the data of another cluster', 'Its log says what to do.'],
 ] as const
+const RECOVERED: Outage = {
+  what: 'A recovered shard does not know its keys yet',
+  effect: 'reads and writes of those fail',
+  advice: 'It has to hear from the leaders of all other shards.',
+  rank: 1,
+}
+const DECLINED: Finding = {
+  what: 'A shard declines the keys that move to it',
+  advice: 'See whether it lacks memory or disk space, or stop the move.',
+}
 
 export function verdictOf(observation: Observation, records: readonly Seen[]): Verdict {
   const overview = overviewOf(observation)
   const shards = shardsOf(observation).map((shard) => standingOf(shard, overview, observation))
+  const moving = movingIn(observation) ?? ''
   const refusals = new Set(records.flatMap((record) => record.refusals))
   const outages = [
     ...shards.flatMap((shard) => outageOf(shard, overview) ?? []),
     ...lacks(refusals),
+    ...(moving.includes('was recovered') ? [RECOVERED] : []),
   ]
   const [outage] = outages.sort((a, b) => a.rank - b.rank)
   const findings = findingsOf(overview, observation, records)
+  if (moving.includes('has declined')) findings.push({ ...DECLINED, detail: moving })
   if (refusals.size > 0) findings.push({ what: 'Some requests have just failed', advice: null })
   const worst = outage ?? findings[0]
   // A load balancer has no login. That is nothing wrong with the cluster, and the page asks for one.

@@ -13,6 +13,8 @@ const TITLES: Readonly<Record<string, string>> = {
   reshard: 'Reshard',
   'stop-move': 'Stop the move',
 }
+/** While something is in the way, the dialog asks so often whether it still is. */
+const AGAIN_MS = 2_000
 const OUTCOMES = { done: 'Done.', never: 'Not done.', unknown: 'Not known whether it is done.' }
 
 export function setUpChanges(sources: Sources, watch: Watch): void {
@@ -29,10 +31,15 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     confirm.disabled = true
     if (!count.validity.valid) return draw('effects', `A cluster has 1 to ${count.max} shards.`)
     draw('effects', 'Asking what this would do…')
+    await explain(own)
+  }
+
+  const explain = async (own: typeof shown) => {
     const reply = await sources.request(own.path)
     if (shown !== own) return
     const told = reply.status === 200 ? jsonOf<Preview>(reply) : null
     if (!told || told.obstacle !== null) {
+      setTimeout(() => shown === own && dialog.open && explain(own), AGAIN_MS)
       const why = sentence(told?.obstacle ?? messageOf(reply))
       return draw(
         'effects',

@@ -4,7 +4,7 @@ import type { Observation } from '../../../bin/overview.ts'
 import { previewOf } from '../../../bin/page/previews.ts'
 import { verdictOf } from '../../../bin/page/verdict.ts'
 import type { ClusterStatus } from '../../../src/protocol/status.ts'
-import { member, observation, sample, status } from '../sightings.ts'
+import { member, observation, sample, status, toldBy } from '../sightings.ts'
 
 const id = (at: number) => `0000000${at}`
 const DEAD = { alive: false }
@@ -101,6 +101,17 @@ test('all is never well where store status has a problem, or where figures need 
   expect(verdictOf({ ...third({ lastIndex: 0 }), silences }, []).sentence).toMatch(
     /^All servers answer; log in/,
   )
+})
+
+test('keys that move are no problem, unless they are stuck', () => {
+  const toneOf = (moving: string) =>
+    verdictOf(seen({}, { told: toldBy(1, status({ moving })) }), []).tone
+  const texts = [
+    '5.0 % of all keys are left to move',
+    'shard 1 has declined the last piece',
+    'shard 1 was recovered, and waits',
+  ]
+  expect(texts.map(toneOf)).toEqual(['well', 'warn', 'down'])
 })
 
 test('what only the records of servers tell', () => {
