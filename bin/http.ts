@@ -140,7 +140,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
-    origins: () => page.origins.all(parts.flags.httpHost ?? []),
+    origins: () => page.origins(parts.flags.httpHost ?? []),
     routes: serverRoutes({
       ...{ store: gateway, lists: () => gateway.lists, io, status, events },
       unixMs: () => gateway.unixMs,

@@ -45,15 +45,20 @@ export function pageOfServer(server: Server, parts: PageParts) {
   const { io, events } = parts
   const origins = new Origins()
   const servers = () => serversToldBy(server.balancers)
-  keepRecord(server, io, events, () => {
+  const look = () => {
     const balancers = httpOfBalancers(server.balancers, server.clientHosts[0] ?? '')
     origins.see([...servers(), ...balancers], io.clock.monotonicMs())
-  })
+  }
+  keepRecord(server, io, events, look)
+  const originsNow = (names: readonly string[]) => {
+    look()
+    return origins.all(names)
+  }
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [] }),
     ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
   ]
-  return { routes, origins }
+  return { routes, origins: originsNow }
 }
 
 /** It has no users, so its page asks servers for keys and changes. */

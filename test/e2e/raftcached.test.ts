@@ -18,7 +18,7 @@ test('its help names all commands of both, on one screen', async () => {
   const lines = help.trimEnd().split('\n')
   expect(lines.length).toBeLessThan(24)
   expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(80)
-  const wordsOf = (text = '') => text.match(/[a-z]+/g)
+  const wordsOf = (text = '') => text.match(/[a-z][a-z-]*/g)
   const hasName = ['prompt', 'help'] // without a word, and everywhere
   for (const [program, text] of [[store, ofStore] as const, [client, ofClient] as const]) {
     const names = program.commands.map((command) => command.name())

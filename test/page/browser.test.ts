@@ -225,7 +225,7 @@ describe('with users', () => {
     const id = await stage.idOf(leader)
     const row = `tr[data-key="${id}"]`
     await visit(leader, 'anna')
-    await expectText(page, '#source').toContain(`from server ${id}`)
+    await expectText(page, `${row} [data-title=Memory]`).toContain(' of ')
     await page.getByRole('button', { name: `Remove: server ${id}` }).focus()
     await stage.cluster.killServer(leader)
 
