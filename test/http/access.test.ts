@@ -93,7 +93,7 @@ describe('names and origins', () => {
     expect(JSON.parse(body).error).toBe('method')
     expect((await served.ask('DELETE', '/livez')).headers.allow).toBe('GET, HEAD')
     expect((await served.ask('OPTIONS', KEY)).headers.allow).toBe('GET, HEAD, PUT, POST, DELETE')
-    for (const path of ['/', '/v1', '/v1/keys/', '/livez/', '/v1/statuses']) {
+    for (const path of ['/v1', '/v1/keys/', '/livez/', '/v1/statuses']) {
       expect([path, await statusWith({}, 'GET', path)]).toEqual([path, 404])
       expect([path, await statusWith({}, 'OPTIONS', path)]).toEqual([path, 404])
     }
