@@ -17,8 +17,8 @@ Run it:
   addlb, addsrv           a load balancer, or a server, by itself
   node                    both, and JSON over HTTP, for a sharded store
   status, shards          what is wrong, the members, and who leads
-  config, remove          change a setting, take a server out
-  hand-over               let another server lead
+  config, keygen, passwd  change a setting; make a cluster key, a user
+  remove, hand-over       take a server out, let another one lead
   backup, restore         all items to a file, and a new cluster from it
   recover, moved          when most disks are lost for good; when data was moved
   log, keystore, verify   what is in a server's files, and is it whole?

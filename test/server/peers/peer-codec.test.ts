@@ -60,7 +60,15 @@ const DATAGRAMS: readonly PeerMessage[] = [
 
 const LIST = { id: 5, range: [0, 99] } as const
 const LISTED_TO = { id: 5, end: 99 } as const
-const PULLED = { giver: 'c-1', last: 'l', flush: 3, place: 9, lines: Buffer.from('load') }
+const PULLED = {
+  nextFlush: 0,
+  nextFlushMs: 0,
+  giver: 'c-1',
+  last: 'l',
+  flush: 3,
+  place: 9,
+  lines: Buffer.from('load'),
+}
 
 const FRAMES: readonly PeerMessage[] = [
   {
