@@ -66,8 +66,16 @@ function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
   return ` --tls-ca ${ca}${tlsCa === undefined ? '' : ` --tls-cert ${cert} --tls-key ${key}`}`
 }
 
-/** @param mayLogIn Whether the auth file has the password of its first user, if there is one. */
-export function examples(options: UpOptions, isOnTerminal: boolean, mayLogIn = true): string {
+/**
+ * @param mayLogIn Whether the auth file has the password of its first user, if there is one.
+ * @param pagePort Where the web page is; null if there is none.
+ */
+export function examples(
+  options: UpOptions,
+  isOnTerminal: boolean,
+  mayLogIn = true,
+  pagePort: number | null = null,
+): string {
   const { data, cip, cport, lbcport, authFile } = options
   const host = hereOf(cip)
   const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
@@ -80,8 +88,12 @@ export function examples(options: UpOptions, isOnTerminal: boolean, mayLogIn = t
   const [client, store] = [commandLineOf('client'), commandLineOf('store')]
   const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
+  const scheme = options.tlsCert === undefined ? 'http' : 'https'
   const logs = `The log of each is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
   return [
+    ...(pagePort === null
+      ? []
+      : [`Its web page: ${scheme}://${addressText({ host, port: pagePort })}/`, '']),
     isOnTerminal ? 'Try, in another terminal:' : 'Try:',
     `  ${client} set greeting hello${flags}`,
     `  ${client} get greeting${flags}`,

@@ -23,6 +23,7 @@ import { type GuardFlags, guardArguments, watchKeys, watchTls } from './guards.t
 import { LossyOutput } from './lossy-output.ts'
 import { observe } from './observe.ts'
 import { overviewOf } from './overview.ts'
+import { pagePortOf } from './page/address.ts'
 import { exit, onStopSignal } from './signals.ts'
 import { type MemberOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
@@ -86,6 +87,7 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
+  const pagePort = await pagePortOf(options)
   const output = new LossyOutput(1, (lost) => print(`lines that nobody took are lost: ${lost}`))
   const print = (text: string) => output.write(`${text}\n`)
   const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
@@ -110,7 +112,7 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
   })
   onStopSignal(stop)
   supervisor.start()
-  await awaitReady(io, supervisor, options, print, view)
+  await awaitReady(io, supervisor, options, print, view, pagePort)
   if (view) void watch(io, supervisor, options, view)
   await ended
   await view?.end()
@@ -149,6 +151,7 @@ async function awaitReady(
   options: UpOptions,
   print: (text: string) => void,
   view: TerminalView | null,
+  pagePort: number | null,
 ): Promise<void> {
   const mayLogIn = await readWayIn(io.disk, loginFlags(options)).then(
     () => true,
@@ -168,13 +171,13 @@ async function awaitReady(
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
       view?.news.becomeReady()
-      return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn)}`)
+      return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`)
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
       supervisor.becomeReady()
       view?.news.becomeReady(false)
-      const rest = view ? `\n${examples(options, true, mayLogIn)}` : ''
+      const rest = view ? `\n${examples(options, true, mayLogIn, pagePort)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
       return print(isStarted ? failure : 'not all have started yet')
     }
