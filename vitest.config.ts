@@ -1,4 +1,22 @@
-import { defineConfig } from 'vitest/config'
+import { dirname, join, relative } from 'node:path'
+import { defineConfig, type Plugin } from 'vitest/config'
+
+const ROOT = import.meta.dirname
+
+/**
+ * `npm test` has just built `src`, and tests take it from `dist`. Node runs that as it is, which is faster than
+ * what vitest makes of it.
+ */
+const BUILT: Plugin = {
+  name: 'built',
+  enforce: 'pre',
+  resolveId(source, importer) {
+    if (!process.env.BUILT || !importer || !source.startsWith('.')) return null
+    const [, name] =
+      /^(src\/(?!page\/).*)\.ts$/.exec(relative(ROOT, join(dirname(importer), source))) ?? []
+    return name === undefined ? null : join(ROOT, 'dist', `${name}.js`)
+  },
+}
 
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = 3
@@ -12,14 +30,20 @@ const ALONE = [
 const SETTINGS = {
   testTimeout: 60_000,
   hookTimeout: 60_000,
-  // A server takes a second port for it, which another test may have drawn.
-  env: { RAFTCACHED_HPORT: '0' },
+  server: { deps: { external: [/\/dist\/src\//] } },
+  env: {
+    // A server takes a second port for it, which another test may have drawn.
+    RAFTCACHED_HPORT: '0',
+    // Where a machine has these, Node reads all authorities at each of many hundred starts.
+    NODE_EXTRA_CA_CERTS: '',
+  },
 }
 
 export default defineConfig({
   test: {
     projects: [
       {
+        plugins: [BUILT],
         test: {
           ...SETTINGS,
           name: 'together',
@@ -32,6 +56,7 @@ export default defineConfig({
         },
       },
       {
+        plugins: [BUILT],
         test: {
           ...SETTINGS,
           name: 'alone',
