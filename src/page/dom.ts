@@ -35,6 +35,21 @@ export function onButton(attribute: string, handle: (value: string) => void): vo
   })
 }
 
+/** When a button that has the focus goes, also behind its dialog, the title of its section gets it. */
+export function keepFocus(): void {
+  let last: { element: Element; title: HTMLElement } | null = null
+  document.addEventListener('focusin', ({ target }) => {
+    const element = target as Element
+    const title = element.closest('section')?.querySelector('h2')
+    if (!element.closest('dialog')) last = title ? { element, title } : null
+  })
+  new MutationObserver(() => {
+    // Behind an open dialog nothing takes the focus.
+    if (last && (!last.element.isConnected || last.element.closest('[hidden]')))
+      last.title.focus({ preventScroll: true })
+  }).observe(document.body, { subtree: true, childList: true, attributeFilter: ['hidden', 'open'] })
+}
+
 function drawInto(parent: Element, children: readonly (Tag | string)[]): void {
   const old = [...parent.childNodes]
   const nodes = children.map((child) => {

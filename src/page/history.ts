@@ -13,7 +13,9 @@ const SKEW_MS = 3_000
 
 /** @param passedMs Between the two, by the browser's clock. */
 export function merged(before: Snapshot | null, next: Snapshot, passedMs: number): Snapshot {
-  if (before?.cluster !== next.cluster) return next
+  // A load balancer that has just started knows no cluster.
+  const cluster = next.cluster ?? before?.cluster ?? null
+  if (before?.cluster !== cluster) return next
   const isSameClock = Math.abs(next.atMs - before.atMs - passedMs) < SKEW_MS
   const seconds = new Map(isSameClock ? before.requests.map((second) => [second[0], second]) : [])
   for (const second of next.requests) {
@@ -24,6 +26,7 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
   const events = new Map([...next.events, ...before.events].map((event) => [nameOf(event), event]))
   return {
     ...next,
+    cluster,
     shards: next.shards.map((shard, at) =>
       isSameClock ? completed(shard, before.shards[at]) : shard,
     ),

@@ -41,7 +41,10 @@ export async function readItem(asker: Asker, listed: string): Promise<Item | str
   const name = listed.slice(KEYS_PATH.length).replaceAll('/', '%2F')
   if (/^\.\.?$/.test(name)) return 'A browser can’t ask for this key; the client command can.'
   const path = KEYS_PATH + name
-  const reply = await read(asker, path)
+  return itemOf(path, await read(asker, path))
+}
+
+function itemOf(path: string, reply: Reply & { isLocal: boolean }): Item | string {
   if (reply.status !== 200) return sentence(messageOf(reply))
   const { headers, body: value, isLocal } = reply
   return {
@@ -62,32 +65,49 @@ export async function saveItem(
   asker: Asker,
   item: Item,
   value: Bytes,
-  nowMs: number,
+  clock: { readonly nowMs: number },
 ): Promise<Saved> {
-  const { path, etag, flags, expiresAtMs } = item
+  const { path, etag, flags } = item
+  // A touch changes the expiry and leaves the version.
+  const before = await readConfirmed(asker, path)
+  if (typeof before === 'string') return { outcome: 'never', text: before }
+  if (before.etag !== etag) return compared(before, value)
+  const { expiresAtMs } = before
+  const { nowMs } = clock
   const ttl =
     expiresAtMs === null ? '' : `?ttl=${Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000))}`
   const headers = { 'if-match': etag, 'raftcached-flags': flags }
   const reply = await asker.request(path + ttl, { method: 'PUT', headers, body: value })
   const outcome = outcomeOf(reply)
   if (outcome === 'done') {
-    const now = { ...item, value, etag: reply.headers.get('etag') ?? '', isLocal: false }
+    const now = { ...before, value, etag: reply.headers.get('etag') ?? '' }
     return { outcome, text: 'It is on the disks of a majority.', now }
   }
   const why = sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
-  if (outcome === 'unknown') {
-    return {
-      outcome,
-      text: `${why} It may have been stored, or may be yet. To save again is safe.`,
-    }
+  if (outcome === 'unknown') return notKnown(why)
+  if (reply.status !== 412) return { outcome, text: why }
+  // Browsers repeat a request whose connection breaks, so the other version may be this save's.
+  const now = await readConfirmed(asker, path)
+  return typeof now === 'string' ? notKnown(why) : compared(now, value)
+}
+
+async function readConfirmed(asker: Asker, path: string): Promise<Item | string> {
+  return itemOf(path, { ...(await asker.request(path)), isLocal: false })
+}
+
+function notKnown(why: string): Saved {
+  return {
+    outcome: 'unknown',
+    text: `${why} It may have been stored, or may be yet. To save again is safe.`,
   }
-  const now = reply.status === 412 ? await readItem(asker, path) : ''
-  if (typeof now === 'string') return { outcome, text: why }
-  // An earlier attempt has stored it, maybe one that the browser repeated by itself.
+}
+
+/** For a key that has another version than the one that was read. */
+function compared(now: Item, value: Bytes): Saved {
   if (areSame(now.value, value))
     return { outcome: 'done', text: 'The key has this value already.', now }
   return {
-    outcome,
+    outcome: 'never',
     text: 'Somebody else has changed the key. Your text is still above, and theirs below.',
     now,
   }

@@ -117,20 +117,17 @@ export class KeyEditor {
     const key = this.#key
     if (!this.#item || this.#isSaving) return
     if (!this.#typed) return draw('outcome', NO_BYTES)
+    const sent = this.#typed
     this.#isSaving = true
     draw('outcome', 'Saving…')
-    const { outcome, text, now } = await saveItem(
-      this.#sources,
-      this.#item,
-      this.#typed,
-      this.#watch.nowMs,
-    )
+    const { outcome, text, now } = await saveItem(this.#sources, this.#item, sent, this.#watch)
     this.#isSaving = false
     if (this.#key !== key) return
     const doubt =
       outcome === 'never' && this.#isInDoubt && ' Of the save before it that is not known.'
     if (outcome !== 'never') this.#isInDoubt = outcome === 'unknown'
-    draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text, doubt)
+    const rest = this.#typed !== sent && ' What you have typed since is not saved.'
+    draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text, doubt, rest)
     if (!now) return
     this.#take(now)
     this.#showTheirs(outcome === 'done' ? null : now)

@@ -35,10 +35,17 @@ async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   }
 }
 
-export function setUpKeys(sources: Sources, watch: Watch): void {
+/** A key with bytes that can't be seen would look like another one. */
+function nameOf({ key, path }: Listed): string {
+  return key === null || /[\p{Cc}\p{Cf}]|^\s|\s$/u.test(key)
+    ? `${path.slice(KEYS_PATH.length)} (encoded)`
+    : key
+}
+
+/** @returns what forgets the keys that were found. */
+export function setUpKeys(sources: Sources, watch: Watch): () => void {
   const editor = new KeyEditor(sources, watch)
   let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
-  const nameOf = ({ key, path }: Listed) => key ?? path.slice(KEYS_PATH.length)
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
@@ -105,4 +112,10 @@ export function setUpKeys(sources: Sources, watch: Watch): void {
     }
     if (listed) void editor.open({ name: nameOf(listed), path, onItem })
   })
+  return () => {
+    page = { prefix: '', keys: [], next: null }
+    drawKeys()
+    draw('key-note')
+    show('more', false)
+  }
 }

@@ -1,6 +1,6 @@
 /** Starts the page, and draws it anew after each look at the cluster. */
 import { setUpChanges } from './changes.ts'
-import { byId, draw, show } from './dom.ts'
+import { byId, draw, keepFocus, show } from './dom.ts'
 import { eventList } from './events.ts'
 import { periodOf } from './history.ts'
 import { setUpKeys } from './key-list.ts'
@@ -22,12 +22,14 @@ const others = document.body.dataset.addresses?.split(' ').filter(Boolean) ?? []
 const sources = new Sources(location.host, others, send)
 const watch = new Watch(sources, drawAll)
 const drawLogin = setUpLogin(sources, watch)
+const forgetKeys = setUpKeys(sources, watch)
 const search = byId<HTMLInputElement>('search')
 
 function drawAll(): void {
   const { snapshot, state } = watch
   drawVerdict()
   drawLogin()
+  if (state === 'login' && snapshot) forgetKeys()
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
   if (snapshot) drawCluster(snapshot)
@@ -104,7 +106,7 @@ function drawEvents(): void {
   if (watch.snapshot) draw('events', eventList(watch.snapshot, search.value))
 }
 
-setUpKeys(sources, watch)
+keepFocus()
 setUpChanges(sources, watch)
 search.addEventListener('input', drawEvents)
 document.addEventListener('visibilitychange', () => document.hidden || watch.wake())

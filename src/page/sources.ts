@@ -65,8 +65,8 @@ export class Sources {
       const other = await this.#lookAt(address, isAll)
       if (this.#worthOf(other) <= this.#worthOf(best)) continue
       best = other
-      this.#current = address
-      if (best === 'login') break
+      // One that refuses the login may have other users, or be of another cluster.
+      if (best !== 'login') this.#current = address
     }
     return best
   }
@@ -100,7 +100,8 @@ export class Sources {
 
   async #lookAt(address: string, isAll: boolean): Promise<Look> {
     const reply = await this.#ask(address, `/v1/overview${isAll ? '?history' : ''}`, {}, LOOK_MS)
-    this.#ids.delete(address)
+    // A silent load balancer stays one, so that it gets no password. It never asks for a login.
+    if (this.#ids.get(address) !== null || reply.status === 401) this.#ids.delete(address)
     if (reply.status === 401) return 'login'
     const snapshot = reply.status === 200 ? jsonOf<Snapshot>(reply) : null
     if (!snapshot?.verdict) return null

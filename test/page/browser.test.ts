@@ -4,8 +4,9 @@
  */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import type { Browser, Page, Request } from 'playwright-core'
+import type { Browser, Page, Request, Route } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { ask } from '../../src/client/balancer-client.ts'
 import { commandPath, eventually, type ServerProcess } from '../e2e/cluster.ts'
 import { logIn, Stage, startBrowser } from './stage.ts'
 import { confirmChange, expectSoon, expectText, openKey, openTab, press } from './tab.ts'
@@ -30,6 +31,12 @@ afterEach(() => expect(complaints.splice(0)).toEqual([]))
 describe('with users', () => {
   let stage: Stage
   const value = () => page.locator('#value')
+  const onNextPut = (handle: (route: Route) => Promise<void>) => {
+    let puts = 0
+    return page.route('**/v1/keys/*', (route) =>
+      route.request().method() === 'PUT' && puts++ === 0 ? handle(route) : route.continue(),
+    )
+  }
   const visit = async (server: ServerProcess | null, user: string) => {
     // Not by the address that servers know each other by.
     await page.goto(stage.urlOf(server).replace('127.0.0.1', 'localhost'))
@@ -42,6 +49,7 @@ describe('with users', () => {
     const put = { method: 'PUT', body: VALUE, headers: { 'Raftcached-Flags': '7' } }
     await eventually('a key', async () => (await stage.ask(`${PATH}?ttl=3600`, put)).ok)
   }, START_MS)
+  afterEach(() => page.unrouteAll())
   afterAll(() => stage?.cluster.stop())
 
   test('the load balancer tells how the cluster is before any login, in under 60 KB', async ({
@@ -73,6 +81,13 @@ describe('with users', () => {
     expect(
       (await stage.ask('/v1/changes/reshard?count=2', { method: 'POST' }, 'rita')).status,
     ).toBe(403)
+  })
+
+  test('when a login ends, its keys are not left for the next one', async () => {
+    await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await expectText(page, 'h1').toMatch(/^Log in/)
+    expect(await page.locator('#key-rows tr').count()).toBe(0)
   })
 
   test('a healthy cluster: all is on the first screen', async () => {
@@ -141,15 +156,32 @@ describe('with users', () => {
     )
   })
 
-  test('a save whose reply is lost is not known, and a second one finds out', async () => {
-    await page.route(
-      '**/v1/keys/*',
-      async (route) => {
-        await stage.ask(PATH, { method: 'PUT', body: route.request().postData() })
-        await route.abort()
-      },
-      { times: 1 },
+  test('a save keeps an expiry that was set since the read, and tells of text typed meanwhile', async () => {
+    const touch = `mg ${Buffer.from(KEY).toString('base64')} b T7200 q\r\nget none`
+    await ask(
+      stage.cluster.serversIo,
+      { host: '127.0.0.1', port: stage.running[0]?.cport ?? 0 },
+      touch,
+      'server',
+      10_000,
     )
+    await onNextPut(async (route) => {
+      await value().fill('later')
+      await route.continue()
+    })
+    await value().fill('sent')
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Stored\./)
+    expect.soft(await page.textContent('#outcome')).toContain('typed since is not saved')
+    const { headers } = await stage.ask(PATH)
+    expect(Date.parse(headers.get('expires') ?? '') - Date.now()).toBeGreaterThan(7_000_000)
+  })
+
+  test('a save whose reply is lost is not known, and a second one finds out', async () => {
+    await onNextPut(async (route) => {
+      await stage.ask(PATH, { method: 'PUT', body: route.request().postData() })
+      await route.abort()
+    })
     await value().fill('lost')
     await press(page, 'Save')
     await expectText(page, '#outcome').toMatch(/^Not known\./)
@@ -157,6 +189,30 @@ describe('with users', () => {
     await expectText(page, '#outcome').toBe('Stored. The key has this value already.')
     await page.keyboard.press('Escape')
     await expectText(page, ':focus').toBe(KEY)
+  })
+
+  test('keys that would look alike are told apart, and the last of them leave the focus near', async () => {
+    const listed = (key: string | null, name: string) => ({
+      key,
+      path: `/v1/keys/${name}`,
+      size: 0,
+      etag: '',
+      expiresAtMs: null,
+    })
+    const pages = [
+      { keys: Array.from({ length: 50 }, (_, at) => listed(`${at}`, `${at}`)), next: 'x' },
+      { keys: [listed(null, '%FF'), listed('%FF', '%25FF'), listed('a\n', 'a%0A')], next: null },
+    ]
+    await page.route(/keys\?/, (route) => route.fulfill({ json: pages.shift() }))
+    await page.fill('#prefix', '')
+    await page.keyboard.press('Enter')
+    await expectText(page, '#key-note').toMatch(/^50 keys/)
+    await page.press('#more', 'Enter')
+    await expectText(page, '#key-note').toMatch(/^3 more/)
+    expect
+      .soft(await page.locator('#key-rows th').allTextContents())
+      .toEqual(['%FF', '%FF (encoded)', 'a%0A (encoded)'])
+    expect(await page.evaluate('document.activeElement.id')).toBe('keys-title')
   })
 
   test('a narrow window scrolls only down; colours follow the system; nothing moves', async () => {
@@ -211,6 +267,8 @@ describe('with users', () => {
     await page.getByRole('button', { name: /^Hand over: / }).press('Enter')
     await confirmChange(page, /lets it lead/)
     await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
+    // The button has gone to the row of the new leader.
+    await expectText(page, ':focus').toBe('Servers')
     const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
     const { stdout } = await promisify(execFile)(process.execPath, [
       commandPath('store'),

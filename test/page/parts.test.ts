@@ -2,9 +2,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../src/page/history.ts'
+import { saveItem } from '../../src/page/items.ts'
 import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../src/page/replies.ts'
 import type { Reign, Snapshot } from '../../src/page/snapshot.ts'
-import { Sources } from '../../src/page/sources.ts'
+import { type Question, Sources } from '../../src/page/sources.ts'
 import { bytesOf, SHOWN_BYTES_MAX, shownAs } from '../../src/page/values.ts'
 
 const WELL: Snapshot = {
@@ -34,7 +35,9 @@ describe('whom the page asks', () => {
   /** Of the servers a to e these answer, with a snapshot or a status. */
   function among(answers: Record<string, Partial<Snapshot> | number>) {
     const asked: string[] = []
-    const sources = new Sources('a', [...'abcde'], async (address, _, { method }) => {
+    const toldPassword: string[] = []
+    const sources = new Sources('a', [...'abcde'], async (address, _, { method, headers }) => {
+      if (headers?.authorization) toldPassword.push(address)
       asked.push(method ? `${method} ${address}` : address)
       const answer = answers[address] ?? 0
       return typeof answer === 'number'
@@ -45,7 +48,7 @@ describe('whom the page asks', () => {
       await sources.look(false)
       return asked.splice(0).join('')
     }
-    return { sources, asked, look, answers }
+    return { sources, asked, look, answers, toldPassword }
   }
 
   test('a few at a time, past older ones, and then only the one that answers', async () => {
@@ -71,6 +74,24 @@ describe('whom the page asks', () => {
     expect(await sources.request('/', { method: 'PUT' })).toBe(NO_SERVER)
   })
 
+  test('a load balancer gets no password, also after it was silent', async () => {
+    const { sources, look, answers, toldPassword } = among({ a: { from: null } })
+    await look()
+    sources.authorization = 'secret'
+    answers.a = 0
+    await look()
+    await look()
+    expect(toldPassword).toEqual([...'bcde'])
+  })
+
+  test('one other server that refuses the login neither ends it nor keeps the page', async () => {
+    expect(await among({ b: 401, c: {} }).sources.look(false)).toMatchObject({ from: 'c' })
+    const { sources, answers } = among({ b: 401 })
+    expect(await sources.look(false)).toBe('login')
+    answers.a = {}
+    expect(await sources.look(false)).toMatchObject({ from: 'a' })
+  })
+
   test('a change is sent once: not to a load balancer, a dead server, or one that it removes', async () => {
     const { sources, look, asked } = among({ a: { from: null }, c: {}, d: {}, e: {} })
     await look()
@@ -90,6 +111,35 @@ test('only a refusal of a server means that nothing was stored', () => {
     NO_REPLY,
   ]
   expect(replies.map(outcomeOf).join(' ')).toBe('done never never unknown unknown unknown unknown')
+})
+
+describe('a save', () => {
+  const item = {
+    path: '/v1/keys/k',
+    value: bytes('old'),
+    etag: '"1"',
+    flags: '0',
+    expiresAtMs: null,
+    isLocal: false,
+  }
+  const found = { status: 200, headers: new Headers({ etag: item.etag }), body: item.value }
+
+  test.each([
+    ['fails', NO_REPLY],
+    ['may be out of date', found],
+  ])(
+    'that the browser may have sent twice is not known if the read after it %s',
+    async (_, local) => {
+      let isSent = false
+      const request = async (path: string, { method }: Question = {}) => {
+        isSent ||= method === 'PUT'
+        if (method === 'PUT') return reply(412, {})
+        if (!isSent) return found
+        return path.endsWith('local') ? local : reply(503, {})
+      }
+      expect((await saveItem({ request }, item, item.value, { nowMs: 0 })).outcome).toBe('unknown')
+    },
+  )
 })
 
 describe('history', () => {
@@ -121,6 +171,12 @@ describe('history', () => {
     const vague = { ...told, fromMs: 9_000, untilMs: 9_500, gapMs: 9_000, seenBy: 'a' }
     const of = (reign: Reign) => ({ ...WELL, shards: [{ ...shard, reigns: [reign] }] })
     expect(merged(of(told), of(vague), 0)).toEqual(of({ ...told, untilMs: 9_500 }))
+  })
+
+  test('stays while the one that answers knows no cluster, and ends with another cluster', () => {
+    const after = (cluster: string | null) =>
+      merged(merged(at(1), { ...at(2), cluster }, 1_000), at(3), 1_000).events.length
+    expect([null, 'c2'].map(after)).toEqual([3, 1])
   })
 
   test('lays no seconds of different clocks over each other', () => {
