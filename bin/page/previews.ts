@@ -1,8 +1,16 @@
 /** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
 import type { Preview } from '../../src/page/snapshot.ts'
-import { isMember, type Observation, overviewOf, shardsOf, votesOf } from '../overview.ts'
+import {
+  conditionIn,
+  isMember,
+  type Observation,
+  overviewOf,
+  shardsOf,
+  votesOf,
+} from '../overview.ts'
 import { describeMove } from '../reshard.ts'
 import { describeVotes } from '../status-screen.ts'
+import { isDiskFull, mayBeStuck } from './gauges.ts'
 import { movingIn } from './verdict.ts'
 
 export type Change =
@@ -30,15 +38,22 @@ export function previewOf(change: Change, observation: Observation): Preview {
   }
 }
 
+/** Alive is who answered just now: others take a server for alive until 3 s after its death. */
+function membersOf(observation: Observation) {
+  const members = overviewOf(observation).members.filter(isMember)
+  return members.map((member) => ({ ...member, alive: observation.answering.has(member.id) }))
+}
+
 /** A server and the others of its shard; or why nothing can be done about it. */
 function placeOf(id: string, observation: Observation) {
   const shard = shardsOf(observation).find(({ members }) => members.includes(id))
-  const members = overviewOf(observation).members.filter(
-    (one) => isMember(one) && shard?.members.includes(one.id),
-  )
+  const members = membersOf(observation).filter((one) => shard?.members.includes(one.id))
   const self = members.find((member) => member.id === id)
   if (!shard || !self) return `Server ${id} is no member.`
   if (shard.leader === null) return `That needs a leader: ${shard.whyNoLeader}.`
+  if (!observation.answering.has(shard.leader)) {
+    return `That needs a leader: server ${shard.leader} does not answer.`
+  }
   return { self, leader: shard.leader, others: members.filter((member) => member !== self) }
 }
 
@@ -46,8 +61,11 @@ function handingOver(id: string, observation: Observation): Effects {
   const place = placeOf(id, observation)
   if (typeof place === 'string') return place
   if (place.leader !== id) return `Server ${id} does not lead; server ${place.leader} does.`
-  const heirs = place.others.filter(({ voter, alive }) => voter && alive).map((heir) => heir.id)
-  if (heirs.length === 0) return 'No other voter answers that could lead.'
+  const live = place.others.filter(({ voter, alive }) => voter && alive)
+  if (live.length === 0) return 'No other voter answers that could lead.'
+  if (live.every(isDiskFull)) return 'No other voter has the disk space to lead.'
+  const well = live.filter((one) => conditionIn(one) === '' && !isDiskFull(one))
+  const heirs = (well.length > 0 ? well : live).map((heir) => heir.id)
   return [
     `Server ${id} brings ${heirs.join(' or ')} up to date, and lets it lead.`,
     'Requests wait for the new leader meanwhile. No acknowledged write is lost.',
@@ -59,13 +77,21 @@ function removing(id: string, observation: Observation): Effects {
   const place = placeOf(id, observation)
   if (typeof place === 'string') return place
   const { self, leader, others } = place
-  const heir = self.voter ? others.find(({ voter, alive }) => !voter && alive) : undefined
+  if (self.voter && overviewOf(observation).isSingle) {
+    return `Server ${id} is the only voter for its keys, and with single copies no other takes its place.`
+  }
+  const able = others.filter((one) => one.alive && !mayBeStuck(one))
+  const heir = self.voter ? able.find(({ voter }) => !voter) : undefined
   const before = votesOf(others)
   if (self.voter && !heir && before.voters < 3) {
     return `Removing it would leave ${before.voters} ${before.voters === 1 ? 'voter' : 'voters'}. Start another server first, which then takes its place.`
   }
   if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
-  const { voters, alive, mayFail } = votesOf(
+  if (votesOf(able).alive < before.majority) {
+    return 'The other voters alone would have no live majority with disk space.'
+  }
+  const full = others.filter((one) => (one.voter || one === heir) && one.alive && isDiskFull(one))
+  const { voters, alive, majority, mayFail } = votesOf(
     others.map((one) => (one === heir ? { ...one, voter: true } : one)),
   )
   return [
@@ -73,15 +99,20 @@ function removing(id: string, observation: Observation): Effects {
     `Server ${id}, ${self.cip}:${self.cport}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
     ...(heir ? ['A server that stands by gets a vote in its place.'] : []),
     `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
+    ...full.map((one) => `Server ${one.id} is out of disk space, so it does not count for writes.`),
+    ...(alive - full.length < majority
+      ? ['Writes will be refused until more voters have disk space.']
+      : []),
     'Its data stays on its disk. If it is started again, it joins again.',
   ]
 }
 
 function resharding(count: number, observation: Observation): Effects {
-  const { members, isSingle } = overviewOf(observation)
+  const { isSingle } = overviewOf(observation)
   const shards = shardsOf(observation)
-  if (shards[0]?.leader === null) return `That needs a leader: ${shards[0].whyNoLeader}.`
-  const live = members.filter((member) => isMember(member) && member.alive).length
+  const unled = shards.find(({ leader, ranges }) => leader === null && ranges.length > 0)
+  if (unled) return `That needs a leader: ${unled.whyNoLeader}.`
+  const live = membersOf(observation).filter(({ alive }) => alive).length
   const needed = count * (isSingle ? 1 : 2)
   if (live < needed) {
     return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`

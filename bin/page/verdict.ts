@@ -20,7 +20,7 @@ import {
   type ShardOverview,
   shardsOf,
 } from '../overview.ts'
-import { connectionsOf, memoryOf } from './gauges.ts'
+import { connectionsOf, isDiskFull, isMemoryFull, mayBeStuck, memoryOf } from './gauges.ts'
 
 type Seen = Pick<Recent, 'refusals' | 'silentBalancers'>
 
@@ -42,7 +42,7 @@ interface Outage extends Finding {
 const MORE_MEMORY = 'Delete keys, raise --memory-limit, or add a shard.'
 const MORE_DISK = 'Free space on the disk, or delete keys.'
 const CONDITIONS = [
-  ['out of disk space', 'is out of disk space', MORE_DISK],
+  ['out of disk space', 'is out of disk space', `${MORE_DISK} Until then it may refuse reads.`],
   ['slow disk', 'has a slow disk', 'Look at what else uses its disk.'],
   ['log damaged', 'has a damaged log', 'It mends itself from the others: stop none of them.'],
   ['disk rots', 'has a disk that rots', 'Replace its disk.'],
@@ -67,7 +67,7 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
   const refusals = new Set(records.flatMap((record) => record.refusals))
   const outages = [
     ...shards.flatMap((shard) => outageOf(shard, overview) ?? []),
-    ...lacks(refusals),
+    ...lacks(refusals, shards, overview),
     ...(moving.includes('was recovered') ? [RECOVERED] : []),
   ]
   const [outage] = outages.sort((a, b) => a.rank - b.rank)
@@ -129,13 +129,13 @@ function standingOf(shard: ShardOverview, overview: Overview, { answering }: Obs
   const voters = overview.members.filter(({ id, voter }) => voter && shard.members.includes(id))
   const missing = voters.filter(({ id }) => !answering.has(id))
   const majority = Math.floor(voters.length / 2) + 1
-  return { ...shard, voters, missing, majority, spare: voters.length - missing.length - majority }
+  return { ...shard, voters, missing, spare: voters.length - missing.length - majority }
 }
 
 type Standing = ReturnType<typeof standingOf>
 
 function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): Outage | null {
-  const { shard, leader, voters, missing, majority, spare, ranges } = standing
+  const { shard, leader, voters, missing, spare, ranges } = standing
   if (ranges.length === 0) return null // it is being founded, or ends
   const [where, keys] = shards ? [` of shard ${shard}`, ' of its keys'] : ['', '']
   const fail = { rank: 0, effect: `reads and writes${keys} fail` }
@@ -153,9 +153,19 @@ function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): 
   }
   if (spare < 0) {
     const count = voters.length - missing.length
-    const what = `${count === 0 ? 'None' : `Only ${count}`} of ${voters.length} voters${where} ${count > 1 ? 'answer' : 'answers'}`
+    const what =
+      voters.length === 1
+        ? `The only voter${where} does not answer`
+        : `${count === 0 ? 'None' : `Only ${count}`} of ${voters.length} voters${where} ${count > 1 ? 'answer' : 'answers'}`
     const some = -spare < missing.length ? `at least ${-spare} of ` : ''
     return { ...(leader === null ? fail : unsure), what, advice: startAgain(missing, some) }
+  }
+  const live = voters.filter((voter) => !missing.includes(voter))
+  const noDisk = { what: `Too few servers${where} have disk space`, advice: MORE_DISK }
+  // A new leader serves no read before a majority has stored its first entry.
+  if (live.filter(mayBeStuck).length > spare) {
+    const effect = `writes${keys} are refused, and reads may fail`
+    return { ...noDisk, ...(leader === null ? fail : { rank: 1, effect }) }
   }
   const advice = 'An election takes a moment. If it lasts, check the network between the servers.'
   if (leader === null) return { ...fail, what: `No server${where} leads`, advice }
@@ -167,9 +177,7 @@ function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): 
     const what = `There is only one voter${where}`
     return { ...refused, what, advice: 'Start another server, with an empty data directory.' }
   }
-  const able = voters.filter((voter) => !missing.includes(voter) && !isFull(voter))
-  if (able.length >= majority) return null
-  return { ...refused, what: `Too few servers${where} have disk space`, advice: MORE_DISK }
+  return live.filter(isDiskFull).length > spare ? { ...refused, ...noDisk } : null
 }
 
 /** The sentence where no outage is known. */
@@ -181,14 +189,22 @@ function goingOn(what: string | undefined, observation: Observation): string {
   return `${what ?? well}; reads and writes go on.`
 }
 
-function isFull({ diskFreeBytes: free, diskKeptBytes: kept }: MemberOverview): boolean {
-  return free !== null && kept !== null && free < kept
-}
-
-function lacks(refusals: ReadonlySet<string>): Outage[] {
+function lacks(
+  refusals: ReadonlySet<string>,
+  shards: readonly Standing[],
+  { members }: Overview,
+): Outage[] {
+  const leaders = members.filter(({ id }) => shards.some(({ leader }) => leader === id))
   const refused = { rank: 1, effect: 'reads go on, writes that need room are refused' }
-  if (refusals.has('memory')) return [{ ...refused, what: 'Memory is full', advice: MORE_MEMORY }]
-  return refusals.has('disk') ? [{ ...refused, what: 'A disk is full', advice: MORE_DISK }] : []
+  const memory = { ...refused, what: 'Memory is full', advice: MORE_MEMORY }
+  if (refusals.has('memory')) return [memory]
+  // What a full follower refuses are its own clients' reads.
+  const isOfFollowers = members.some(isDiskFull) && !leaders.some(isDiskFull)
+  if (refusals.has('disk') && !isOfFollowers) {
+    return [{ ...refused, what: 'A disk is full', advice: MORE_DISK }]
+  }
+  const effect = 'reads go on, writes that need room may be refused'
+  return leaders.some(isMemoryFull) ? [{ ...memory, rank: 3, effect }] : []
 }
 
 /** What is wrong while requests are served, the worst first. */
@@ -280,7 +296,7 @@ function marginOf(all: readonly Standing[], observation: Observation): string {
   const count = spare === 1 ? 'one' : spare
   // A voter that answers may still be unable to stand in: it is behind, damaged, or out of space.
   const isUnwell = (voter: MemberOverview) =>
-    conditionIn(voter) !== '' || (lagOf(voter, observation) ?? 0) >= LAG_SHOWN
+    conditionIn(voter) !== '' || isDiskFull(voter) || (lagOf(voter, observation) ?? 0) >= LAG_SHOWN
   if (
     shards.some(({ voters, missing }) =>
       voters.some((one) => !missing.includes(one) && isUnwell(one)),

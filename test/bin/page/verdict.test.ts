@@ -150,3 +150,81 @@ test('other changes that there is nothing to do for', () => {
     'needs a leader',
   )
 })
+
+const FULL = { note: 'out of disk space: 1 KiB free, 256 MiB kept' }
+const NO_DISK = { disk_free: 0, disk_kept_free: 10 }
+
+test('reads that one full follower refuses are no end of writes', () => {
+  const records = [{ refusals: ['disk'], silentBalancers: [] }]
+  expect(verdictOf(third(FULL), records)).toMatchObject({
+    sentence: `Server 00000003 is out of disk space; ${GO_ON}`,
+    advice: expect.stringContaining('may refuse reads'),
+  })
+  expect(verdictOf(seen(), records).sentence).toMatch(/^A disk is full/)
+})
+
+test.each([
+  [`disk space: writes are refused, and reads may fail. ${UNFIT}`, telling(NO_DISK, 1, 2, 3)],
+  [
+    'disk space: reads and writes fail.',
+    { ...telling(NO_DISK, 1, 2, 3), status: status({ leader: null }) },
+  ],
+  // A load balancer without a login has only the notes.
+  [
+    'Too few servers have disk space',
+    seen({ members: [member(1), member(2, FULL), member(3, FULL)] }),
+  ],
+  ['Memory is full: reads go on', telling({ bytes: 2 ** 30 - 9, limit_maxbytes: 2 ** 30 }, 1)],
+  ['The only voter does not answer', seen({ leader: null, members: [member(1, DEAD)] })],
+])('while no request is refused: %s', (expected, heard) => {
+  const { sentence, margin } = verdictOf(heard, [])
+  expect(`${sentence} ${margin}`).toContain(expected)
+})
+
+const standingBy = (differs: Partial<Observation>) =>
+  seen({ members: [member(1), member(2), member(3), member(4, { voter: false })] }, differs)
+const HAND_OVER = { name: 'hand-over', server: id(1) } as const
+const REMOVE = { name: 'remove', server: id(2) } as const
+
+test.each([
+  ['brings 00000002 up', HAND_OVER, answering(1, 2)],
+  ['brings 00000002 up to date', HAND_OVER, third(FULL)],
+  ['No other voter', HAND_OVER, telling(NO_DISK, 2, 3)],
+  ['server 00000001 does not answer', HAND_OVER, answering(2, 3)],
+  ['would leave 2 voters', REMOVE, standingBy({ answering: answering(1, 2, 3).answering })],
+  ['Start another server', REMOVE, standingBy({ samples: telling(NO_DISK, 4).samples })],
+  [
+    'no live majority with disk space',
+    REMOVE,
+    standingBy({ samples: telling(NO_DISK, 3).samples }),
+  ],
+  [
+    'Server 00000004 is out of disk space',
+    REMOVE,
+    standingBy({ samples: telling({ ...NO_DISK, disk_free: 9 }, 4).samples }),
+  ],
+  ['only voter', { ...REMOVE, server: id(1) }, seen({ isSingle: true, members: [member(1)] })],
+  [
+    'and 3 answer',
+    { name: 'reshard', count: 2 },
+    standingBy({ answering: answering(1, 2, 3).answering }),
+  ],
+  [
+    'needs a leader',
+    { name: 'reshard', count: 1 },
+    seen({ shards: [shard(0, id(1), [1, 2]), shard(1, null, [3])] }),
+  ],
+] as const)(
+  'a preview counts only on servers that can do their part: %s',
+  (expected, change, heard) => {
+    const { effects, obstacle } = previewOf(change, heard)
+    expect(obstacle ?? effects.join(' ')).toContain(expected)
+  },
+)
+
+test('a removal that ends writes says so', () => {
+  const members = [member(1), member(2), member(3), member(4), member(5, DEAD)]
+  const { samples } = telling({ ...NO_DISK, disk_free: 9 }, 4)
+  const { effects } = previewOf(REMOVE, seen({ members }, { samples }))
+  expect(effects.join(' ')).toContain('Writes will be refused')
+})
