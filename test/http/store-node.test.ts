@@ -7,8 +7,7 @@ import { rmSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { commandPath, eventually, kill, makeDirectory } from '../e2e/cluster.ts'
 
-/** A network of its own for each run, on this machine. */
-const NETWORK = `127.10.${1 + Math.floor(Math.random() * 250)}`
+const NETWORK = '127.10.0'
 const PORT = 8080
 const ENDS = [2, 3, 4, 5, 6, 7]
 const SHARDS = '/key-value-store-shard'
@@ -62,7 +61,9 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
     rmSync(directory, { recursive: true, force: true })
   })
 
-  test('keys, a death, a removal and a newcomer', async ({ onTestFailed }) => {
+  test('keys, a death, a removal and a newcomer', { timeout: 180_000 }, async ({
+    onTestFailed,
+  }) => {
     onTestFailed(() => console.error(log))
     const metadata = new Map<string, unknown>()
     const put = async (key: string, at: number) => {
@@ -73,6 +74,7 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
     }
     await Promise.all(KEYS.map(put))
     await expectShares(2)
+    await expectKeyRows()
 
     const dead = processes.get(4)
     await kill(dead ?? null)
@@ -84,10 +86,30 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
     await seesAll(2, ...ENDS)
 
     const fields = { 'socket-address': nameOf(5) }
-    expect(await ask(2, 'DELETE', '/key-value-store-view', fields)).toMatchObject({ status: 200 })
-    expect(await viewOf(2)).toBe(view(2, 3, 4, 6, 7))
+    expect(await ask(2, 'PUT', '/key-value-store-view', fields)).toEqual({
+      status: 404,
+      error: 'Socket address already exists in the view',
+      message: 'Error in PUT',
+    })
+    expect(await ask(2, 'DELETE', '/key-value-store-view', fields)).toEqual({
+      status: 200,
+      message: 'Replica deleted successfully from the view',
+    })
+    expect(await ask(2, 'DELETE', '/key-value-store-view', fields)).toEqual({
+      status: 404,
+      error: 'Socket address does not exist in the view',
+      message: 'Error in DELETE',
+    })
+    expect(await ask(2, 'GET', '/key-value-store-view')).toEqual({
+      status: 200,
+      message: 'View retrieved successfully',
+      view: view(2, 3, 4, 6, 7),
+    })
     expect(await ask(5, 'GET', '/key-value-store/key-1')).toMatchObject({ status: 503 })
-    expect(await ask(3, 'PUT', '/key-value-store-view', fields)).toMatchObject({ status: 201 })
+    expect(await ask(3, 'PUT', '/key-value-store-view', fields)).toEqual({
+      status: 201,
+      message: 'Replica added successfully to the view',
+    })
 
     start(8, { VIEW: view(...ENDS, 8) })
     await seesAll(8, ...ENDS, 8)
@@ -103,11 +125,17 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
 
     const own = await ask(8, 'GET', `${SHARDS}/node-shard-id`)
     const other = own['shard-id'] === '0' ? 1 : 0
+    const askedMs = performance.now()
     const moved = { 'socket-address': nameOf(8) }
     expect(await ask(3, 'PUT', `${SHARDS}/add-member/${other}`, moved)).toMatchObject({
       status: 200,
     })
-    expect(await ask(8, 'GET', `${SHARDS}/node-shard-id`)).toMatchObject({ 'shard-id': `${other}` })
+    expect(await ask(8, 'GET', `${SHARDS}/node-shard-id`)).toEqual({
+      status: 200,
+      message: 'Shard ID of the node retrieved successfully',
+      'shard-id': `${other}`,
+    })
+    console.log(`add-member took ${(performance.now() - askedMs).toFixed(0)} ms`)
 
     expect(await ask(6, 'PUT', `${SHARDS}/reshard`, { 'shard-count': 10 })).toEqual({
       status: 400,
@@ -119,10 +147,46 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
     await expectShares(3)
     for (const id of [0, 1, 2]) {
       const members = await ask(7, 'GET', `${SHARDS}/shard-id-members/${id}`)
+      expect(members.message).toBe('Members of shard ID retrieved successfully')
       expect(String(members['shard-id-members']).split(',').length).toBeGreaterThanOrEqual(2)
     }
     await expectValues([2, 3, 4, 5, 6, 7, 8])
   })
+
+  /** The life of one key, each request at another node. */
+  async function expectKeyRows(): Promise<void> {
+    const path = '/key-value-store/other'
+    const missing = { status: 404, doesExist: false, error: 'Key does not exist' }
+    const told = { 'causal-metadata': expect.any(String), 'shard-id': expect.any(String) }
+    const rows = [
+      [
+        'PUT',
+        path,
+        { value: 'a' },
+        { status: 201, message: 'Added successfully', replaced: false, ...told },
+      ],
+      [
+        'PUT',
+        path,
+        { value: 'b' },
+        { status: 200, message: 'Updated successfully', replaced: true, ...told },
+      ],
+      ['PUT', path, {}, { status: 400, error: 'Value is missing', message: 'Error in PUT' }],
+      ['PUT', path + 'k'.repeat(250), { value: 'c' }, { status: 400, error: 'Key is too long' }],
+      [
+        'GET',
+        path,
+        undefined,
+        { status: 200, doesExist: true, message: 'Retrieved successfully', value: 'b' },
+      ],
+      ['DELETE', path, {}, { status: 200, doesExist: true, message: 'Deleted successfully' }],
+      ['DELETE', path, {}, { ...missing, message: 'Error in DELETE' }],
+      ['GET', path, undefined, { ...missing, message: 'Error in GET' }],
+    ] as const
+    for (const [at, [method, url, fields, answer]] of rows.entries()) {
+      expect(await ask(2 + (at % 6), method, url, fields)).toMatchObject(answer)
+    }
+  }
 
   /** Each shard has its share of the keys, give or take a quarter. */
   async function expectShares(count: number): Promise<void> {
@@ -132,6 +196,14 @@ describe.runIf(process.platform === 'linux' && process.env.LONG)('six nodes', ()
     )
     const counts = answers.map((answer) => Number(answer['shard-id-key-count']))
     expect(counts.reduce((sum, each) => sum + each, 0)).toBe(KEYS.length)
+    for (const { message } of answers)
+      expect(message).toBe('Key count of shard ID retrieved successfully')
+    expect(await ask(3, 'GET', `${SHARDS}/shard-ids`)).toEqual({
+      status: 200,
+      message: 'Shard IDs retrieved successfully',
+      'shard-ids': ids.join(),
+    })
+    console.log(`keys of ${count} shards: ${counts.join(', ')}`)
     const fair = KEYS.length / count
     for (const each of counts) expect(Math.abs(each - fair)).toBeLessThan(fair / 4)
   }

@@ -149,9 +149,22 @@ export const CANARIES: readonly Canary[] = [
     ],
   },
   {
-    name: 'move-before-writes',
-    what: 'a member gives away items that it has not applied all writes to',
-    edits: [['server/shards/mover.js', 'if (node.canReadNow())', 'if (true)']],
+    name: 'move-late-taken',
+    what: 'news that a piece was taken comes late, and deletes the items that have come back',
+    edits: [
+      ['server/shards/moving.js', 'given && overlap(given.range, gift.range)', 'false'],
+      ['server/shards/moving.js', 'if (gift && outcome) {', 'if (gift && outcome && !first) {'],
+    ],
+  },
+  {
+    name: 'move-asks-once',
+    what: 'a shard that gets no answer does not ask for the items again',
+    edits: [['server/shards/mover.js', 'nowMs >= taking.askAgainMs', 'taking.asked === null']],
+  },
+  {
+    name: 'move-recovered-unique',
+    what: 'a recovered shard goes on from its own CAS uniques, whatever the others have given',
+    edits: [['server/shards/recovered.js', 'Math.max(0, highest - place)', '0']],
   },
   {
     name: 'move-still-written',
@@ -192,8 +205,8 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-leftovers',
-    what: 'items of a piece that came in part before stay when it comes again',
-    edits: [['server/shards/mover.js', 'if (!this.#wipe([gift.range]))', 'if (false)']],
+    what: 'a recovered shard keeps the items of keys that have left it',
+    edits: [['server/shards/moving.js', 'strangeRanges(sure)', '[]']],
   },
   {
     name: 'move-past-flush',

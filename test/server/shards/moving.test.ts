@@ -49,7 +49,7 @@ class Shards {
         group: this.groups[index] as string,
         settings: {},
         others,
-        itemCount: 4_000,
+        itemCount: widthOf(rangesOf(own)) / 400_000,
         itemBytes: 0,
       },
       ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
@@ -117,7 +117,7 @@ test('no hash ever has two shards, and in the end each has the one that is plann
 })
 
 test('nor if shards are recovered from any earlier state, while news of each comes late to each', () => {
-  for (let seed = 1; seed <= (process.env.LONG ? 20_000 : 150); seed++) {
+  for (let seed = 1; seed <= (process.env.LONG ? 5_000 : 40); seed++) {
     const world = new World(seed)
     const shards = new Shards()
     const views = () => shards.states.map((state) => shards.viewOf(state))

@@ -114,9 +114,7 @@ export class MovingRun {
     this.#hasFaults = true
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
-      // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
-      const least = this.#ratios.loss > 0 ? 2 : 1
-      if (world.chance(0.15) && divideAnew(world, this.#servers, least)) this.#count('moved keys')
+      if (world.chance(0.12)) this.#divide()
       keys.askAny()
       await this.#pass()
     }
@@ -210,6 +208,7 @@ export class MovingRun {
     for (let left = gift ? 3 : 0; gift && left > 0; left--) {
       soon(1, () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
     }
+    soon(gift ? 0.05 : 0, () => this.#divide())
     soon(this.#ratios.fault, () => this.#disturb(origin))
     soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#ratios.loss, () => this.#lose(origin))
@@ -217,6 +216,12 @@ export class MovingRun {
       this.#count('flush at a step')
       this.#keys.flush()
     })
+  }
+
+  #divide(): void {
+    // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
+    const least = this.#ratios.loss > 0 ? 2 : 1
+    if (divideAnew(this.#world, this.#servers, least)) this.#count('moved keys')
   }
 
   #serversOf(origin: string): ServerProcess[] {
