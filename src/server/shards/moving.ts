@@ -34,6 +34,7 @@ import {
   type PlanSettings,
   rangesOf,
   type ShardState,
+  shardOfGroup,
   type Taken,
 } from '../../protocol/shards.ts'
 import type { PieceSize } from './pace.ts'
@@ -173,6 +174,24 @@ export function newestPlan(states: readonly (ShardState | null | undefined)[]): 
     if (plan && plan.number > (newest?.number ?? 0)) newest = plan
   }
   return newest
+}
+
+/**
+ * Whether the servers of a group may give up its data. Two shards have to know of its end, if there are two:
+ * were the first one recovered without that, it would wait for ever to hear from the group.
+ */
+export function hasEnded(
+  group: string,
+  plan: Plan,
+  states: readonly (ShardState | null)[],
+): boolean {
+  const origin = originOf(group)
+  if ((plan.groups[shardOfGroup(group)] ?? origin) !== origin) return true
+  if (!plan.ended.includes(origin)) return false
+  const witnesses = states.filter((_, shard) => shard > 0 && plan.groups[shard])
+  return (
+    witnesses.length === 0 || witnesses.some((state) => state?.moves?.plan?.ended.includes(origin))
+  )
 }
 
 /** What the taker says of a gift; null if nothing yet. */

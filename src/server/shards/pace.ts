@@ -13,7 +13,7 @@ export interface PieceSize {
 }
 
 const FULL: PieceSize = { count: 1_000, bytes: 1024 * 1024 }
-/** The first piece has this share of a full one, and none has less. */
+/** The first piece has this share of a full one's bytes, and none has less. */
 const SHARE_MIN = 1 / 16
 /** A piece may take so long, or twice as long as the quickest did: on slow disks a smaller one would not help. */
 const PIECE_MS = 250
@@ -28,7 +28,7 @@ export class Pace {
   #hasClients = false
 
   get size(): PieceSize {
-    return { count: Math.ceil(FULL.count * this.#share), bytes: FULL.bytes * this.#share }
+    return { count: FULL.count, bytes: FULL.bytes * this.#share }
   }
 
   /** No piece leaves before then. */

@@ -36,7 +36,7 @@ import { HeldWrites } from './held-writes.ts'
 import { InOrder } from './in-order.ts'
 import { Lists } from './lists.ts'
 import { Mover } from './mover.ts'
-import { newestPlan } from './moving.ts'
+import { hasEnded, newestPlan } from './moving.ts'
 import { ReadsForOthers } from './reads-for-others.ts'
 import { Releases } from './releases.ts'
 import { RemoteShard } from './remote-shard.ts'
@@ -252,15 +252,12 @@ export class Shards implements Companion {
 
   /** This server's shard may have other keys than before, or others may, or other leaders. */
   changed(): void {
-    const { index } = this.place
     const { states } = this
     const plan = newestPlan(states)
     if (plan) {
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
-      const own = originOf(this.#options.group)
-      const isOther = (plan.groups[index] ?? own) !== own
-      if (plan.ended.includes(own) || isOther) this.#options.onEnded()
+      if (hasEnded(this.#options.group, plan, states)) this.#options.onEnded()
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
     if (isChanged) this.#goOn()
