@@ -173,7 +173,8 @@ async function askLeaderOf<T>(
   const member = members.find(({ id }) => id === leader)
   if (!member) throw new Error(`no leader: ${whyNoLeader}`)
   const address = { host: member.cip, port: member.cport }
-  return askBalancers(cluster.servers, [address], request, read, 'server')
+  // Read here, so that a refusal is not taken for a server that did not answer.
+  return read(await askBalancers(cluster.servers, [address], request, (lines) => lines, 'server'))
 }
 
 /** The reason why nobody has made a change; asking again would not help without a login. */

@@ -677,6 +677,11 @@ export class Node {
     return this.#settings.changeReadMode(mode)
   }
 
+  /** Its data is about to be given up, and clients wait: a stop does not write the items to the disk first. */
+  abandon(): void {
+    this.#keystore.abandon()
+  }
+
   /** Whether this shard has a key, as of the newest entry applied. */
   hasHash(hash: number): boolean {
     const { shard } = this.machine.config

@@ -164,6 +164,7 @@ export class Server {
     const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
     this.#gateway.leave()
+    before.node?.abandon()
     await before.stop()
     await before.close()
     if (this.#isStopped) return

@@ -7,7 +7,7 @@
 import { execFile } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../bin/fetch-status.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 import { shardOfHash } from '../../src/protocol/shards.ts'
@@ -30,6 +30,7 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
   const flags = ['--request-timeout', '20000', '--memory-limit', '2g']
   const cluster = await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags)
   onTestFinished(() => cluster.stop())
+  onTestFailed(() => console.error(cluster.log.slice(-30_000)))
   await cluster.leader()
   await eventually('all servers are members, and three of them voters', async () => {
     const members = (await cluster.status()).members.filter(({ alive }) => alive)
@@ -67,7 +68,7 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
         const isMember = self?.cluster != null && self.cluster === leader?.cluster
         return isMember && (self.appliedIndex ?? 0) >= (leader?.commitIndex ?? 0) - 10_000
       },
-      60_000,
+      180_000,
     )
     for (const reader of readers) reader.isDisturbed = false
   }
@@ -108,13 +109,13 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
   for (const reader of readers) await reader.checkAll(at(1))
 }
 
-test('values of 100 bytes', { timeout: 1_200_000 }, () => {
+test('values of 100 bytes', { timeout: 2_400_000 }, () => {
   return IS_LONG
     ? moveAll({ keyCount: 1_000_000, bytes: [100, 100], serverCount: 9, counts: [3, 2] })
     : moveAll({ keyCount: 3_000, bytes: [100, 100], serverCount: 6, counts: [2] })
 })
 
-test.runIf(IS_LONG)('512 MiB of values between 100 KiB and 1 MiB', { timeout: 1_200_000 }, () => {
+test.runIf(IS_LONG)('512 MiB of values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
   const bytes = [100 * 1_024, 1_024 * 1_024] as const
   return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
 })

@@ -51,6 +51,12 @@ test('a load balancer and a server tell the same of all shards', async () => {
   expect(await store('shards')).toMatch(/^cluster [0-9a-f]+: 2 shards\n/)
 })
 
+test('too many shards are refused at once, and so is giving up one that lives', async () => {
+  await expect(store('shards', '4', '--timeout', '5000')).rejects.toThrow(/: start \d more\n/)
+  const lost = ['--lost', '1', '--data', `${cluster.directory}/anew`, '--force']
+  await expect(store('recover', ...lost)).rejects.toThrow(/ of shard 1 lives: /)
+})
+
 test('--put and --get name the leader of the shard that has the key', async () => {
   const client = (...args: string[]) =>
     run(process.execPath, [commandPath('client'), ...args, '--lbport', `${cluster.lbcport}`])

@@ -277,7 +277,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'session-left-out',
     what: 'sessions are in no keystore file and no snapshot',
-    edits: [['server/files/keystore-files.js', 'header, view, sessions)', 'header, view, [])']],
+    edits: [['server/files/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
   },
   {
     name: 'run-twice',

@@ -58,6 +58,7 @@ export class KeystoreFiles {
   #index: number
   /** How many files this process has written. */
   #count = 0
+  readonly #abandoned = new AbortController()
   #underWay: Promise<void> | null = null
   /** Whether the log has entries that only other servers need. */
   #isLogKept = false
@@ -146,6 +147,11 @@ export class KeystoreFiles {
     raft.compact(store.cutTo(index))
   }
 
+  /** Nobody will read these items again: no file is finished from now on. */
+  abandon(): void {
+    this.#abandoned.abort()
+  }
+
   /** Resolves once no file is being written. */
   async settled(): Promise<void> {
     await this.#underWay
@@ -153,7 +159,7 @@ export class KeystoreFiles {
 
   /** Writes the last file of this process, if the next start then has less log to read. */
   async writeLast(): Promise<void> {
-    if (this.grownBytes > 0) await this.#write()
+    if (this.grownBytes > 0 && !this.#abandoned.signal.aborted) await this.#write()
   }
 
   /**
@@ -212,6 +218,7 @@ export class KeystoreFiles {
     try {
       await disk.writingFile((to) => this.#writeTo(to))
     } catch (error) {
+      if (this.#abandoned.signal.aborted) return
       if (!isOutOfSpace(error)) throw error
       // Something else has filled the disk. The file before and the log are still there.
       await io.disk.remove(`${this.path}.tmp`).catch(() => {}) // there may be none
@@ -246,7 +253,8 @@ export class KeystoreFiles {
     const sessions = machine.sessions.encoded()
     this.grownBytes = 0
     this.#share = drawShare(io)
-    this.bytes = await writeKeystore(to, directory, header, view, sessions).finally(() =>
+    const { signal } = this.#abandoned
+    this.bytes = await writeKeystore(to, directory, header, view, sessions, signal).finally(() =>
       view.close(),
     )
     this.#index = index

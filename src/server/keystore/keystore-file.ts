@@ -108,9 +108,17 @@ export async function writeKeystore(
   header: KeystoreHeader,
   items: Items,
   sessions: Iterable<readonly [id: string, text: string]> = [],
+  signal?: AbortSignal,
 ): Promise<number> {
   const kept = header.format < 3 ? [] : [...sessions] // they may change while the file is written
-  return replaceFile(disk, directory, NAME, encode(header, items, kept))
+  return replaceFile(disk, directory, NAME, unlessAborted(encode(header, items, kept), signal))
+}
+
+function* unlessAborted<T>(pieces: Iterable<T>, signal?: AbortSignal): Generator<T> {
+  for (const piece of pieces) {
+    signal?.throwIfAborted()
+    yield piece
+  }
 }
 
 function* encode(

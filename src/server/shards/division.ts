@@ -154,6 +154,8 @@ function whyNotTaken({ from, to }: Flow, { groups }: Plan, shards: Known): strin
     return `shard ${to} has declined the last piece: see whether it lacks memory or disk space`
   }
   const voters = taker.members.filter(({ voter }) => voter).length
-  const isWaiting = voters < 3 && taker.state?.moves?.had.length === 0
+  const isBegun =
+    taker.state?.moves?.had.length !== 0 || shards[from]?.state?.moves?.gift?.to === groups[to]
+  const isWaiting = voters < 3 && !isBegun
   return isWaiting ? `shard ${to} waits for servers: it has ${voters} with a vote` : null
 }

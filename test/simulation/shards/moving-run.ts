@@ -73,6 +73,8 @@ export class MovingRun {
     for (const [at, { host }] of this.#servers.entries()) {
       host.setWallClock(at * HOUR_MS)
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
+      // It hears late who has which keys.
+      if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
     }
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
     this.#keys = new KnownKeys(world, network, this.#servers)
@@ -205,8 +207,9 @@ export class MovingRun {
     const gift = moves?.gift
     // The giver or the taker.
     const origin = gift && world.chance(0.5) ? gift.to : originOf(group)
-    for (let left = gift ? 3 : 0; gift && left > 0; left--) {
-      soon(1, () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
+    for (const ms of [3, 30, 30, 200, 200]) {
+      if (gift)
+        world.after(world.between(0, ms), () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
     }
     soon(gift ? 0.05 : 0, () => this.#divide())
     soon(this.#ratios.fault, () => this.#disturb(origin))
@@ -242,6 +245,10 @@ export class MovingRun {
       'out of memory',
     ] as const)
     this.#count(kind, lastsMs)
+    // Whoever is back, or has just taken over, knows least.
+    for (let left = 10; left > 0; left--) {
+      world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => this.#keys.askAny())
+    }
     if (kind === 'kill leader') leader.kill(lastsMs)
     else if (kind === 'power loss') leader.losePower(world.pick(CRASH_POLICIES), lastsMs)
     else if (kind === 'pause leader') {

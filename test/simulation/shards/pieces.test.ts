@@ -77,6 +77,18 @@ long('a giver that is down does not hold up the piece of another one', async () 
   )
 })
 
+long(
+  'a server that leaves its shard does not let its clients wait for a keystore file',
+  async () => {
+    const cluster = await clusterOf(1, 4)
+    await new Keys(cluster, 50).store()
+    const written: string[] = []
+    cluster.world.onTrace = (line) => void (/ write \S+keystore/.test(line) && written.push(line))
+    expect(await divide(cluster, 2)).toBe('done')
+    expect(written).toEqual([])
+  },
+)
+
 long('a piece is small where long values have hashes that are close', async () => {
   const cluster = await clusterOf(2, 4)
   const close = Array.from({ length: 9_000 }, (_, at) => `k${at}`).filter(
