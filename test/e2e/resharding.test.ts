@@ -31,12 +31,15 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
   const cluster = await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags)
   onTestFinished(() => cluster.stop())
   onTestFailed(() => console.error(cluster.log.slice(-30_000)))
-  await cluster.leader()
-  await eventually('all servers are members, and three of them voters', async () => {
-    const members = (await cluster.status()).members.filter(({ alive }) => alive)
-    const isMember = members.length === serverCount && members.every(({ cluster: id }) => id)
-    return isMember && members.filter(({ voter }) => voter).length >= 3
-  })
+  await eventually(
+    'all servers are members, and three of them voters',
+    async () => {
+      const members = (await cluster.status()).members.filter(({ alive }) => alive)
+      const isMember = members.length === serverCount && members.every(({ cluster: id }) => id)
+      return isMember && members.filter(({ voter }) => voter).length >= 3
+    },
+    90_000,
+  )
   const at = (k: number) => cluster.servers[k % serverCount] as ServerProcess
   const values = { keyCount, bytes }
   await fill(at(0), values)

@@ -40,6 +40,7 @@ export class Ownership {
   readonly #lostPlaces = new Map<string, number>()
   /** How many pieces have arrived. */
   takenCount = 0
+  onTaken = (_giver: string) => {}
   readonly #trace: (line: () => string) => void
 
   constructor(trace: (line: () => string) => void = () => {}) {
@@ -71,6 +72,7 @@ export class Ownership {
       this.#given.delete(giver)
       if (!taken[giver].isTaken) continue
       this.takenCount++
+      this.onTaken(giver)
       if (index === machine.appliedIndex) checkArrived(given, machine)
     }
     if (gift && gift.id !== before?.state.moves?.gift?.id) {

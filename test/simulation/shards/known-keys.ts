@@ -115,7 +115,11 @@ export class KnownKeys {
     const world = this.#world
     const text = `${value}`.padEnd(this.#valueBytesMax * world.random() ** 12, '.')
     const set = `set ${key.name} 0 ${world.pick([0, LIFETIME_S])} ${text.length}\r\n${text}\r\n`
-    this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : set, (reply) => {
+    // Now and then another write is sent just before it, and must not come later.
+    const ahead = value !== MISSING && world.chance(0.3) ? `delete ${key.name}\r\n` : ''
+    this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : ahead + set, (replies) => {
+      if (ahead) (/^(DELETED|NOT_FOUND)/.test(replies) ? key.possible : key.late).add(MISSING)
+      const reply = replies.split('\r\n').at(-2) ?? ''
       if (/^(STORED|DELETED|NOT_FOUND)/.test(reply)) {
         this.stats.storedCount++
         return value
@@ -131,12 +135,16 @@ export class KnownKeys {
 
   #read(key: Key): void {
     const before = [...key.possible]
-    this.#askFor(key, `gets ${key.name}\r\n`, (reply) => {
-      if (!reply.endsWith('END\r\n')) {
+    this.#askFor(key, `mg ${key.name} c t v\r\n`, (reply) => {
+      if (!/^(VA|EN)/.test(reply)) {
         this.stats.refusedCount++
         return null
       }
-      const [, unique, text = MISSING] = /^VALUE \S+ 0 \d+ (\d+)\r\n(\d+)/.exec(reply) ?? []
+      const [, unique, leftS = -1, text = MISSING] =
+        /^VA \d+ c(\d+) t(\S+)\r\n(\d+)/.exec(reply) ?? []
+      if (Number(leftS) !== -1 && Math.abs(Number(leftS) - LIFETIME_S) > LIFETIME_S / 2) {
+        fail('lifetimes are the same in all shards', `${key.name} has ${leftS} s left`)
+      }
       const value = Number(text)
       const allowed = new Set([...before, ...key.possible, ...key.late])
       if (!allowed.has(value)) {
@@ -188,11 +196,11 @@ export class KnownKeys {
     }
     const onData = (chunk: Buffer) => {
       text += chunk.toString('latin1')
-      if (text.endsWith(text.startsWith('VALUE') ? 'END\r\n' : '\r\n')) end(text)
+      if (text.endsWith('MN\r\n')) end(text.slice(0, -4))
     }
     const handlers = { onData, onEnd: () => end(''), onClose: () => end('') }
     const stream = this.#io.network.connect({ host: name, port: CLIENT_PORT }, handlers)
-    stream.write(request)
+    stream.write(`${request}mn\r\n`)
     world.after(PATIENCE_MS, () => end(''))
   }
 }

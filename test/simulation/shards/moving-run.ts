@@ -83,6 +83,9 @@ export class MovingRun {
       flush: world.pick([0, 0.02, 0.2]),
       loss: world.pick([0, 0.03, 0.1]),
     }
+    this.#ownership.onTaken = (giver) => {
+      if (this.#hasFaults && world.chance(2 * this.#ratios.fault)) this.#turnBack(giver)
+    }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
       for (const server of this.#servers) this.#watch(server)
@@ -261,12 +264,29 @@ export class MovingRun {
     } else {
       const { shard } = world.pick(this.#servers)
       const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
-      for (const cut of own.flatMap((from) =>
-        others.map((to) => `${from.host.name}>${to.host.name}`),
-      )) {
-        this.#network.cuts.add(cut)
-        world.after(lastsMs, () => this.#network.cuts.delete(cut))
-      }
+      this.#cut(own, others, lastsMs)
+    }
+  }
+
+  /** The giver does not hear that its piece has arrived, and meanwhile another plan may send it back. */
+  #turnBack(giver: string): void {
+    const own = this.#serversOf(giver)
+    const lastsMs = this.#world.between(200, 1_000)
+    this.#count('one-way cut', lastsMs)
+    this.#cut(
+      this.#servers.filter((each) => !own.includes(each)),
+      own,
+      lastsMs,
+    )
+    this.#world.after(10, () => this.#divide())
+  }
+
+  #cut(senders: readonly ServerProcess[], others: readonly ServerProcess[], lastsMs: number): void {
+    for (const cut of senders.flatMap((from) =>
+      others.map((to) => `${from.host.name}>${to.host.name}`),
+    )) {
+      this.#network.cuts.add(cut)
+      this.#world.after(lastsMs, () => this.#network.cuts.delete(cut))
     }
   }
 
