@@ -1,6 +1,7 @@
 /** Puts the HTTP port together: for a server, and for a load balancer. */
-import type { Login } from '../src/client/login.ts'
+
 import { withLogin } from '../src/client/login.ts'
+import type { Call } from '../src/http/call.ts'
 import { type EventLog, eventRoute } from '../src/http/events.ts'
 import { type FrontOptions, HttpFront } from '../src/http/front.ts'
 import { answerReady, LIVE, ready, readyRoute, statusRoute } from '../src/http/health.ts'
@@ -10,7 +11,7 @@ import { balancerMetricsText, metricsRoute, metricsText } from '../src/http/metr
 import { OPENAPI } from '../src/http/openapi.ts'
 import type { Route } from '../src/http/routes.ts'
 import { shared } from '../src/http/shared.ts'
-import type { Address, Io } from '../src/io/io.ts'
+import type { Address, Io, ServerTls } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import type { Balancer } from '../src/lb/lb.ts'
 import type { Report } from '../src/protocol/balancer.ts'
@@ -38,7 +39,9 @@ export interface HttpFlags {
 }
 
 interface Parts {
+  /** Reaches the clients' ports of the cluster. */
   readonly io: Io
+  readonly tls?: ServerTls | undefined
   readonly logger: Logger
   readonly events: EventLog
   /** Where clients connect. */
@@ -49,8 +52,6 @@ interface Parts {
 
 export interface ServerParts extends Parts {
   readonly clientMemoryBytes: number | undefined
-  /** The login of this server's own questions to the others; null where none is needed. */
-  readonly login: Login | null
 }
 
 /** Serves HTTP beside a server. */
@@ -75,8 +76,8 @@ export async function withHttp(server: Server, parts: ServerParts) {
 /** The same for a load balancer, which has no keys and sends those who ask for one to a server. */
 export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { io, client, events } = parts
-  const status = sharedStatus({
-    ...{ asked: [reachable(client)], whom: 'load balancer', io, servers: io },
+  const status = sharedStatus(io, () => {
+    return { asked: [reachable(client)], whom: 'load balancer', io, servers: io }
   })
   const hosts = () => [
     ...(parts.flags.httpHost ?? []),
@@ -117,19 +118,19 @@ function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null
 
 /** What a server answers over HTTP, and to whom. */
 export function frontOf(server: Server, parts: ServerParts): FrontParts {
-  const { io, client, login, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
+  const { io, client, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
   const { gateway } = server
   const replies = new Map<number, number>()
-  const servers = withLogin(io, login)
-  const status = sharedStatus({ asked: [reachable(client)], whom: 'server', io: servers, servers })
+  const { users } = gateway
+  /** A server may know only hashes of passwords, so it asks the others as the user who has asked it. */
+  const clusterFor = ({ login }: Call): Cluster => {
+    const servers = withLogin(io, login)
+    return { asked: [reachable(client)], whom: 'server', io: servers, servers }
+  }
+  const status = sharedStatus(io, clusterFor)
   return {
     memoryBytes: clientMemoryBytes / 2,
-    login: gateway.needsAuth
-      ? {
-          isKnown: (user, password) => gateway.isKnown(user, password),
-          refused: (from) => gateway.refusedLogin(from),
-        }
-      : undefined,
+    login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
     origins: () => originsOf(server.registered),
@@ -146,7 +147,7 @@ export interface ServerRoutesOptions {
   readonly lists: () => ItemLists
   readonly io: Pick<Io, 'clock' | 'timers'>
   readonly unixMs: () => number
-  readonly status: () => Promise<unknown>
+  readonly status: (call: Call) => Promise<unknown>
   readonly events: EventLog
   readonly metrics: () => string
 }
@@ -173,12 +174,12 @@ async function listen(
   usualPort: number,
   rest: FrontParts,
 ): Promise<HttpFront | null> {
-  const { io, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
+  const { io, tls, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
   const { hport: port = usualPort } = flags
   if (port === 0) return null
   const address = { host: client.host, port }
   try {
-    return await HttpFront.start({ ...rest, timers: io.timers, address, connectionsMax })
+    return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
   } catch (error) {
     if (flags.hport !== undefined) throw error
     logger.warn({}, `no HTTP: ${explain(error)}; --hport chooses one, 0 none`)
@@ -187,14 +188,17 @@ async function listen(
 }
 
 /** Shared, so that nobody makes a server ask all others all the time. */
-function sharedStatus(cluster: Cluster): () => Promise<Overview> {
-  const observed = shared<Observation>({
-    clock: cluster.io.clock,
+function sharedStatus(
+  { clock }: Io,
+  clusterFor: (call: Call) => Cluster,
+): (call: Call) => Promise<Overview> {
+  const observed = shared<Observation, Call>({
+    clock,
     forMs: SHARED_MS,
     rememberedMs: SAMPLE_AGE_MS,
-    make: (before) => observe(cluster, before?.samples),
+    make: (before, call) => observe(clusterFor(call), before?.samples),
   })
-  return async () => overviewOf(await observed())
+  return async (call) => overviewOf(await observed(call))
 }
 
 /** Where this process reaches its own port. */

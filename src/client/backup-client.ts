@@ -1,6 +1,9 @@
 /** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
+
 import type { Address, Io, Timer } from '../io/io.ts'
-import { LoginError } from './login.ts'
+import { TlsError } from '../io/io.ts'
+import { DENIED } from '../protocol/replies.ts'
+import { deniedBy, LoginError } from './login.ts'
 
 /** How long to connect and log in: as long as other requests to a server may take. */
 const CONNECT_MS = 3_000
@@ -56,6 +59,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
         return
       }
       const line = bytes.toString('latin1', 0, lineEnd)
+      if (line.startsWith(DENIED)) return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
       if (length === undefined) {
         return fail(line === 'ERROR' ? 'it makes no backups' : line.replace(/^SERVER_ERROR /, ''))
@@ -98,6 +102,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
           const refusal = new LoginError(`${where}: ${error.message}`, error.isFinal)
           return end(() => reject(refusal))
         }
+        if (error instanceof TlsError) return fail(error.message)
         const code = error && 'code' in error ? ` (${error.code})` : ''
         const why = head?.length === 0 ? "can't be reached" : 'the connection was lost'
         void work.catch(() => {}).then(() => fail(`${why}${code}`))

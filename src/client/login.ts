@@ -10,7 +10,9 @@
  * sends `version`. Otherwise the value of a `set` could be taken for a login, and the reply STORED
  * would not mean that it was stored.
  */
-import type { Io, Stream, StreamHandler } from '../io/io.ts'
+
+import { type Io, type Stream, type StreamHandler, TLS_WANTED } from '../io/io.ts'
+import { textOf } from '../protocol/latin1.ts'
 
 export interface Login {
   /** The name; it has no space. */
@@ -31,6 +33,14 @@ export class LoginError extends Error {
     this.isFinal = isFinal
   }
 }
+
+/** @param line By which a server has said that the user has no right to a request. */
+export function deniedBy(server: string, line: string): LoginError {
+  const why = textOf(line).replace('CLIENT_ERROR ', '')
+  return new LoginError(`${server}: ${why}: check --auth-file`, true)
+}
+
+export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path>, in a program tls'
 
 const REPLY_BYTES_MAX = 1_024
 
@@ -108,6 +118,8 @@ function refusal(line: string, login: Login | null): string | null {
       return login ? null : `answered ${line}`
     case 'CLIENT_ERROR authentication failure':
       return `refused user ${login?.user}: check --auth-file, in a program the login`
+    case TLS_WANTED:
+      return WANTS_TLS
     case 'CLIENT_ERROR unauthenticated':
       return 'wants a login: add --auth-file <path>, in a program a login'
   }

@@ -72,7 +72,13 @@ export type Request =
   | { readonly kind: 'packetGet'; readonly packet: Packet }
   /** A read that sets the item's expiry; of a touch the value is not answered. */
   | { readonly kind: 'packetTouch'; readonly packet: Packet; readonly options: Options }
-  | { readonly kind: 'stats'; readonly words: readonly string[]; readonly packet?: Packet }
+  | {
+      readonly kind: 'stats'
+      readonly words: readonly string[]
+      /** Lists have only the keys that begin with this. */
+      readonly prefix?: string
+      readonly packet?: Packet
+    }
   | { readonly kind: 'verbosity'; readonly level: number; readonly noreply: boolean }
   | { readonly kind: 'memoryLimit'; readonly limitBytes: number; readonly noreply: boolean }
   | { readonly kind: 'shutdown'; readonly isValid: boolean; readonly noreply: boolean }
@@ -163,7 +169,7 @@ export function parseLine(words: readonly string[]): Request | null {
       return parseWrite(words)
     case 'session': {
       const command = canonicalLine('open', 'client', ...words.slice(1))
-      const isValid = shardToOpenIn(command) !== undefined
+      const isValid = shardToOpenIn(command) !== undefined && !words.includes('of')
       return isValid ? { kind: 'write', command, noreply: false } : answer(FORMAT_ERROR)
     }
     case 'get-servers':

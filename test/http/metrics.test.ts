@@ -32,7 +32,11 @@ test('a histogram counts up to each bound, the bound included', () => {
 /** What `/metrics` shows of a server and a node: the figures whose names begin so. */
 async function shown(member: Member | null, ...beginnings: string[]) {
   const server = await new Machine().startServer()
-  const source = { statsReply: server.gateway.statsReply.bind(server.gateway), version: '1.2.3' }
+  const source = {
+    statsReply: server.gateway.statsReply.bind(server.gateway),
+    gate: server.gateway.gate,
+    version: '1.2.3',
+  }
   const text = metricsText({ ...source, node: member?.node ?? null }, new Map([[200, 7]]))
   await server.stop()
   const all = [...parseMetrics(text).values()].flatMap(({ samples }) => [...samples])
@@ -50,6 +54,12 @@ test('a server without a cluster shows that it has no leader', async () => {
       "memcached_up": 1,
       "memcached_uptime_seconds": 0,
       "raftcached_build_info{version="1.2.3"}": 1,
+      "raftcached_dropped_total{reason="foreign"}": 0,
+      "raftcached_dropped_total{reason="forged"}": 0,
+      "raftcached_dropped_total{reason="plain"}": 0,
+      "raftcached_dropped_total{reason="repeated"}": 0,
+      "raftcached_dropped_total{reason="senseless"}": 0,
+      "raftcached_dropped_total{reason="unknownKey"}": 0,
       "raftcached_has_leader": 0,
       "raftcached_http_requests_total{code="200"}": 7,
       "raftcached_leader": 0,

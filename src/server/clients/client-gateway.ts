@@ -2,6 +2,8 @@
  * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
+import type { Gate } from '../../guards/gate.ts'
+import type { Users } from '../../guards/users.ts'
 import type { Address, Io, SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands.ts'
@@ -16,7 +18,7 @@ import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
-import type { ItemLists } from './dump-reply.ts'
+import { type ItemLists, listsWithin } from './dump-reply.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -24,6 +26,7 @@ import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-repl
 export interface ClientGatewayOptions {
   readonly io: Io
   readonly logger: Logger
+  readonly gate: Gate
   /** This program's version, which `stats` shows. */
   readonly version: string | null
   /** Where clients connect. */
@@ -38,7 +41,7 @@ export interface ClientGatewayOptions {
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   /** Absent: everybody may use this server. */
-  readonly users: ReadonlyMap<string, string> | undefined
+  readonly users: Users | undefined
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
@@ -221,8 +224,8 @@ export class ClientGateway implements ClientStore {
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
-  statsReply(words: readonly string[]): string | PartsOfReply {
-    return statsReply(words, this.stats, this.#facts())
+  statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
+    return statsReply(words, this.stats, this.#facts(prefix))
   }
 
   get #readMode(): ReadMode {
@@ -288,16 +291,19 @@ export class ClientGateway implements ClientStore {
     return this.#options.users !== undefined
   }
 
-  isKnown(user: string, password: string): boolean {
-    const expected = this.#options.users?.get(user)
-    return expected !== undefined && isSame(expected, password)
+  get gate(): Gate {
+    return this.#options.gate
+  }
+
+  get users(): Users | null {
+    return this.#options.users ?? null
   }
 
   refusedLogin(from: Address): void {
     this.#refusedLogins.add(from)
   }
 
-  #facts(): ServerFacts {
+  #facts(prefix: string): ServerFacts {
     const { io, client, socket, connectionsMax, idleTimeoutMs } = this.#options
     const nowMs = io.clock.monotonicMs()
     const { user, system } = io.process.cpuMs()
@@ -311,7 +317,7 @@ export class ClientGateway implements ClientStore {
       wallMs: io.clock.wallMs(),
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
-      ...this.lists,
+      ...listsWithin(prefix, this.lists),
       logSyncCount: this.node?.logSyncCount ?? 0,
       disk: this.node?.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
@@ -332,8 +338,8 @@ export class ClientGateway implements ClientStore {
   }
 
   answer(question: 'get-servers' | 'status'): string {
-    const line = question === 'status' ? JSON.stringify(this.#status()) : this.#leaderLine()
-    return `${line}\r\nend\r\n`
+    if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
+    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status })}\r\nend\r\n`
   }
 
   remove(server: string, isInsisted = false): string {
@@ -392,13 +398,4 @@ export class ClientGateway implements ClientStore {
     let timer = io.timers.after(requestTimeoutMs, giveUp)
     this.#early.add(tryNow)
   }
-}
-
-/** Takes equally long wherever the two differ, so that no password can be found step by step. */
-function isSame(expected: string, given: string): boolean {
-  let difference = expected.length ^ given.length
-  for (let at = 0; at < given.length; at++) {
-    difference |= given.charCodeAt(at) ^ expected.charCodeAt(at % expected.length)
-  }
-  return difference === 0
 }

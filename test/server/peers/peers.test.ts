@@ -1,5 +1,7 @@
 /** Two servers' network, simulated: streams between them, and what becomes of them. */
+
 import { expect, test } from 'vitest'
+import { Gate } from '../../../src/guards/gate.ts'
 import type { Stream } from '../../../src/io/io.ts'
 import { PROTOCOL } from '../../../src/protocol/versions.ts'
 import { RecordReader } from '../../../src/server/log/record.ts'
@@ -18,20 +20,24 @@ async function start(...protocols: number[]) {
   const network = new SimNetwork(world)
   const received: string[] = []
   const closed: string[] = []
+  const lost: string[] = []
   const receiving: string[] = []
   const peers = ['a', 'b'].map((id, at) => {
     const host = new Host(world, network, id)
     const bind = { host: id, port: PORT }
+    const io = host.boot()
+    const gate = new Gate(io, { info: () => {}, warn: () => {}, error: () => {} })
     const one = new Peers(
-      host.boot(),
+      { io, gate },
       bind,
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
       new Twins(600),
       {
         onMessage: (message) => void received.push(`${id} ${message.type}`),
+        refusalOf: () => null,
         onBalancer: () => {},
         onNotice: (notice) => void received.push(`${id} ${notice.type}`),
-        onOutgoingLost: () => {},
+        onOutgoingLost: (peer) => void lost.push(`${id} ${peer}`),
         onReceiving: (peer) => void receiving.push(`${id} ${peer}`),
         onOutgoingNeverOpened: () => {},
         onIncomingClosed: (peer) => void closed.push(`${id} ${peer}`),
@@ -52,6 +58,7 @@ async function start(...protocols: number[]) {
     a,
     b,
     closed,
+    lost,
     receiving,
     run: (ms: number) => world.runUntil(world.nowMs + ms),
     take: () => received.splice(0),
@@ -82,6 +89,19 @@ test('a stream that nothing passes any more is replaced when its peer is heard a
   await run(100)
   expect(take()).toEqual(['a heartbeatResp', 'b appendResp'])
   expect(closed).toEqual([])
+})
+
+test('a server whose peer has replaced its stream is told that answers may be lost', async () => {
+  const { a, b, run, lost } = await start()
+  a.send(ack)
+  b.send(beat('b', 'a'))
+  await run(2_000)
+  a.send(ack)
+  await run(100)
+  expect(lost).toEqual([])
+  b.send(beat('b', 'a'))
+  await run(100)
+  expect(lost.sort()).toEqual(['a b', 'b a'])
 })
 
 test('a message that takes long to come in is told of meanwhile, and no short ones', async () => {

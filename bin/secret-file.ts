@@ -1,0 +1,67 @@
+/** Reads and writes files with passwords, keys or certificates. No error has anything of their contents in it. */
+import { chownSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import type { Disk } from '../src/io/io.ts'
+import { replaceFile } from '../src/io/replace-file.ts'
+
+/** @param flag The one that names the file. @throws Error with a message of one line. */
+export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
+  const bytes = await disk.readFile(path).catch((error) => {
+    throw new Error(`${path} can't be read (${error.code}): check ${flag}`)
+  })
+  if (!bytes) throw new Error(`${path} is not there: check ${flag}`)
+  return bytes
+}
+
+/**
+ * Replaces a file in one step, or makes it, for its owner alone. One that is there keeps its owner and mode,
+ * so that servers can still read it.
+ * @param parse Throws if the file would be wrong; then it stays as it is. @returns what it has returned.
+ */
+export async function changeSecretFile<T>(
+  disk: Disk,
+  given: string,
+  parse: (bytes: Buffer, path: string) => T,
+  change: (lines: string[]) => string[] | Promise<string[]>,
+): Promise<T> {
+  try {
+    const before = statSync(given, { throwIfNoEntry: false })
+    if (before && !before.isFile()) throw new Error(`${given} is no file: name one`)
+    const path = before ? realpathSync(given) : given
+    const lines = await change(linesOf((await disk.readFile(path)) ?? Buffer.alloc(0), given))
+    const bytes = Buffer.from(`${lines.join('\n')}\n`)
+    const parsed = parse(bytes, given)
+    const rename = (from: string, to: string) => {
+      if (before) chownSync(from, before.uid, before.gid)
+      return disk.rename(from, to)
+    }
+    await replaceFile({ ...disk, rename }, dirname(path), basename(path), [bytes])
+    return parsed
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw code
+      ? new Error(`${given} can't be written (${code}): check it and its directory`)
+      : error
+  }
+}
+
+export function linesOf(bytes: Buffer, path: string): string[] {
+  try {
+    const lines = new TextDecoder('utf-8', { fatal: true }).decode(bytes).split(/\r?\n/)
+    return lines.at(-1) === '' ? lines.slice(0, -1) : lines
+  } catch {
+    throw new Error(`${path} is not text in UTF-8`)
+  }
+}
+
+/** Whether a line is empty, or a comment. */
+export function saysNothing(line: string): boolean {
+  return /^\s*(#|$)/.test(line)
+}
+
+/** @returns a warning if every user of this machine can read the file. */
+export function warningAbout(path: string, what = 'passwords'): string | null {
+  const file = statSync(path, { throwIfNoEntry: false })
+  const isOpen = file?.isFile() === true && (file.mode & 0o004) !== 0
+  return isOpen ? `others can read the ${what} in ${path}: chmod o-r removes that` : null
+}
