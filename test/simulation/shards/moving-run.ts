@@ -73,6 +73,8 @@ export class MovingRun {
     for (const [at, { host }] of this.#servers.entries()) {
       host.setWallClock(at * HOUR_MS)
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
+      // It hears late who has which keys.
+      if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
     }
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
     this.#keys = new KnownKeys(world, network, this.#servers)
@@ -80,6 +82,9 @@ export class MovingRun {
       fault: world.pick([0, 0.03, 0.1]),
       flush: world.pick([0, 0.02, 0.2]),
       loss: world.pick([0, 0.03, 0.1]),
+    }
+    this.#ownership.onTaken = (giver) => {
+      if (this.#hasFaults && world.chance(2 * this.#ratios.fault)) this.#turnBack(giver)
     }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
@@ -114,9 +119,7 @@ export class MovingRun {
     this.#hasFaults = true
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
-      // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
-      const least = this.#ratios.loss > 0 ? 2 : 1
-      if (world.chance(0.15) && divideAnew(world, this.#servers, least)) this.#count('moved keys')
+      if (world.chance(0.12)) this.#divide()
       keys.askAny()
       await this.#pass()
     }
@@ -207,9 +210,11 @@ export class MovingRun {
     const gift = moves?.gift
     // The giver or the taker.
     const origin = gift && world.chance(0.5) ? gift.to : originOf(group)
-    for (let left = gift ? 3 : 0; gift && left > 0; left--) {
-      soon(1, () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
+    for (const ms of [3, 30, 30, 200, 200]) {
+      if (gift)
+        world.after(world.between(0, ms), () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
     }
+    soon(gift ? 0.05 : 0, () => this.#divide())
     soon(this.#ratios.fault, () => this.#disturb(origin))
     soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#ratios.loss, () => this.#lose(origin))
@@ -217,6 +222,12 @@ export class MovingRun {
       this.#count('flush at a step')
       this.#keys.flush()
     })
+  }
+
+  #divide(): void {
+    // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
+    const least = this.#ratios.loss > 0 ? 2 : 1
+    if (divideAnew(this.#world, this.#servers, least)) this.#count('moved keys')
   }
 
   #serversOf(origin: string): ServerProcess[] {
@@ -237,6 +248,10 @@ export class MovingRun {
       'out of memory',
     ] as const)
     this.#count(kind, lastsMs)
+    // Whoever is back, or has just taken over, knows least.
+    for (let left = 10; left > 0; left--) {
+      world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => this.#keys.askAny())
+    }
     if (kind === 'kill leader') leader.kill(lastsMs)
     else if (kind === 'power loss') leader.losePower(world.pick(CRASH_POLICIES), lastsMs)
     else if (kind === 'pause leader') {
@@ -249,12 +264,29 @@ export class MovingRun {
     } else {
       const { shard } = world.pick(this.#servers)
       const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
-      for (const cut of own.flatMap((from) =>
-        others.map((to) => `${from.host.name}>${to.host.name}`),
-      )) {
-        this.#network.cuts.add(cut)
-        world.after(lastsMs, () => this.#network.cuts.delete(cut))
-      }
+      this.#cut(own, others, lastsMs)
+    }
+  }
+
+  /** The giver does not hear that its piece has arrived, and meanwhile another plan may send it back. */
+  #turnBack(giver: string): void {
+    const own = this.#serversOf(giver)
+    const lastsMs = this.#world.between(200, 1_000)
+    this.#count('one-way cut', lastsMs)
+    this.#cut(
+      this.#servers.filter((each) => !own.includes(each)),
+      own,
+      lastsMs,
+    )
+    this.#world.after(10, () => this.#divide())
+  }
+
+  #cut(senders: readonly ServerProcess[], others: readonly ServerProcess[], lastsMs: number): void {
+    for (const cut of senders.flatMap((from) =>
+      others.map((to) => `${from.host.name}>${to.host.name}`),
+    )) {
+      this.#network.cuts.add(cut)
+      this.#world.after(lastsMs, () => this.#network.cuts.delete(cut))
     }
   }
 
