@@ -4,8 +4,10 @@
  * Leaders are asked as `store` asks them, with the caller's own login. So nobody can do more here
  * than at a terminal.
  */
+
 import { LoginError } from '../../src/client/login.ts'
 import type { Call } from '../../src/http/call.ts'
+import type { Failure } from '../../src/http/failures.ts'
 import type { Route } from '../../src/http/routes.ts'
 import { textOf } from '../../src/protocol/latin1.ts'
 import type { Recent } from '../../src/protocol/recent.ts'
@@ -19,7 +21,7 @@ import type { Observation } from '../overview.ts'
 import { type Change, previewOf } from './previews.ts'
 
 const PATH = '/v1/changes/{change}'
-const QUERY = ['server', 'count']
+const QUERY = ['server', 'count', 'id']
 const TIMEOUT_MS = 15_000
 const WHICH = `say hand-over?server=ID, remove?server=ID, reshard?count=1 to ${SHARDS_MAX}, or stop-move`
 
@@ -32,8 +34,15 @@ export interface ChangesOptions {
   readonly log: (text: string) => void
 }
 
+interface Outcome {
+  /** Absent if the change is made. */
+  readonly failure?: Failure
+  readonly message: string
+}
+
 export function changeRoutes(options: ChangesOptions): Route[] {
   let isBusy = false
+  let last: { readonly url: string; readonly outcome: Promise<Outcome> } | null = null
   const preview = async (call: Call, change: Change) => {
     try {
       call.json(previewOf(change, await options.observed(call)))
@@ -48,19 +57,28 @@ export function changeRoutes(options: ChangesOptions): Route[] {
         'changes need a login: start the servers with --auth-file, or use the store command',
       )
     }
-    if (isBusy)
-      return call.fail('busy', 'another change is under way: try again', ['Retry-After', '1'])
+    // A browser repeats a request by itself if its connection breaks.
+    const { url = '' } = call.request
+    if (!call.query.has('id') || last?.url !== url) {
+      if (isBusy)
+        return call.fail('busy', 'another change is under way: try again', ['Retry-After', '1'])
+      last = { url, outcome: attempt(options.clusterFor(call), textOf(call.user.name), change) }
+    }
+    const { failure, message } = await last.outcome
+    if (failure) call.fail(failure, message)
+    else call.json({ message })
+  }
+  const attempt = async (cluster: Cluster, user: string, change: Change): Promise<Outcome> => {
     isBusy = true
     try {
-      const cluster = options.clusterFor(call)
       const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
-      if (obstacle !== null) return call.fail('condition', obstacle)
-      options.log(`user ${textOf(call.user.name)} asks over HTTP for: ${command}`)
-      call.json({ message: await make(change, cluster, options) })
+      if (obstacle !== null) return { failure: 'condition', message: obstacle }
+      options.log(`user ${user} asks over HTTP for: ${command}`)
+      return { message: await make(change, cluster, options) }
     } catch (error) {
       const isRefused = error instanceof RefusedError
       const failure = error instanceof LoginError ? 'denied' : isRefused ? 'condition' : 'unknown'
-      call.fail(failure, (error as Error).message)
+      return { failure, message: (error as Error).message }
     } finally {
       isBusy = false
     }

@@ -83,7 +83,7 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     byId('cancel').focus()
     draw('effects', 'Under way. It goes on if this is closed.')
     const reply = await sources.request(
-      own.path,
+      `${own.path}&id=${crypto.getRandomValues(new Uint32Array(2)).join('-')}`,
       { method: 'POST' },
       own.name === 'remove' ? own.server : undefined,
     )

@@ -115,7 +115,8 @@ export class KeyEditor {
 
   async #save(): Promise<void> {
     const key = this.#key
-    if (!this.#item || this.#isSaving) return
+    if (!this.#item) return
+    if (this.#isSaving) return draw('outcome', 'The save before is still under way.')
     if (!this.#typed) return draw('outcome', NO_BYTES)
     const sent = this.#typed
     this.#isSaving = true

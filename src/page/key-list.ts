@@ -46,6 +46,8 @@ function nameOf({ key, path }: Listed): string {
 export function setUpKeys(sources: Sources, watch: Watch): () => void {
   const editor = new KeyEditor(sources, watch)
   let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
+  /** The last one whose search has ended: the next begins behind keys that were shown. */
+  let drawn = page
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
@@ -96,12 +98,13 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
     }
     own.keys.sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }))
     drawKeys()
+    drawn = own
     draw('key-note', note)
     show('more', own.next !== null)
   }
 
   onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value, null))
-  byId('more').addEventListener('click', () => find(page.prefix, page.next))
+  byId('more').addEventListener('click', () => page === drawn && find(page.prefix, page.next))
   onButton('data-path', (path) => {
     const listed = page.keys.find((key) => key.path === path)
     const onItem = ({ value, etag, expiresAtMs }: Item) => {

@@ -17,7 +17,12 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
     draw('login-note', 'Asking a server…')
     watch.wake()
   })
-  byId('logout').addEventListener('click', () => location.replace(`//${sources.current}/`))
+  byId('logout').addEventListener('click', () => {
+    // Its server may take long to answer.
+    sources.authorization = null
+    document.body.hidden = true
+    location.replace(`//${sources.current}/`)
+  })
   return () => {
     const access = watch.state === 'login' ? undefined : watch.snapshot?.access
     const right = access?.right

@@ -278,6 +278,17 @@ describe('with users', () => {
     expect(stdout).toMatch(/^server (\w+) has handed over to server (?!\1)\w+\n$/)
   })
 
+  test('a change that a browser sends again gets the same answer', async () => {
+    await stage.cluster.ready()
+    const id = await stage.idOf(await stage.cluster.leader())
+    const post = async () => {
+      const reply = await stage.ask(`/v1/changes/hand-over?server=${id}&id=1`, { method: 'POST' })
+      return reply.text()
+    }
+    const answers = [...(await Promise.all([post(), post()])), await post()]
+    expect([...new Set(answers)]).toEqual([expect.stringContaining('has handed over')])
+  })
+
   test('the leader, which served the page, is killed: the page goes on and shows it', async () => {
     const leader = await stage.cluster.leader()
     const id = await stage.idOf(leader)

@@ -121,6 +121,7 @@ export class Gossip {
   #forgetSilentLeaders(): void {
     const { io, table, onLeaders } = this.#options
     const nowMs = io.clock.monotonicMs()
+    for (const [id, atMs] of this.#heardMs) if (nowMs - atMs > SILENT_MS) this.#heardMs.delete(id)
     for (const shard of this.#others) {
       const leader = table.view(shard)?.leader ?? null
       const heard = this.#heard[shard]

@@ -68,7 +68,14 @@ test.each([
 
 test.each([
   ...['flush_all', 'once 1 1 0\r\nflush_all', 'backup', 'remove-server a', 'item-size-max 2048'],
-  ...['read-mode lease', 'shard-count 2', 'move-server a 1', 'shutdown', 'verbosity 1'],
+  ...[
+    'read-mode lease',
+    'shard-count 2',
+    'hand-over a',
+    'move-server a 1',
+    'shutdown',
+    'verbosity 1',
+  ],
   ...['cache_memlimit 9', 'stats reset', 'stats r', 'stats detail dump', 'stats conns'],
 ])('%j is for admins', (request) => {
   expect(whoMay(request)).toBe('admin')
