@@ -279,8 +279,11 @@ describe('with users', () => {
   })
 
   test('a change that a browser sends again gets the same answer', async () => {
-    await stage.cluster.ready()
-    const id = await stage.idOf(await stage.cluster.leader())
+    const id = await eventually('a leader that may hand over', async () => {
+      const id = await stage.idOf(await stage.cluster.leader())
+      const reply = await stage.ask(`/v1/changes/hand-over?server=${id}`)
+      return JSON.parse(await reply.text()).obstacle === null && id
+    })
     const post = async () => {
       const reply = await stage.ask(`/v1/changes/hand-over?server=${id}&id=1`, { method: 'POST' })
       return reply.text()
