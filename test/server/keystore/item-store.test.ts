@@ -19,8 +19,12 @@ const LARGE = Buffer.alloc(65_537, 'v')
 
 const NEW = { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, isFetched: false, accessedS: 0 }
 
-function item(value: string | Buffer, fields: Partial<StoredItem> = {}): StoredItem {
-  return { ...NEW, ...fields, value: Buffer.from(value) }
+function item(value: string | Buffer, fields?: Partial<StoredItem>): StoredItem {
+  // Millions are made, and to spread an object would take longer than to store it.
+  const { flags, expiresAtMs, casUnique, marks, isFetched, accessedS } = fields
+    ? { ...NEW, ...fields }
+    : NEW
+  return { flags, expiresAtMs, casUnique, marks, isFetched, accessedS, value: Buffer.from(value) }
 }
 
 function valueIn(store: ItemStore, key: string): string | undefined {
@@ -54,7 +58,7 @@ function collidingKeys(pieceCount: number): string[] {
     const prefix = keys[0] ?? ''
     const seen = new Map<number, string>()
     for (let at = 0; ; at++) {
-      const tried = at.toString(36).padStart(5, '.')
+      const tried = (Math.imul(at, 0x9e3779b1) >>> 0).toString(36).padStart(7, '.')
       const hash = hashOf(prefix + tried)
       const other = seen.get(hash)
       seen.set(hash, tried)

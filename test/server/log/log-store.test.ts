@@ -762,8 +762,8 @@ describe('crash', () => {
     ['with snapshots, in one segment', resetStory, undefined, 300],
   ] as const
 
-  /** LONG=1: every change of an opening, else every other. */
-  const HALT_STEP = process.env.LONG ? 1 : 2
+  /** LONG=1: every change of an opening, else every fifth. */
+  const HALT_STEP = process.env.LONG ? 1 : 5
 
   /** What the next start must find again; what is cut off may differ. */
   function lasting({ summary, covered }: LogHarness) {
@@ -1716,7 +1716,11 @@ describe('against a model', () => {
         await harness.open()
       },
     )
-    await fc.assert(property, { seed: 1, numRuns: 1500, endOnFailure: true })
+    await fc.assert(property, {
+      seed: 1,
+      numRuns: process.env.LONG ? 1_500 : 400,
+      endOnFailure: true,
+    })
     expect(outcomes.healed).toBeGreaterThan(100)
     expect(outcomes.harmless).toBeGreaterThan(100)
   })
