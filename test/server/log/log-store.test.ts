@@ -1718,7 +1718,7 @@ describe('against a model', () => {
     )
     await fc.assert(property, {
       seed: 1,
-      numRuns: process.env.LONG ? 1_500 : 400,
+      numRuns: 1_500,
       endOnFailure: true,
     })
     expect(outcomes.healed).toBeGreaterThan(100)
