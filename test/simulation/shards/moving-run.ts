@@ -88,6 +88,7 @@ export class MovingRun {
     }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
+      if (network.senseless) fail('no sound member is taken for a broken one', network.senseless)
       for (const server of this.#servers) this.#watch(server)
     }
   }
@@ -114,6 +115,7 @@ export class MovingRun {
   async #run(): Promise<void> {
     const [world, keys] = [this.#world, this.#keys]
     await this.#until('a cluster', () => this.#areAllMembers)
+    if (world.chance(0.3)) for (const { node } of this.#servers) node?.changeReadMode('lease')
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true
@@ -239,6 +241,7 @@ export class MovingRun {
     const own = this.#serversOf(origin)
     const leader = own.find(({ node }) => node?.raft.role === 'leader')
     if (!leader) return
+    if (world.chance(0.1)) return this.#hideSuccessor(leader, own)
     const lastsMs = world.between(50, world.pick([300, 3_000]))
     const kind = world.pick([
       'kill leader',
@@ -266,6 +269,17 @@ export class MovingRun {
       const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
       this.#cut(own, others, lastsMs)
     }
+  }
+
+  /** A shard goes on without its leader, which is the only one of it that the others hear. */
+  #hideSuccessor(leader: ServerProcess, own: readonly ServerProcess[]): void {
+    const rest = own.filter((each) => each !== leader)
+    const others = this.#servers.filter((each) => !rest.includes(each))
+    this.#count('isolate', 4_000)
+    this.#cut(rest, others, 4_000)
+    this.#cut([leader], rest, 4_000)
+    this.#world.after(3_000, () => this.#keys.writeAll())
+    this.#world.after(3_500, () => this.#keys.readAll())
   }
 
   /** The giver does not hear that its piece has arrived, and meanwhile another plan may send it back. */
