@@ -389,8 +389,8 @@ function positionOf(told: MemberStatus, known: MemberStatus | undefined): number
 
 // ---------------------------------------------------------------- figures
 
-const READS = ['cmd_get']
-const WRITES = [
+export const READS = ['cmd_get']
+export const WRITES = [
   ...['cmd_set', 'cmd_touch', 'cmd_flush', 'delete_hits', 'delete_misses'],
   ...['incr_hits', 'incr_misses', 'decr_hits', 'decr_misses'],
 ]
@@ -511,7 +511,7 @@ function strangeness(member: MemberOverview, { cluster, leader }: ClusterStatus)
  * The part of a member's note that is a problem. A learner's note begins with its normal state, and
  * keeps that for a moment after the learner has become a voter.
  */
-function conditionIn({ note }: MemberStatus): string {
+export function conditionIn({ note }: MemberStatus): string {
   return note?.replace(/^learner, [^;]*(; )?/, '') ?? ''
 }
 

@@ -29,6 +29,7 @@ import {
   watchTls,
   watchUsers,
 } from './guards.ts'
+import { handOver } from './hand-over.ts'
 import { type HttpFlags, withBalancerHttp, withHttp } from './http.ts'
 import { ESCAPES, type LogFlags, printKeystore, printLog } from './inspect.ts'
 import { LossyOutput } from './lossy-output.ts'
@@ -527,6 +528,17 @@ addClusterFlags(program.command('remove <id>'))
     runCommand('store remove', async () =>
       removeServer(await clusterOf(io, flags), id, flags.timeout),
     ),
+  )
+
+addClusterFlags(program.command('hand-over'))
+  .argument('[id]', 'the server that leads now; needed where there are several shards')
+  .description('let another voter lead; the server that led stays, and follows')
+  .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
+  .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
+  .action((id: string | undefined, flags: ClusterFlags & { timeout: number }) =>
+    runCommand('store hand-over', async () => {
+      process.stdout.write(`${await handOver(await clusterOf(io, flags), id, flags.timeout)}\n`)
+    }),
   )
 
 addClusterFlags(program.command('config'))

@@ -139,7 +139,7 @@ export class ShardTable {
   }
 
   /** A load balancer says that there is this server. It counts until the shard's own news come. */
-  hint({ cluster: group, ...address }: Neighbour): boolean {
+  hint({ cluster: group, hport: _, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
     const before = this.view(shard)
     const known = before && isSuccessor(group, before.group) ? null : before

@@ -68,7 +68,14 @@ test.each([
 
 test.each([
   ...['flush_all', 'once 1 1 0\r\nflush_all', 'backup', 'remove-server a', 'item-size-max 2048'],
-  ...['read-mode lease', 'shard-count 2', 'move-server a 1', 'shutdown', 'verbosity 1'],
+  ...[
+    'read-mode lease',
+    'shard-count 2',
+    'hand-over a',
+    'move-server a 1',
+    'shutdown',
+    'verbosity 1',
+  ],
   ...['cache_memlimit 9', 'stats reset', 'stats r', 'stats detail dump', 'stats conns'],
 ])('%j is for admins', (request) => {
   expect(whoMay(request)).toBe('admin')
@@ -131,7 +138,7 @@ test("a user with a prefix can't use up the numbers of another one's session", (
   expect(log.every((command) => isCanonical(Buffer.from(command)))).toBe(true)
   const restored = new Sessions()
   for (const [id, text] of machine.sessions.encoded()) restored.restore(id, text)
-  const owner = Number(/ of (\d+)/.exec(log.join())?.[1])
+  const owner = Number(/once .* of (\d+)/.exec(log.join())?.[1])
   expect(restored.beginOnce({ session: mine ?? 0, number: 2, heard: 0, owner })).toBeNull()
 })
 
@@ -165,3 +172,14 @@ test("a list that waits while its user is removed has only that user's keys", ()
   own.store.users?.replace(accountsOf('admin:x'))
   expect(own.settle()).toBe('STORED\r\nOK\r\nmg a/k\r\nEN\r\n')
 })
+
+test.each(['writer', 'admin'])(
+  'the session of a user (%s) goes on when it gets a prefix',
+  (user) => {
+    const client = as(user)
+    const write = `once ${Number(client.say('session\r\n').slice(8))} 1 0\r\nadd a/k 0 0 1\r\n1\r\n`
+    expect(client.say(write)).toBe('STORED\r\n')
+    client.store.users?.replace(accountsOf('users 2', `${user} write a/* x`))
+    expect(client.say(write)).toBe('STORED\r\n')
+  },
+)

@@ -1,0 +1,114 @@
+/** Reads and saves one key, over the routes that every HTTP client has. Draws nothing. */
+import { messageOf, outcomeOf, type Reply } from './replies.ts'
+import type { Sources } from './sources.ts'
+import { areSame, type Bytes } from './values.ts'
+import { sentence } from './words.ts'
+
+export const KEYS_PATH = '/v1/keys/'
+export const LOCAL_NOTE = 'No leader confirmed this: it may be out of date.'
+
+type Asker = Pick<Sources, 'request'>
+
+export interface Item {
+  readonly path: string
+  readonly value: Bytes
+  readonly etag: string
+  readonly flags: string
+  readonly expiresAtMs: number | null
+  readonly isLocal: boolean
+}
+
+export interface Saved {
+  readonly outcome: ReturnType<typeof outcomeOf>
+  readonly text: string
+  /** What the key has now, if that is known. */
+  readonly now?: Item
+}
+
+/** Without a leader it takes what the server has. */
+export async function read(asker: Asker, path: string): Promise<Reply & { isLocal: boolean }> {
+  const reply = await asker.request(path)
+  if (reply.status === 503) {
+    const local = await asker.request(`${path}${path.includes('?') ? '&' : '?'}read=local`)
+    if (local.status === 200) return { ...local, isLocal: true }
+  }
+  return { ...reply, isLocal: false }
+}
+
+/** @param listed The key's path in a list. @returns a text for people where it can't be read. */
+export async function readItem(asker: Asker, listed: string): Promise<Item | string> {
+  // Browsers take dots between slashes for steps to another folder.
+  const name = listed.slice(KEYS_PATH.length).replaceAll('/', '%2F')
+  if (/^\.\.?$/.test(name)) return 'A browser can’t ask for this key; the client command can.'
+  const path = KEYS_PATH + name
+  return itemOf(path, await read(asker, path))
+}
+
+function itemOf(path: string, reply: Reply & { isLocal: boolean }): Item | string {
+  if (reply.status !== 200) return sentence(messageOf(reply))
+  const { headers, body: value, isLocal } = reply
+  return {
+    ...{ path, value, isLocal },
+    etag: headers.get('etag') ?? '',
+    flags: headers.get('raftcached-flags') ?? '0',
+    expiresAtMs: expiryIn(headers),
+  }
+}
+
+export function expiryIn(headers: Headers): number | null {
+  const expires = headers.get('expires')
+  return expires === null ? null : Date.parse(expires)
+}
+
+/** Stores the value only if the key still has that item's version. Flags and expiry stay. */
+export async function saveItem(
+  asker: Asker,
+  item: Item,
+  value: Bytes,
+  clock: { readonly nowMs: number },
+): Promise<Saved> {
+  const { path, etag, flags } = item
+  // A touch changes the expiry and leaves the version.
+  const before = await readConfirmed(asker, path)
+  if (typeof before === 'string') return { outcome: 'never', text: before }
+  if (before.etag !== etag) return compared(before, value)
+  const { expiresAtMs } = before
+  const { nowMs } = clock
+  const ttl =
+    expiresAtMs === null ? '' : `?ttl=${Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000))}`
+  const headers = { 'if-match': etag, 'raftcached-flags': flags }
+  const reply = await asker.request(path + ttl, { method: 'PUT', headers, body: value })
+  const outcome = outcomeOf(reply)
+  if (outcome === 'done') {
+    const now = { ...before, value, etag: reply.headers.get('etag') ?? '' }
+    return { outcome, text: 'It is on the disks of a majority.', now }
+  }
+  const why = sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
+  if (outcome === 'unknown') return notKnown(why)
+  if (reply.status !== 412) return { outcome, text: why }
+  // Browsers repeat a request whose connection breaks, so the other version may be this save's.
+  const now = await readConfirmed(asker, path)
+  return typeof now === 'string' ? notKnown(why) : compared(now, value)
+}
+
+async function readConfirmed(asker: Asker, path: string): Promise<Item | string> {
+  return itemOf(path, { ...(await asker.request(path)), isLocal: false })
+}
+
+function notKnown(why: string): Saved {
+  return {
+    outcome: 'unknown',
+    text: `${why} It may have been stored, or may be yet. To save again is safe.`,
+  }
+}
+
+/** For a key that has another version than the one that was read. */
+function compared(now: Item, value: Bytes): Saved {
+  if (areSame(now.value, value))
+    return { outcome: 'done', text: 'The key has this value already.', now }
+  return {
+    outcome: 'never',
+    text: 'Somebody else has changed the key. Your text is still above, and theirs below.',
+    now,
+  }
+}
