@@ -120,6 +120,10 @@ export class Ownership {
       !states.some((state) => hasHash(state, hash)) && !pieces.some((range) => isIn(range, hash))
   }
 
+  hasEnded(group: string | null): boolean {
+    return this.#plan?.ended.includes(originOf(group ?? '')) ?? false
+  }
+
   get #plan() {
     return newestPlan([...this.#known.values()].map(({ state }) => state))
   }

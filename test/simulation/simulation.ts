@@ -323,6 +323,7 @@ class Simulation {
     world.trace('!', () => 'faults stop')
     for (const { host } of this.#servers) equip(host, this.#network, withRoom(this.#hardware))
     this.#checkWaits()
+    this.#emptyOrphans()
     await this.#heal()
     for (const client of this.#clients) client.isStopped = true
     this.#checkHistory()
@@ -378,6 +379,15 @@ class Simulation {
   }
 
   // ---------------------------------------------------------------- phase two
+
+  /** Nobody can confirm a copied directory whose shard has ended. Its server asks for a person, who empties it. */
+  #emptyOrphans(): void {
+    for (const each of this.#servers) {
+      const isWaiting = !each.node && each.server?.report().waits !== undefined
+      if (isWaiting && this.#ownership.hasEnded(each.group)) each.swapDisk(100)
+    }
+    this.#world.after(1_000, () => this.#emptyOrphans())
+  }
 
   #checkWaits(): void {
     this.#ownership.checkWaits(this.#world.nowMs, PIECE_MS + this.#hardware.moreHealMs)

@@ -179,6 +179,9 @@ export class Peers {
    * @param settledMs When its directory was confirmed (place.ts).
    */
   join(clusterId: string, group: number, settledMs = 0): void {
+    // An empty server may follow its shard into a recovery. Streams from before count as those of another group.
+    for (const { stream } of this.#outgoing.values()) stream.destroy()
+    for (const stream of this.#incoming.values()) stream.destroy()
     this.standApart(clusterId, group)
     if (this.#codec) this.#codec.settledMs = settledMs
     this.#isApart = false
