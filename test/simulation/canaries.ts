@@ -31,7 +31,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-kept-at-hand',
     what: "another shard's items stay at hand once the replies are made",
-    edits: [['server/shards/shards.js', 'this.#atHand = before;', ''], ['server/shards/shards.js', 'this.#atHand = null;', '']],
+    edits: [
+      ['server/shards/shards.js', 'this.#atHand = before;', ''],
+      ['server/shards/shards.js', 'this.#atHand = null;', ''],
+    ],
   },
   {
     name: 'shard-half-flushed',

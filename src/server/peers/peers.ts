@@ -500,7 +500,8 @@ export class Peers {
       } catch {
         // lengths that can't be a peer's
       }
-      return route ? drop('senseless', `a frame of ${route.from}`) : drop('foreign')
+      // The leader of another shard may have taken this server for a learner while it was joining this one.
+      return route && !isNeighbour ? drop('senseless', `a frame of ${route.from}`) : drop('foreign')
     }
     stream.handle({
       onData: (chunk) => {
