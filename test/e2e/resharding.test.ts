@@ -61,17 +61,22 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     await cluster.killServer(victim)
     await delay(1_500)
     cluster.startServer(victim)
+    // One that still waits for a snapshot is as good as dead, and the next kill would be the second of its shard.
+    const committed = new Map<string | null, number>()
     await eventually(
       'the killed server is a member and up to date',
       async () => {
-        const address = { host: '127.0.0.1', port: victim.cport }
-        const { members } = await fetchStatus(io, [address], 'server')
-        const self = members.find(({ cport }) => cport === victim.cport)
-        const leader = members.find(({ role }) => role === 'leader')
-        const isMember = self?.cluster != null && self.cluster === leader?.cluster
-        return isMember && (self.appliedIndex ?? 0) >= (leader?.commitIndex ?? 0) - 10_000
+        await delay(200)
+        await fetchStatus(io, [{ host: '127.0.0.1', port: victim.cport }], 'server')
+        const live = (await cluster.status()).members.filter(({ alive }) => alive)
+        const self = live.find(({ cport }) => cport === victim.cport)
+        const leader = live.find((each) => each.role === 'leader' && each.cluster === self?.cluster)
+        if (!self?.appliedIndex || !leader?.commitIndex) return false
+        const index = committed.get(self.cluster) ?? leader.commitIndex
+        committed.set(self.cluster, index)
+        return self.appliedIndex >= index
       },
-      180_000,
+      300_000,
     )
     for (const reader of readers) reader.isDisturbed = false
   }
@@ -93,6 +98,7 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     let killCount = 0
     while (!isDone) {
       await delay((IS_LONG ? 10_000 : 3_000) * Math.random())
+      expect(readers.flatMap(({ faults }) => faults)).toEqual([])
       if (isDone) break
       await killOne()
       killCount++
