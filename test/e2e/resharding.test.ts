@@ -66,14 +66,15 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     await eventually(
       'the killed server is a member and up to date',
       async () => {
-        await delay(200)
+        await delay(IS_LONG ? 5_000 : 500)
         await fetchStatus(io, [{ host: '127.0.0.1', port: victim.cport }], 'server')
         const live = (await cluster.status()).members.filter(({ alive }) => alive)
         const self = live.find(({ cport }) => cport === victim.cport)
         const leader = live.find((each) => each.role === 'leader' && each.cluster === self?.cluster)
         if (!self?.appliedIndex || !leader?.commitIndex) return false
+        // As of the look before: under load a follower is always a little behind.
         const index = committed.get(self.cluster) ?? leader.commitIndex
-        committed.set(self.cluster, index)
+        committed.set(self.cluster, leader.commitIndex)
         return self.appliedIndex >= index
       },
       300_000,
