@@ -46,7 +46,8 @@ export function listOf(check: Check, lengthMax: number, lengthMin = 0): Check {
 export function hasShape(value: unknown, shape: Shape): boolean {
   if (typeof value !== 'object' || value === null) return false
   const fields = value as Record<string, unknown>
-  return Object.entries(shape).every(([name, check]) => check(fields[name]))
+  for (const name in shape) if (!shape[name]?.(fields[name])) return false
+  return true
 }
 
 /** @returns the object that a JSON text has, or null if it has none. */

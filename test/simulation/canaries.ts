@@ -269,13 +269,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'outcome-forgotten',
     what: 'the outcomes of runs are forgotten before their sender has heard them',
-    edits: [
-      [
-        'server/keystore/sessions.js',
-        'session.heard < run.heard; session.heard++',
-        'session.heard < session.run; session.heard++',
-      ],
-    ],
+    edits: [['server/keystore/sessions.js', 'Math.min(run.heard, session.run)', 'session.run']],
   },
   {
     name: 'session-left-out',

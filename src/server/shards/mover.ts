@@ -54,6 +54,8 @@ export interface MoverOptions {
   readonly group: string
   /** What is known of all other shards; null for one that nothing is known of. */
   readonly others: () => readonly (KnownShard | null)[]
+  /** Groups that are heard of, and have no place among these. */
+  readonly surplus: () => readonly KnownShard[]
   /** Of all shards. */
   readonly serverCount: () => number
   readonly membersOf: (group: string) => readonly ServerId[]
@@ -150,6 +152,7 @@ export class Mover {
       group,
       settings,
       others,
+      surplus: this.#options.surplus(),
       place,
       itemCount: items.count,
       itemBytes: items.bytes,

@@ -57,6 +57,8 @@ export interface MovingSituation {
   readonly settings: PlanSettings
   /** All other shards, in their order; null for one that nothing is known of. */
   readonly others: readonly (KnownShard | null)[]
+  /** Groups that are heard of, and have no place among these. */
+  readonly surplus?: readonly KnownShard[]
   readonly itemCount: number
   readonly itemBytes: number
   /** The highest place that any command of this shard can have had. */
@@ -210,13 +212,14 @@ export function outcomeOf(
  * What the first shard changes in the plan by itself: groups that were founded get their names, and those
  * that have no keys any more, and can't get any, have ended.
  */
-function keptPlan(plan: Plan, { own, others, settings }: MovingSituation): Plan {
+function keptPlan(plan: Plan, { own, others, surplus = [], settings }: MovingSituation): Plan {
   const groups = plan.groups.map((group, shard) => {
     const founded = others[shard]
     const origin = founded && founded.leader !== null ? originOf(founded.group) : null
     return group ?? (origin !== null && !plan.ended.includes(origin) ? origin : null)
   })
-  const ended = [...plan.ended]
+  const needless = surplus.filter((each) => isNeedless(each, plan))
+  const ended = [...new Set([...plan.ended, ...needless.map(({ group }) => originOf(group))])]
   const isLast = groups.length > plan.firsts.length
   const last = groups.at(-1) ?? null
   if (isLast && (last === null || isOver(last, plan, own, others))) {
@@ -227,10 +230,17 @@ function keptPlan(plan: Plan, { own, others, settings }: MovingSituation): Plan 
   const isSame =
     `${groups}` === `${plan.groups}` &&
     groups.length === plan.groups.length &&
+    ended.length === plan.ended.length &&
     settings.itemSizeMax === itemSizeMax &&
     settings.reads === reads
   if (isSame) return plan
   return { ...plan, number: plan.number + 1, groups, ended: ended.slice(-ENDED_MAX), settings }
+}
+
+/** Whether a group was founded for a plan that has been replaced or lost before it had the group's name. */
+function isNeedless({ state }: KnownShard, { number, groups }: Plan): boolean {
+  if (!state?.moves || state.index < groups.length) return false
+  return state.moves.had.length === 0 && state.moves.plan?.number === number
 }
 
 /** Whether a group has no keys, and all others know that it is to get none. */

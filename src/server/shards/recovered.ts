@@ -12,7 +12,14 @@
 import { epochOf, isSuccessor, originOf } from '../../protocol/cluster-id.ts'
 import { GROUP_COMMANDS_MAX } from '../../protocol/commands.ts'
 import { ALL_HASHES, difference, type HashRange, overlap } from '../../protocol/hash-ranges.ts'
-import { groupsOf, type Moves, movesOf, type ShardState } from '../../protocol/shards.ts'
+import {
+  equalFirsts,
+  groupsOf,
+  type Moves,
+  movesOf,
+  type Plan,
+  type ShardState,
+} from '../../protocol/shards.ts'
 
 /**
  * How many indexes are left out after the items' last entry. The next ones were used by entries
@@ -101,15 +108,24 @@ export function sureAgain(situation: Situation): Moves | null {
   // What was lost may have gone on from the CAS uniques of any shard, and from the gaps of earlier recoveries.
   const gap = 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX
   const highest = Math.max(0, ...all.map(({ heard }) => heard?.place ?? 0)) + gap
-  const { plan } = moves
   return {
     ...moves,
     ...{ epoch, since: epoch, returned: null, had: [ALL_HASHES], gift: null, taken },
     ranges: difference([ALL_HASHES], held),
     firstPlace: moves.firstPlace + Math.max(0, highest - place),
-    plan: plan && own.index === 0 ? { ...plan, number: plan.number + PLAN_GAP } : plan,
+    plan: own.index === 0 ? planAfterGap(own, group) : moves.plan,
     isUnsure: undefined,
   }
+}
+
+/** Takes the place of all plans that were lost; if none is left, it says that the shards stay as they are. */
+function planAfterGap(own: ShardState, group: string): Plan | null {
+  if (own.count === 1 && !own.moves?.plan) return null
+  const plan = own.moves?.plan ?? {
+    ...{ number: 0, firsts: equalFirsts(own.count), groups: groupsOf(own, group) },
+    ...{ ended: [], flush: 0, isHeld: false, settings: {} },
+  }
+  return { ...plan, number: plan.number + PLAN_GAP }
 }
 
 /** What all others say, by the first ids of their groups; null unless all have heard of this recovery. */

@@ -156,6 +156,7 @@ export class Shards implements Companion {
       serverCount: () =>
         this.#releases.onTheirWay + this.#sizes.reduce((sum, size) => sum + size, 0),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
+      surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
       membersOf: (of) => {
         const view = this.#table.views.find((known) => known.group === of)
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []

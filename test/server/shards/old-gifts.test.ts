@@ -81,3 +81,21 @@ test('another group takes the place of one whose founder was only heard of, and 
   table.learn(view, 'y')
   expect(table.view(1)).toMatchObject({ group: 'c-1-bbbb', leader: 'y' })
 })
+
+test('a group that was founded for an earlier plan ends, once it knows the present one', () => {
+  const own = planned({ index: 0, count: 1 }, [0], 'c', 0)
+  const endedWith = (known: object) => {
+    const moves = { ...movesOf(own), ranges: [], had: [], ...known }
+    const state = { index: 1, count: 1, moves }
+    const step = nextStep({
+      ...{ own, group: 'c', settings: {}, itemCount: 0, itemBytes: 0, others: [null] },
+      surplus: [{ group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, flush: 0 }],
+      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, mayGive: () => true },
+    })
+    return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
+  }
+  expect(endedWith({})).toEqual(['c-1-aaaa'])
+  expect(endedWith({ plan: null })).toEqual([])
+  expect(endedWith({ had: [[0, 9]] })).toEqual([])
+})

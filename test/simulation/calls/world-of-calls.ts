@@ -138,10 +138,11 @@ export class Hunt {
       if (new Set(sessions).size > 1) this.say('servers differ in their sessions')
     }
     if (cluster.shards.length > 1) return
-    await cluster.pass(62_000)
-    await cluster.ask('set last 0 0 1\r\n1\r\n')
-    await cluster.pass(2_000)
-    await cluster.ask('set last 0 0 1\r\n1\r\n')
+    // Sessions grow old only while something is written.
+    for (let left = 17; left > 0; left--) {
+      await cluster.pass(4_000)
+      await cluster.ask('set last 0 0 1\r\n1\r\n')
+    }
     for (const { node, host } of cluster.servers) {
       const count = node?.machine.sessions.count ?? 0
       if (count > 3) this.say(`${host.name} has ${count} sessions at the end`)

@@ -187,3 +187,24 @@ test('two shards become one, and the data takes long: clients hear no error', as
   const others = lines.filter((line) => !/^(VALUE |v+$|END$|TOUCHED$|$)/.test(line))
   expect([...new Set(others)]).toEqual([])
 })
+
+test('the first plan is lost when only the load balancer has heard of it', async () => {
+  const cluster = await clusterOf(2)
+  const { servers, network } = cluster
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  const { host } = survivor
+  const olderDisk = host.disk.copied(host.diskOptions, false)
+  for (const from of servers.filter(({ shard }) => shard === 0)) {
+    for (const to of servers.filter(({ shard }) => shard === 1)) {
+      network.cuts.add(`${from.host.name}>${to.host.name}`)
+    }
+  }
+  survivor.server?.gateway.divide(3)
+  await cluster.pass(400)
+  survivor.kill(1e8)
+  host.disk = olderDisk
+  cluster.world.after(500, () => network.cuts.clear())
+  await recoverFirst(cluster, survivor)
+  expect(servers.map(({ shard }) => shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
+  expect(await divide(cluster, 3)).toBe('done')
+})
