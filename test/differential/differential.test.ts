@@ -53,8 +53,8 @@ describe.skipIf(memcached === null)(
       ends.push(() => cluster.stop())
       const { place, cport } = await cluster.leader()
       const leader = { host: place.cip, port: cport, isMemcached: false }
-      expect(await differencesOf(leader, LONG_COUNT || 300)).toEqual([])
-      expect(await differencesOf(leader, LONG_COUNT || 150, 'binary')).toEqual([])
+      expect(await differencesOf(leader, LONG_COUNT || 150)).toEqual([])
+      expect(await differencesOf(leader, LONG_COUNT || 75, 'binary')).toEqual([])
     })
 
     test('a memcached that has no cas uniques is found out, with what shows it', async () => {

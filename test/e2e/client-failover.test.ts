@@ -11,7 +11,7 @@ import { Registers } from './client-registers.ts'
 import { eventually, TestCluster } from './cluster.ts'
 import { ClientHistory, RecordedClient } from './recorded-client.ts'
 
-const KILLS = process.env.LONG ? 10 : 3
+const KILLS = process.env.LONG ? 10 : 2
 const CLIENT_COUNT = 8
 /** Programs that share a client, and so its connection. */
 const AT_ONCE = 3

@@ -14,8 +14,8 @@ const MIB = 2 ** 20
 const SEGMENT_BYTES = MIB
 const KEY_COUNT = 2_000
 const VALUE_BYTES = 1_000
-/** All keys once a round: 150 MiB of values. */
-const ROUND_COUNT = 80
+/** All keys once a round: 2 MB of values. */
+const ROUND_COUNT = process.env.LONG ? 80 : 25
 /** So many writes are on their way at a time. */
 const WINDOW = 100
 const WATCH_MS = 50

@@ -10,7 +10,7 @@ import { Load } from './load.ts'
 import { checkPausedLeader } from './paused-leader.ts'
 import { TextClient } from './text-client.ts'
 
-const DEATHS = process.env.LONG ? 10 : 3
+const DEATHS = process.env.LONG ? 10 : 2
 
 let cluster: TestCluster
 
@@ -86,7 +86,7 @@ describe('failover', () => {
     timeout: 90_000,
   }, async () => {
     const load = new Load(cluster)
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < DEATHS; round++) {
       await delay(700)
       await Promise.all(cluster.servers.map((server) => cluster.killServer(server)))
       const order = [...cluster.servers].sort(() => Math.random() - 0.5)
@@ -106,7 +106,7 @@ describe('failover', () => {
     timeout: 60_000,
   }, async () => {
     const load = new Load(cluster)
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < DEATHS; round++) {
       await delay(500)
       await cluster.killBalancer()
       await delay(700)

@@ -15,6 +15,7 @@ import { TextClient } from './text-client.ts'
 const run = promisify(execFile)
 /** A server gives up a request after 2 s; what is unknown until then happens now or never. */
 const SETTLE_MS = 2_500
+const ROUNDS = process.env.LONG ? 6 : 2
 
 let cluster: TestCluster
 
@@ -35,7 +36,7 @@ test('leaders killed and stopped under load: what is read is linearizable', {
   const history = new History()
   history.start()
   const clients = new Clients(cluster.servers, history)
-  for (let round = 0; round < 6; round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     await delay(500)
     const leader = await cluster.leader()
     if (round % 2 === 0) {

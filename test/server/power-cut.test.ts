@@ -21,7 +21,7 @@ import {
 const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 const POLICIES = process.env.LONG
   ? CRASH_POLICIES
-  : CRASH_POLICIES.filter(({ contents, names }) => contents !== 'keep' && names !== 'keep')
+  : CRASH_POLICIES.filter(({ contents, names }) => contents === names && names !== 'keep')
 
 async function run(world: World, client: Client): Promise<void> {
   for (const id of IDS) await world.start(id)

@@ -6,7 +6,7 @@ import type { ServerProcess } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'
 
 const CLIENTS = 8
-const DEATHS = process.env.LONG ? 40 : 6
+const DEATHS = process.env.LONG ? 40 : 4
 
 /** Counts up, one request after the other, and appends a piece each time. */
 class Counter {

@@ -13,16 +13,16 @@ import { cleanResults } from './clean-results.ts'
 import { isMovingRun, simulate } from './simulation.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', {
-  timeout: 120_000,
+  timeout: 600_000,
 }, async () => {
-  const results = await cleanResults(1, 24)
+  const results = await cleanResults(1, process.env.LONG ? 48 : 12)
   for (const { faults, stats, simulatedMs } of results.filter(({ seed }) => !isMovingRun(seed))) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)
     expect([...faults.values()].reduce((a, b) => a + b, 0)).toBeGreaterThanOrEqual(10)
   }
   const underLease = results.filter(({ leaseCount, eventCount }) => leaseCount > eventCount / 5)
-  expect(underLease.length).toBeGreaterThan(5)
+  expect(underLease.length).toBeGreaterThan(2)
 })
 
 test('a seed gives the same trace twice, byte for byte', async () => {

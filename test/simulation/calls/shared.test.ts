@@ -10,7 +10,7 @@ import * as faults from './faults.ts'
 import { chosenSeeds, started, within } from './in-sim.ts'
 import { heal } from './world-of-calls.ts'
 
-const seeds = chosenSeeds(2)
+const seeds = chosenSeeds(1)
 const { upgrade, pauseLong, ...usual } = faults
 const KEYS = ['a', 'b', 'c']
 

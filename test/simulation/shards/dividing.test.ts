@@ -6,6 +6,8 @@ import { DATA, type ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
 
+const long = test.runIf(process.env.LONG)
+
 /** Six servers, unless more are asked for. */
 async function clusterOf(shards: number, serverCount = 6): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
@@ -136,7 +138,7 @@ test.each(['heard of', 'named'])(
   },
 )
 
-test('reads of a connection never go back while its server changes shards', async () => {
+long('reads of a connection never go back while its server changes shards', async () => {
   const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 20_000 }, 1, 3, 9)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(1_000)
@@ -170,7 +172,7 @@ test('reads of a connection never go back while its server changes shards', asyn
   expect(wrong).toEqual([])
 })
 
-test('two shards become one, and the data takes long: clients hear no error', async () => {
+long('two shards become one, and the data takes long: clients hear no error', async () => {
   const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 1_000 }, 1, 2, 6)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(2_000)
