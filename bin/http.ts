@@ -14,7 +14,6 @@ import { shared } from '../src/http/shared.ts'
 import type { Address, Io, ServerTls } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import type { Balancer } from '../src/lb/lb.ts'
-import type { Report } from '../src/protocol/balancer.ts'
 import type { ClientStore } from '../src/server/clients/client-store.ts'
 import type { ItemLists } from '../src/server/clients/dump-reply.ts'
 import { CLIENT_MEMORY_BYTES } from '../src/server/limits/client-memory.ts'
@@ -22,7 +21,7 @@ import type { Server } from '../src/server/server.ts'
 import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
 import { addressText, type Observation, overviewOf } from './overview.ts'
-import { httpOf } from './page/origins.ts'
+import { httpOf, seenFrom } from './page/origins.ts'
 import { pageOfBalancer, pageOfServer } from './page/routes.ts'
 import { explain, isEveryAddress } from './run.ts'
 
@@ -86,12 +85,12 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
     ...(parts.flags.httpHost ?? []),
     ...balancer.servers.flatMap(({ cip, sip }) => [cip, sip]),
   ]
+  const origins = (asked: string) => seenFrom(asked, httpOf(balancer.servers)).map(addressText)
   try {
     const front = await listen(parts, BALANCER_PORT, {
-      ...{ memoryBytes: CLIENT_MEMORY_BYTES, login: undefined, hosts },
-      origins: () => originsOf(balancer.servers),
+      ...{ memoryBytes: CLIENT_MEMORY_BYTES, login: undefined, hosts, origins },
       routes: [
-        ...redirects(() => originsOf(balancer.servers)[0] ?? null),
+        ...redirects((asked) => origins(asked)[0] ?? null),
         statusRoute(status),
         eventRoute(events),
         metricsRoute(() => balancerMetricsText(balancer)),
@@ -110,11 +109,6 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
     await balancer.stop()
     throw error
   }
-}
-
-/** Where servers answer HTTP. */
-function originsOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): string[] {
-  return httpOf(servers).map(addressText)
 }
 
 /** @returns null if the port was not typed and is taken, or there shall be none. */
@@ -140,7 +134,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
-    origins: () => page.origins(parts.flags.httpHost ?? []),
+    origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
     routes: serverRoutes({
       ...{ store: gateway, lists: () => gateway.lists, io, status, events },
       unixMs: () => gateway.unixMs,

@@ -143,7 +143,7 @@ export class StoreNode {
         return replies()
       },
       hosts: () => [plan.self.http.host, ...(this.#server?.clientHosts ?? [])],
-      origins: () => this.#origins(),
+      origins: (asked) => this.#origins(asked),
     })
   }
 

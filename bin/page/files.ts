@@ -18,13 +18,13 @@ const TYPES: Readonly<Record<string, string>> = {
 const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
 
 /** @param addresses Returns `host:port` of the servers at which the page may go on. */
-export function fileRoutes(addresses: () => readonly string[]): Route[] {
+export function fileRoutes(addresses: (call: Call) => readonly string[]): Route[] {
   const names = existsSync(DIRECTORY) ? readdirSync(DIRECTORY) : []
   const files = new Map(names.map((name) => [name, readFileSync(new URL(name, DIRECTORY), 'utf8')]))
   const page = (call: Call) => {
     const html = files.get('index.html')
     if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
-    const others = addresses().filter((address) => ADDRESS.test(address))
+    const others = addresses(call).filter((address) => ADDRESS.test(address))
     const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
     replyPacked(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
   }

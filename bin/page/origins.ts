@@ -8,6 +8,7 @@ import type { Address } from '../../src/io/io.ts'
 import type { Report } from '../../src/protocol/balancer.ts'
 import type { HeardBalancer } from '../../src/server/peers/balancer-link.ts'
 import { addressText } from '../overview.ts'
+import { isEveryAddress } from '../run.ts'
 
 const KEPT_MS = 24 * 3_600_000
 const PORTS_MAX = 256
@@ -29,12 +30,18 @@ export class Origins {
   }
 
   /** @param names Further names of the cluster's machines. @returns `host:port` of each. */
-  all(names: readonly string[]): string[] {
-    return [...this.#ports.values()].flatMap(({ address: { host, port } }) => {
+  all(names: readonly string[], asked = 'localhost'): string[] {
+    const addresses = [...this.#ports.values()].map(({ address }) => address)
+    return seenFrom(asked, addresses).flatMap(({ host, port }) => {
       const hosts = [...(LOOPBACK.includes(host) ? LOOPBACK : [host]), ...names]
       return hosts.map((each) => addressText({ host: each, port }))
     })
   }
+}
+
+/** Processes that tell `0.0.0.0`, as those of `store up` may, are on the machine that was asked. */
+export function seenFrom(asked: string, addresses: readonly Address[]): Address[] {
+  return addresses.map(({ host, port }) => ({ host: isEveryAddress(host) ? asked : host, port }))
 }
 
 /** Where servers answer HTTP. */

@@ -15,7 +15,7 @@ import type { Cluster } from '../cluster.ts'
 import { addressText, type Observation, overviewOf } from '../overview.ts'
 import { changeRoutes } from './changes.ts'
 import { fileRoutes, replyPacked } from './files.ts'
-import { httpOf, httpOfBalancers, Origins, serversToldBy } from './origins.ts'
+import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
 import { keepRecord, planOf, recentEvents } from './record.ts'
 import { snapshotOf, type Told } from './snapshot.ts'
 import { wantsLogin } from './verdict.ts'
@@ -50,9 +50,9 @@ export function pageOfServer(server: Server, parts: PageParts) {
     origins.see([...servers(), ...balancers], io.clock.monotonicMs())
   }
   keepRecord(server, io, events, look)
-  const originsNow = (names: readonly string[]) => {
+  const originsNow = (names: readonly string[], asked: string) => {
     look()
-    return origins.all(names)
+    return origins.all(names, asked)
   }
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [] }),
@@ -76,7 +76,9 @@ export function pageRoutes(
   { io: { clock }, clusterFor, observed }: PageParts,
   teller: Teller,
 ): Route[] {
-  const addresses = () => [...new Set(teller.servers().map(addressText))]
+  const addresses = ({ host }: Call) => [
+    ...new Set(seenFrom(host, teller.servers()).map(addressText)),
+  ]
   const sharing = (isAll: boolean) => {
     const make = async (_: unknown, call: Call) => {
       const observation = await observed(call)
@@ -96,7 +98,7 @@ export function pageRoutes(
     try {
       const { snapshot, observation } = await (call.query.has('history') ? all : news)(call)
       const access = accessOf(call, observation)
-      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses() }
+      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses(call) }
       replyPacked(call, 'application/json', JSON.stringify(whole))
     } catch (error) {
       call.fail('notRead', (error as Error).message)

@@ -81,6 +81,11 @@ export class Call {
     return 'encrypted' in this.request.socket ? 'https' : 'http'
   }
 
+  /** By which the client knows this machine. */
+  get host(): string {
+    return hostOf(this.request.headers.host ?? 'localhost')
+  }
+
   /** Answers that the user has no right to this. @param why As latin1 text. */
   deny(why: string): void {
     this.fail('denied', textOf(why))
@@ -174,4 +179,10 @@ export class Call {
   #hurry(budget: Budget): void {
     if (budget.isScarce) this.request.socket.setTimeout(HOLD_UP_MS)
   }
+}
+
+/** The host in `host:port`, without the brackets of an IPv6 address. */
+export function hostOf(header: string): string {
+  const bracketed = /^\[([^\]]*)\]/.exec(header)
+  return bracketed?.[1] ?? header.replace(/:\d*$/, '').toLowerCase()
 }

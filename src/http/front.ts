@@ -22,7 +22,7 @@ import type { Address, ServerTls, Timers } from '../io/io.ts'
 import { ClientState } from '../server/requests/writes.ts'
 import { admit, type Login } from './admit.ts'
 import { Budget } from './budget.ts'
-import { type Budgets, Call, type Headers } from './call.ts'
+import { type Budgets, Call, type Headers, hostOf } from './call.ts'
 import { type Failure, statusOf } from './failures.ts'
 import { decodePath, findRoute, methodsFor, type Route } from './routes.ts'
 
@@ -59,8 +59,8 @@ export interface FrontOptions {
   readonly memoryBytes: number
   /** Names besides IP addresses and `localhost` under which this process is reached. */
   readonly hosts: () => readonly string[]
-  /** Addresses (`host:port`) of the other HTTP ports of this cluster. */
-  readonly origins: () => readonly string[]
+  /** Addresses (`host:port`) of the other HTTP ports of this cluster, for one who has asked this host. */
+  readonly origins: (asked: string) => readonly string[]
   /** Counts replies by their status. */
   readonly replies?: Map<number, number>
   /** Absent: everybody may ask. */
@@ -294,7 +294,7 @@ export class HttpFront {
     if (origin === undefined) return null
     const asking = origin.replace(/^https?:\/\//, '').toLowerCase()
     if (asking === host.toLowerCase()) return null
-    return isAmong(asking, this.#options.origins()) ? origin : false
+    return isAmong(asking, this.#options.origins(hostOf(host))) ? origin : false
   }
 }
 
@@ -345,10 +345,4 @@ function allowing(origin: string): Headers {
     ...['Access-Control-Expose-Headers', EXPOSED_HEADERS],
     ...['Access-Control-Max-Age', ORIGIN_AGE_S],
   ]
-}
-
-/** The host in `host:port`, without the brackets of an IPv6 address. */
-function hostOf(header: string): string {
-  const bracketed = /^\[([^\]]*)\]/.exec(header)
-  return bracketed?.[1] ?? header.replace(/:\d*$/, '').toLowerCase()
 }

@@ -61,9 +61,9 @@ export function keyRoutes(options: KeysOptions): Route[] {
  * The same paths where there are no keys: they lead on to a server.
  * @param origin Returns the `host:port` of one that answers HTTP; null if there is none.
  */
-export function redirects(origin: () => string | null): Route[] {
+export function redirects(origin: (asked: string) => string | null): Route[] {
   const handle = (call: Call) => {
-    const to = origin()
+    const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no server is known that answers HTTP')
     call.reply(307, ['Location', `${call.scheme}://${to}${call.request.url}`])
   }

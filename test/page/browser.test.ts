@@ -344,7 +344,8 @@ describe('with users', () => {
 test(
   'without users the page is for reading only, and outlives its load balancer',
   async ({ onTestFinished }) => {
-    const stage = await Stage.start(2, 'noUsers')
+    // As `store up --cip 0.0.0.0` has it. No browser reaches that address.
+    const stage = await Stage.start(2, 'noUsers', '--advertise-cip', '0.0.0.0')
     onTestFinished(() => stage.cluster.stop())
     const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
@@ -354,6 +355,8 @@ test(
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
     expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
     expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
+    const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })
+    expect(headers.get('location')).toMatch(/^http:\/\/127\.0\.0\.1:/)
     await stage.cluster.killBalancer()
     await expectText(page, '#source').toContain('from server')
   },

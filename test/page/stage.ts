@@ -45,8 +45,12 @@ export class Stage {
   }
 
   /** Waits until all servers vote. */
-  static async start(serverCount: number, users: 'users' | 'noUsers'): Promise<Stage> {
-    const cluster = await TestCluster.prepare(serverCount)
+  static async start(
+    serverCount: number,
+    users: 'users' | 'noUsers',
+    ...flags: string[]
+  ): Promise<Stage> {
+    const cluster = await TestCluster.prepare(serverCount, ...flags)
     const stage = new Stage(cluster)
     if (users === 'users') {
       writeFileSync(stage.authFile, USERS, { mode: 0o600 })

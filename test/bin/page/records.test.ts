@@ -93,6 +93,12 @@ test('the page of a server that has gone is answered for a day', () => {
   expect(origins.all(['db'])).toEqual([])
 })
 
+test('a page of a process at every address is answered only under the host that it asks', () => {
+  const origins = new Origins()
+  origins.see([{ host: '0.0.0.0', port: 8000 }], 0)
+  expect(origins.all([], '10.0.0.7')).toEqual(['10.0.0.7:8000'])
+})
+
 test('the policy names only what a policy can name', () => {
   expect(policyFor(['db:1', '[::1]:2', 'a_b:3'])).toContain("connect-src 'self' db:1 *:2 *:3;")
 })
