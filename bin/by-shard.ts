@@ -4,7 +4,7 @@
  * Each part looks like an observation of a cluster of its own, with one leader and one log, so the
  * rules of overview.ts need to know only that.
  */
-import type { HashRange } from '../src/protocol/hash-ranges.ts'
+import { ALL_HASHES, difference, type HashRange } from '../src/protocol/hash-ranges.ts'
 import type { ClusterStatus, ShardStatus } from '../src/protocol/status.ts'
 import type { Observation } from './overview.ts'
 
@@ -20,21 +20,24 @@ export function byShard(observation: Observation): readonly Part[] {
   const { status, told } = observation
   // Before there is a cluster nobody knows which shard a server will join.
   if (!status.shards || status.cluster === null) return [{ shard: null, observation }]
+  const taken = status.shards.flatMap((known) => rangesIn(told, known) ?? [])
+  // Nobody tells of a shard that is being founded, but the others have all keys then.
+  const untold = difference([ALL_HASHES], taken).length === 0 ? [] : undefined
   return status.shards.map((known): Part => {
     const { shard } = known
     const inShard = { ...observation, status: statusIn(status, known), told: toldIn(told, known) }
-    const ranges = rangesIn(told, known)
+    const ranges = rangesIn(told, known) ?? untold
     return { shard, observation: inShard, ...(ranges ? { ranges } : {}) }
   })
 }
 
-/** What the shard's own leader says of its keys, or else another server. */
+/** What the shard's own leader says of its keys, or else another server, or a load balancer. */
 function rangesIn(told: Observation['told'], known: ShardStatus): readonly HashRange[] | undefined {
   const leaderStatus = known.leader === null ? undefined : told.get(known.leader)
   const all = [leaderStatus, ...told.values()].map(
     (status) => status?.shards?.[known.shard]?.ranges,
   )
-  return all.find((ranges) => ranges !== undefined)
+  return all.find((ranges) => ranges !== undefined) ?? known.ranges
 }
 
 function statusIn(status: ClusterStatus, known: ShardStatus): ClusterStatus {

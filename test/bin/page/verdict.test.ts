@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { Observation } from '../../../bin/overview.ts'
 import { previewOf } from '../../../bin/page/previews.ts'
 import { verdictOf } from '../../../bin/page/verdict.ts'
+import { ALL_HASHES } from '../../../src/protocol/hash-ranges.ts'
 import type { ClusterStatus } from '../../../src/protocol/status.ts'
 import { member, observation, sample, status, toldBy } from '../sightings.ts'
 
@@ -112,6 +113,18 @@ test('keys that move are no problem, unless they are stuck', () => {
     'shard 1 was recovered, and waits',
   ]
   expect(texts.map(toneOf)).toEqual(['well', 'warn', 'down'])
+})
+
+test('a shard that is being founded has no keys that could fail', () => {
+  const first = { ...shard(0, id(1), [1, 2, 3]), ranges: [ALL_HASHES] }
+  const shards = [first, shard(1, null, [])]
+  // A load balancer without a login has only its own status.
+  for (const told of [toldBy(1, status({ shards })), new Map()]) {
+    expect(verdictOf(seen({ shards }, { told }), [])).toMatchObject({
+      sentence: `Shard 1 has no keys, and is not ready for any; ${GO_ON}`,
+      margin: expect.stringContaining('can lose one server'),
+    })
+  }
 })
 
 test('what only the records of servers tell', () => {
