@@ -12,7 +12,7 @@ import { readRecent } from '../../src/protocol/recent.ts'
 import type { Server } from '../../src/server/server.ts'
 import { ofNewVersion } from '../ask-leader.ts'
 import type { Cluster } from '../cluster.ts'
-import { addressText, type Observation, overviewOf } from '../overview.ts'
+import { addressText, type Observation, overviewOf, shardsOf } from '../overview.ts'
 import { changeRoutes } from './changes.ts'
 import { fileRoutes, replyPacked } from './files.ts'
 import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
@@ -38,6 +38,8 @@ interface Teller {
   /** Where servers answer HTTP. */
   readonly servers: () => readonly Address[]
   readonly ownEvents: (isAll: boolean) => readonly ClusterEvent[]
+  /** Whether this process has left a shard for another one. */
+  readonly hasMoved?: () => boolean
 }
 
 /** Also begins the server's record, which the pages of all others show too. */
@@ -54,8 +56,10 @@ export function pageOfServer(server: Server, parts: PageParts) {
     look()
     return origins.all(names, asked)
   }
+  const { gateway } = server
+  const hasMoved = () => (gateway.isDivided && !gateway.node) || server.report().was !== undefined
   const routes = [
-    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [] }),
+    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
     ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
   ]
   return { routes, origins: originsNow }
@@ -73,7 +77,7 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 }
 
 export function pageRoutes(
-  { io: { clock }, clusterFor, observed }: PageParts,
+  { io: { clock }, clusterFor, observed }: Omit<PageParts, 'events'>,
   teller: Teller,
 ): Route[] {
   const addresses = ({ host }: Call) => [
@@ -82,6 +86,10 @@ export function pageRoutes(
   const sharing = (isAll: boolean) => {
     const make = async (_: unknown, call: Call) => {
       const observation = await observed(call)
+      // It would take its own ignorance for an outage. The page asks others.
+      if (lacksVoters(observation) && teller.hasMoved?.()) {
+        throw new Error('this server changes shards, and does not know all voters yet')
+      }
       const records = await askRecords(clusterFor(call).servers, observation, isAll)
       const heard = {
         atMs: clock.wallMs(),
@@ -108,6 +116,10 @@ export function pageRoutes(
     ...fileRoutes(addresses),
     { method: 'GET', path: '/v1/overview', query: ['history'], handle },
   ]
+}
+
+function lacksVoters(observation: Observation): boolean {
+  return shardsOf(observation).some(({ ranges, voters }) => ranges.length > 0 && voters === 0)
 }
 
 function accessOf({ user }: Call, observation: Observation): Access {

@@ -13,7 +13,11 @@ export function expectText(page: Page, selector: string) {
 }
 
 export async function openTab(browser: Browser, complaints: string[]): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 720 } })
+  // Tests make their own certificates.
+  const page = await browser.newPage({
+    viewport: { width: 1280, height: 720 },
+    ignoreHTTPSErrors: true,
+  })
   page.setDefaultTimeout(WAIT_MS)
   page.on('pageerror', (error) => complaints.push(String(error)))
   page.on('console', (message) => {
