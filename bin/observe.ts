@@ -6,9 +6,9 @@
  * is left out. Only if nobody answers `status` is there nothing to show.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { askBalancers } from '../src/client/balancer-client.ts'
+import { ask } from '../src/client/balancer-client.ts'
 import { LoginError } from '../src/client/login.ts'
-import type { Address, Io } from '../src/io/io.ts'
+import { type Address, type Io, TlsError } from '../src/io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../src/protocol/status.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
@@ -113,7 +113,7 @@ async function askServers(
       answering.delete(id)
       silences.set(id, 'another server answers at its address')
     } catch (error) {
-      if (error instanceof LoginError) answering.add(id)
+      if (error instanceof LoginError || error instanceof TlsError) answering.add(id)
       silences.set(id, whyOf(error, address))
     }
   }
@@ -138,8 +138,8 @@ function whyOf(error: unknown, address: Address): string {
   return (why.startsWith(name) ? why.slice(name.length) : why).replace(/: is (it|that) .*$/, '')
 }
 
-function askStats(io: Io, address: Address): Promise<ReadonlyMap<string, string>> {
-  return askBalancers(io, [address], 'stats', readStats, 'server', PATIENCE_MS)
+async function askStats(io: Io, address: Address): Promise<ReadonlyMap<string, string>> {
+  return readStats(await ask(io, address, 'stats', 'server', PATIENCE_MS))
 }
 
 function readStats(lines: readonly string[]): ReadonlyMap<string, string> {

@@ -39,7 +39,7 @@ export interface Observation {
   readonly status: ClusterStatus
   /** The answers of the load balancers; empty if a server was asked instead. */
   readonly balancers: readonly BalancerAnswer[]
-  /** The ids of the servers that answered, even if only to require a login. */
+  /** The ids of the servers that answered, even if only to refuse a login or TLS. */
   readonly answering: ReadonlySet<string>
   /** The `status` that each server gave, by its id. */
   readonly told: ReadonlyMap<string, ClusterStatus>

@@ -73,7 +73,7 @@ export function ask(
         if (error instanceof LoginError) {
           return end(new LoginError(`${where} ${error.message}`, error.isFinal))
         }
-        if (error instanceof TlsError) return fail(`${where} ${error.message}`)
+        if (error instanceof TlsError) return end(new TlsError(`${where} ${error.message}`))
         const code = error && 'code' in error ? String(error.code) : 'closed'
         fail(
           `${where} can't be reached (${code}): is it running, and ${isPort} start one with: store ${start}`,

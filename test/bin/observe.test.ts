@@ -2,6 +2,8 @@ import net, { type AddressInfo } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { observe } from '../../bin/observe.ts'
 import { overviewOf, whyNoneMayStop } from '../../bin/overview.ts'
+import { verdictOf } from '../../bin/page/verdict.ts'
+import { withTls } from '../../src/client/tls.ts'
 import { createNodeIo } from '../../src/io/node-js.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/status.ts'
 import { member, status } from './sightings.ts'
@@ -54,4 +56,19 @@ test('a server without data at the address of a voter that is gone is not taken 
     'no figures of 00000003: another server answers at its address',
   ])
   expect(whyNoneMayStop(observation)).toMatch(/00000003.* another server answers at its address/)
+})
+
+test('servers that speak no TLS yet are not taken for silent', async () => {
+  const members: MemberStatus[] = []
+  for (const at of [1, 2, 3]) {
+    members.push(member(at, { cip: HOST, cport: await listen(() => toldBy(at, members)) }))
+  }
+  const asked = [{ host: HOST, port: await listen(() => status({ members })) }]
+  const tls = {}
+  const servers = withTls(io, () => tls)
+  const observation = await observe({ asked, whom: 'load balancer', io, servers }, new Map())
+  expect(verdictOf(observation, [])).toMatchObject({
+    sentence: 'Not every server gives its figures; reads and writes go on.',
+    details: [expect.stringContaining('speaks no TLS')],
+  })
 })
