@@ -5,7 +5,6 @@
  * than at a terminal.
  */
 
-import { LoginError } from '../../src/client/login.ts'
 import type { Call } from '../../src/http/call.ts'
 import type { Failure } from '../../src/http/failures.ts'
 import type { Route } from '../../src/http/routes.ts'
@@ -70,14 +69,16 @@ export function changeRoutes(options: ChangesOptions): Route[] {
   }
   const attempt = async (cluster: Cluster, user: string, change: Change): Promise<Outcome> => {
     isBusy = true
+    let isAsked = false
     try {
       const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
       if (obstacle !== null) return { failure: 'condition', message: obstacle }
       options.log(`user ${user} asks over HTTP for: ${command}`)
+      isAsked = true
       return { message: await make(change, cluster, options) }
     } catch (error) {
-      const isRefused = error instanceof RefusedError
-      const failure = error instanceof LoginError ? 'denied' : isRefused ? 'condition' : 'unknown'
+      // A leader goes on with what it was asked for, also if it lets nobody in afterwards.
+      const failure = error instanceof RefusedError ? 'condition' : isAsked ? 'unknown' : 'busy'
       return { failure, message: (error as Error).message }
     } finally {
       isBusy = false
