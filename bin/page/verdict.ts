@@ -30,6 +30,8 @@ interface Finding {
   readonly advice: string | null
   /** For what `store status` has no line about. */
   readonly detail?: string
+  /** Absent: reads and writes go on. */
+  readonly effect?: string
 }
 
 /** Something that keeps requests from being served. */
@@ -59,6 +61,11 @@ const DECLINED: Finding = {
   what: 'A shard declines the keys that move to it',
   advice: 'See whether it lacks memory or disk space, or stop the move.',
 }
+const NO_PLACE: Finding = {
+  what: 'Not every server takes new connections',
+  effect: 'those that are open go on',
+  advice: 'Find the clients that hold so many, or raise --max-connections.',
+}
 
 export function verdictOf(observation: Observation, records: readonly Seen[]): Verdict {
   const overview = overviewOf(observation)
@@ -87,7 +94,7 @@ export function verdictOf(observation: Observation, records: readonly Seen[]): V
         ? `Shards ${listed(leaderless)} have no leader: reads and writes of their keys fail.`
         : outage
           ? `${outage.what}: ${outage.effect}.`
-          : goingOn(worst?.what, observation),
+          : goingOn(worst, observation),
     margin: marginOf(shards, observation),
     advice: worst?.advice ?? null,
     details: [
@@ -181,12 +188,13 @@ function outageOf(standing: Standing, { cluster, shards, isSingle }: Overview): 
 }
 
 /** The sentence where no outage is known. */
-function goingOn(what: string | undefined, observation: Observation): string {
+function goingOn(worst: Finding | undefined, observation: Observation): string {
+  const { what, effect = 'reads and writes go on' } = worst ?? {}
   // Memory may be full, for example, which a load balancer can't see.
   if (wantsLogin(observation))
     return `${what ?? 'All servers answer'}; log in to see whether all requests are served.`
   const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
-  return `${what ?? well}; reads and writes go on.`
+  return `${what ?? well}; ${effect}.`
 }
 
 function lacks(
@@ -240,6 +248,7 @@ function findingOf({ kind, server, text, shard }: Problem): Finding | null {
     return { what: `Shard ${shard} has no keys, and is not ready for any`, advice: null }
   }
   if (kind === 'disk') return { what: `Server ${server} is low on disk space`, advice: MORE_DISK }
+  if (kind === 'figures' && text.endsWith('Too many open connections')) return NO_PLACE
   if (kind === 'figures' && !isAboutLogin(text))
     return { what: 'Not every server gives its figures', advice: null }
   if (server === null) {

@@ -40,17 +40,21 @@ function drawVerdict(): void {
   if (state === 'login') return say('unknown', 'Log in to see how the cluster is.')
   if (state === 'lost' || !snapshot) {
     const addresses = [...new Set([...sources.addresses, ...(snapshot?.addresses ?? [])])]
+    const refusals = [...sources.refusals].map(([address, why]) => `${address} says: ${why}`)
+    const what = refusals.length > 0 ? 'can tell how the cluster is' : 'answers this page'
     return say(
       'unknown',
-      'No server answers this page: whether reads and writes go on is not known.',
+      `No server ${what}: whether reads and writes go on is not known.`,
       snapshot &&
         tag('p', {}, tag('strong', {}, `What is below is of ${timeText(snapshot.atMs)}.`)),
       tag(
         'p',
         {},
-        'Check your own network, then the servers. The page keeps trying:',
+        refusals.length === 0 && 'Check your own network, then the servers. ',
+        'The page keeps trying:',
         addresses.map((address) => [' ', link(address, address)]),
       ),
+      listOf(refusals),
     )
   }
   const { tone, sentence, margin, advice, details } = snapshot.verdict
@@ -60,13 +64,13 @@ function drawVerdict(): void {
     sentence,
     advice !== null && tag('p', {}, tag('strong', {}, advice)),
     tag('p', {}, margin, !second && !!first?.leader && ` Server ${first.leader} leads.`),
-    details.length > 0 &&
-      tag(
-        'ul',
-        {},
-        details.map((detail) => tag('li', {}, detail)),
-      ),
+    listOf(details),
   )
+}
+
+function listOf(lines: readonly string[]): Tree {
+  const items = lines.map((line) => tag('li', {}, line))
+  return items.length > 0 && tag('ul', {}, items)
 }
 
 function say(tone: keyof typeof MARKS, sentence: string, ...more: Tree[]): void {

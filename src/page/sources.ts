@@ -2,7 +2,7 @@
  * Chooses whom the page asks: the process that served it, and another server when that one does not
  * answer. It stays with one that does. Sends nothing itself.
  */
-import { jsonOf, NO_SERVER, type Reply } from './replies.ts'
+import { jsonOf, messageOf, NO_SERVER, type Reply } from './replies.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
@@ -36,6 +36,8 @@ export class Sources {
   readonly addresses: readonly string[]
   /** The header `Authorization`. It is nowhere but here, so it is gone with the page. */
   authorization: string | null = null
+  /** What servers have said in place of a snapshot since the last one came, by their addresses. */
+  readonly refusals = new Map<string, string>()
   readonly #send: Send
   /** Who answered at an address when it was last asked; null for a load balancer. */
   readonly #ids = new Map<string, string | null>()
@@ -102,6 +104,8 @@ export class Sources {
     const reply = await this.#ask(address, `/v1/overview${isAll ? '?history' : ''}`, {}, LOOK_MS)
     // A silent load balancer stays one, so that it gets no password. It never asks for a login.
     if (this.#ids.get(address) !== null || reply.status === 401) this.#ids.delete(address)
+    if (reply.status > 401) this.refusals.set(address, messageOf(reply))
+    else this.refusals.delete(address)
     if (reply.status === 401) return 'login'
     const snapshot = reply.status === 200 ? jsonOf<Snapshot>(reply) : null
     if (!snapshot?.verdict) return null
@@ -111,6 +115,7 @@ export class Sources {
       this.#cluster = cluster ?? this.#cluster
     else if (cluster !== this.#cluster) return null
     this.#ids.set(address, snapshot.from)
+    this.refusals.clear()
     return snapshot
   }
 

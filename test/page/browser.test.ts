@@ -83,6 +83,14 @@ describe('with users', () => {
     ).toBe(403)
   })
 
+  test('a server that answers and can not tell how the cluster is says why', async () => {
+    const json = { error: 'notRead', message: 'it has too many connections' }
+    await page.route('**/v1/overview*', (route) => route.fulfill({ status: 503, json }))
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await expectText(page, 'h1').toMatch(/^No server can tell/)
+    await expectText(page, '#reasons').toMatch(/:\d+ says: it has too many connections/)
+  })
+
   test('when a login ends, its keys are not left for the next one', async () => {
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")

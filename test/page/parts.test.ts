@@ -66,6 +66,17 @@ describe('whom the page asks', () => {
     ])
   })
 
+  test('what one has said in place of a snapshot counts until it is silent, or another has one', async () => {
+    const { sources, look, answers } = among({ a: 503, b: 421 })
+    await look()
+    answers.a = 0
+    await look()
+    expect([...sources.refusals.keys()]).toEqual(['b'])
+    answers.a = {}
+    await look()
+    expect([...sources.refusals.keys()]).toEqual([])
+  })
+
   test('never a server of another cluster', async () => {
     const { sources, look, answers } = among({ a: {}, b: { cluster: 'c2' } })
     await look()

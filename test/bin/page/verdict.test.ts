@@ -75,6 +75,10 @@ test.each([
     'warn: Server 00000002 is near its limit of connections',
     telling({ curr_connections: 9, max_connections: 10 }, 2),
   ],
+  [
+    'warn: Not every server takes new connections; those that are open go on.',
+    seen({}, { silences: new Map([[id(2), 'answered ERROR Too many open connections']]) }),
+  ],
   ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
   [
     'down: Too few servers have disk space: reads go on, writes are refused.',
