@@ -71,6 +71,11 @@ export class KeyEditor {
     show('item-body', true)
   }
 
+  /** The login has ended. What was typed stays in sight, so that it can be copied. */
+  closeIfUnchanged(): void {
+    if (!this.#isChanged) this.#dialog.close()
+  }
+
   #take(item: Item): void {
     const { value, etag, flags, expiresAtMs } = item
     const { nowMs } = this.#watch
@@ -136,9 +141,12 @@ export class KeyEditor {
     if (outcome !== 'done') byId('theirs').focus()
   }
 
+  get #isChanged(): boolean {
+    return this.#item !== null && !(this.#typed && areSame(this.#typed, this.#item.value))
+  }
+
   #mayDrop(): boolean {
-    const isSame = !this.#item || (this.#typed !== null && areSame(this.#typed, this.#item.value))
-    return isSame || confirm('Drop what you have typed?')
+    return !this.#isChanged || confirm('Drop what you have typed?')
   }
 }
 

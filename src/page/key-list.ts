@@ -116,6 +116,7 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
     if (listed) void editor.open({ name: nameOf(listed), path, onItem })
   })
   return () => {
+    editor.closeIfUnchanged()
     page = { prefix: '', keys: [], next: null }
     drawKeys()
     draw('key-note')

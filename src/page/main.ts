@@ -28,8 +28,9 @@ const search = byId<HTMLInputElement>('search')
 function drawAll(): void {
   const { snapshot, state } = watch
   drawVerdict()
-  drawLogin()
+  // First, as the form can't take the focus behind a dialog.
   if (state === 'login' && snapshot) forgetKeys()
+  drawLogin()
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
   if (snapshot) drawCluster(snapshot)

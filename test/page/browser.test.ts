@@ -95,7 +95,8 @@ describe('with users', () => {
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
     await expectText(page, 'h1').toMatch(/^Log in/)
-    expect(await page.locator('#key-rows tr').count()).toBe(0)
+    expect(await page.locator('#key-rows tr, #value:visible').count()).toBe(0)
+    expect(await page.evaluate('document.activeElement.id')).toBe('password')
   })
 
   test('a healthy cluster: all is on the first screen', async () => {
