@@ -58,7 +58,8 @@ export function serversTable({ shards, access }: Snapshot, period: Period): Tree
     const changes = changesOfLeader(shard, period.nowMs)
     const about = [
       tag('p', {}, tag('strong', {}, title), ' ', shard.membership),
-      changes.length > 0 && tag('ul', { 'aria-label': 'Changes of the leader' }, changes),
+      changes.length > 0 &&
+        tag('ul', { 'aria-label': 'Changes of the leader', tabindex: 0 }, changes),
     ]
     return tag(
       'tbody',

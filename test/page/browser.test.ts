@@ -229,6 +229,8 @@ describe('with users', () => {
     const tooWide = `[...document.querySelectorAll('html, .card, .scrolls')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.id || e.className)`
     expect(await page.evaluate(tooWide)).toEqual([])
     expect(await page.locator('[data-title]:visible').count()).toBe(4 * 6)
+    // A screen reader names a cell by the header at its place.
+    expect(await page.locator('#servers').getByRole('columnheader').count()).toBe(10)
     await page.setViewportSize({ width: 1280, height: 720 })
     await page.emulateMedia({ colorScheme: 'dark' })
     expect(await page.evaluate('getComputedStyle(document.body).backgroundColor')).toBe(
@@ -278,6 +280,8 @@ describe('with users', () => {
     await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
     // The button has gone to the row of the new leader.
     await expectText(page, ':focus').toBe('Servers')
+    // It scrolls when it gets longer, and not every browser lets a keyboard do so unasked.
+    expect(await page.getAttribute('.about ul', 'tabindex')).toBe('0')
     const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
     const { stdout } = await promisify(execFile)(process.execPath, [
       commandPath('store'),
