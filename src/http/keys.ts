@@ -91,11 +91,11 @@ class Keys {
     const isLocal = from === 'local'
     if (from !== null && !isLocal) return call.fail('invalid', 'read= takes only local')
     store.stats.requestCount++
-    if (isLocal) {
+    const isHere = !store.isAway(call.parameter)
+    if (isLocal && isHere) {
       const why = store.whyNothingHere
       return why === null ? this.#answer(call) : call.fail('notRead', why)
     }
-    const isHere = !store.isAway(call.parameter)
     if (isHere && store.canReadNow()) return this.#answer(call)
     const done = (why: string | null) => {
       if (why === null) this.#answer(call)

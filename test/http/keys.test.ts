@@ -115,6 +115,18 @@ describe('PUT and GET', () => {
     }
   })
 
+  test('a local read of a key of another shard asks that one', async () => {
+    const isAway = vi.spyOn(served.store, 'isAway').mockReturnValue(true)
+    const barrier = vi.spyOn(served.store, 'barrier')
+    barrier.mockImplementation((reader) => reader.done('shard 1 has no leader'))
+    try {
+      expect((await ask('GET', `${path}?read=local`)).status).toBe(503)
+    } finally {
+      isAway.mockRestore()
+      barrier.mockRestore()
+    }
+  })
+
   test('no leader confirms a read', async () => {
     served.store.isHeld = true
     const reply = ask('GET', path)
