@@ -105,6 +105,12 @@ export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promi
   let own = asClient(current)
   warnIfInvalid(io, logger, tlsCert, current.cert)
   warnIfOpen(logger, tlsKey, 'key')
+  if (acceptsPlain && current.ca) {
+    logger.warn(
+      {},
+      'clients get in without a certificate, in the clear: once all speak TLS, leave out --tls-optional',
+    )
+  }
   return { tls, io: withTls(io, () => own) }
 }
 

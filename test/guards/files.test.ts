@@ -34,6 +34,13 @@ test('a certificate that is not valid now is warned of', async () => {
   for (const days of [-1, 400]) expect(await warningsAfter(days)).toContain('clients refuse it')
 })
 
+test('an authority that clients can go around is warned of', async () => {
+  const { certPath: tlsCert, keyPath: tlsKey } = makePair(directory, 'optional')
+  const logger = newLogger()
+  await watchTls(io, logger, { tlsCert, tlsKey, tlsCa: tlsCert, tlsOptional: true })
+  expect(logger.warn.mock.calls.join()).toContain('without a certificate')
+})
+
 test('a file that is out of reach is left to its reader, which names the right flag', () => {
   expect(warningAbout(join(import.meta.filename, 'keys'))).toBeNull()
 })
