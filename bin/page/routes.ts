@@ -12,10 +12,10 @@ import { readRecent } from '../../src/protocol/recent.ts'
 import type { Server } from '../../src/server/server.ts'
 import { ofNewVersion } from '../ask-leader.ts'
 import type { Cluster } from '../cluster.ts'
-import { addressText, type Observation, overviewOf } from '../overview.ts'
+import { addressText, type Observation, overviewOf, shardsOf } from '../overview.ts'
 import { changeRoutes } from './changes.ts'
 import { fileRoutes, replyPacked } from './files.ts'
-import { httpOf, httpOfBalancers, Origins, serversToldBy } from './origins.ts'
+import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
 import { keepRecord, planOf, recentEvents } from './record.ts'
 import { snapshotOf, type Told } from './snapshot.ts'
 import { wantsLogin } from './verdict.ts'
@@ -38,6 +38,8 @@ interface Teller {
   /** Where servers answer HTTP. */
   readonly servers: () => readonly Address[]
   readonly ownEvents: (isAll: boolean) => readonly ClusterEvent[]
+  /** Whether this process has left a shard for another one. */
+  readonly hasMoved?: () => boolean
 }
 
 /** Also begins the server's record, which the pages of all others show too. */
@@ -50,12 +52,14 @@ export function pageOfServer(server: Server, parts: PageParts) {
     origins.see([...servers(), ...balancers], io.clock.monotonicMs())
   }
   keepRecord(server, io, events, look)
-  const originsNow = (names: readonly string[]) => {
+  const originsNow = (names: readonly string[], asked: string) => {
     look()
-    return origins.all(names)
+    return origins.all(names, asked)
   }
+  const { gateway } = server
+  const hasMoved = () => (gateway.isDivided && !gateway.node) || server.report().was !== undefined
   const routes = [
-    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [] }),
+    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
     ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
   ]
   return { routes, origins: originsNow }
@@ -73,13 +77,19 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 }
 
 export function pageRoutes(
-  { io: { clock }, clusterFor, observed }: PageParts,
+  { io: { clock }, clusterFor, observed }: Omit<PageParts, 'events'>,
   teller: Teller,
 ): Route[] {
-  const addresses = () => [...new Set(teller.servers().map(addressText))]
+  const addresses = ({ host }: Call) => [
+    ...new Set(seenFrom(host, teller.servers()).map(addressText)),
+  ]
   const sharing = (isAll: boolean) => {
     const make = async (_: unknown, call: Call) => {
       const observation = await observed(call)
+      // It would take its own ignorance for an outage. The page asks others.
+      if (lacksVoters(observation) && teller.hasMoved?.()) {
+        throw new Error('this server changes shards, and does not know all voters yet')
+      }
       const records = await askRecords(clusterFor(call).servers, observation, isAll)
       const heard = {
         atMs: clock.wallMs(),
@@ -96,7 +106,7 @@ export function pageRoutes(
     try {
       const { snapshot, observation } = await (call.query.has('history') ? all : news)(call)
       const access = accessOf(call, observation)
-      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses() }
+      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses(call) }
       replyPacked(call, 'application/json', JSON.stringify(whole))
     } catch (error) {
       call.fail('notRead', (error as Error).message)
@@ -106,6 +116,10 @@ export function pageRoutes(
     ...fileRoutes(addresses),
     { method: 'GET', path: '/v1/overview', query: ['history'], handle },
   ]
+}
+
+function lacksVoters(observation: Observation): boolean {
+  return shardsOf(observation).some(({ ranges, voters }) => ranges.length > 0 && voters === 0)
 }
 
 function accessOf({ user }: Call, observation: Observation): Access {

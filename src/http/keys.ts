@@ -61,9 +61,9 @@ export function keyRoutes(options: KeysOptions): Route[] {
  * The same paths where there are no keys: they lead on to a server.
  * @param origin Returns the `host:port` of one that answers HTTP; null if there is none.
  */
-export function redirects(origin: () => string | null): Route[] {
+export function redirects(origin: (asked: string) => string | null): Route[] {
   const handle = (call: Call) => {
-    const to = origin()
+    const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no server is known that answers HTTP')
     call.reply(307, ['Location', `${call.scheme}://${to}${call.request.url}`])
   }
@@ -91,11 +91,11 @@ class Keys {
     const isLocal = from === 'local'
     if (from !== null && !isLocal) return call.fail('invalid', 'read= takes only local')
     store.stats.requestCount++
-    if (isLocal) {
+    const isHere = !store.isAway(call.parameter)
+    if (isLocal && isHere) {
       const why = store.whyNothingHere
       return why === null ? this.#answer(call) : call.fail('notRead', why)
     }
-    const isHere = !store.isAway(call.parameter)
     if (isHere && store.canReadNow()) return this.#answer(call)
     const done = (why: string | null) => {
       if (why === null) this.#answer(call)

@@ -83,11 +83,20 @@ describe('with users', () => {
     ).toBe(403)
   })
 
+  test('a server that answers and can not tell how the cluster is says why', async () => {
+    const json = { error: 'notRead', message: 'it has too many connections' }
+    await page.route('**/v1/overview*', (route) => route.fulfill({ status: 503, json }))
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await expectText(page, 'h1').toMatch(/^No server can tell/)
+    await expectText(page, '#reasons').toMatch(/:\d+ says: it has too many connections/)
+  })
+
   test('when a login ends, its keys are not left for the next one', async () => {
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
     await expectText(page, 'h1').toMatch(/^Log in/)
-    expect(await page.locator('#key-rows tr').count()).toBe(0)
+    expect(await page.locator('#key-rows tr, #value:visible').count()).toBe(0)
+    expect(await page.evaluate('document.activeElement.id')).toBe('password')
   })
 
   test('a healthy cluster: all is on the first screen', async () => {
@@ -220,6 +229,8 @@ describe('with users', () => {
     const tooWide = `[...document.querySelectorAll('html, .card, .scrolls')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.id || e.className)`
     expect(await page.evaluate(tooWide)).toEqual([])
     expect(await page.locator('[data-title]:visible').count()).toBe(4 * 6)
+    // A screen reader names a cell by the header at its place.
+    expect(await page.locator('#servers').getByRole('columnheader').count()).toBe(10)
     await page.setViewportSize({ width: 1280, height: 720 })
     await page.emulateMedia({ colorScheme: 'dark' })
     expect(await page.evaluate('getComputedStyle(document.body).backgroundColor')).toBe(
@@ -269,6 +280,8 @@ describe('with users', () => {
     await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
     // The button has gone to the row of the new leader.
     await expectText(page, ':focus').toBe('Servers')
+    // It scrolls when it gets longer, and not every browser lets a keyboard do so unasked.
+    expect(await page.getAttribute('.about ul', 'tabindex')).toBe('0')
     const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
     const { stdout } = await promisify(execFile)(process.execPath, [
       commandPath('store'),
@@ -344,7 +357,8 @@ describe('with users', () => {
 test(
   'without users the page is for reading only, and outlives its load balancer',
   async ({ onTestFinished }) => {
-    const stage = await Stage.start(2, 'noUsers')
+    // As `store up --cip 0.0.0.0` has it. No browser reaches that address.
+    const stage = await Stage.start(2, 'noUsers', '--advertise-cip', '0.0.0.0')
     onTestFinished(() => stage.cluster.stop())
     const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
@@ -354,6 +368,8 @@ test(
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
     expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
     expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
+    const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })
+    expect(headers.get('location')).toMatch(/^http:\/\/127\.0\.0\.1:/)
     await stage.cluster.killBalancer()
     await expectText(page, '#source').toContain('from server')
   },

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { Observation } from '../../../bin/overview.ts'
 import { previewOf } from '../../../bin/page/previews.ts'
 import { verdictOf } from '../../../bin/page/verdict.ts'
+import { ALL_HASHES } from '../../../src/protocol/hash-ranges.ts'
 import type { ClusterStatus } from '../../../src/protocol/status.ts'
 import { member, observation, sample, status, toldBy } from '../sightings.ts'
 
@@ -74,6 +75,10 @@ test.each([
     'warn: Server 00000002 is near its limit of connections',
     telling({ curr_connections: 9, max_connections: 10 }, 2),
   ],
+  [
+    'warn: Not every server takes new connections; those that are open go on.',
+    seen({}, { silences: new Map([[id(2), 'answered ERROR Too many open connections']]) }),
+  ],
   ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
   [
     'down: Too few servers have disk space: reads go on, writes are refused.',
@@ -112,6 +117,18 @@ test('keys that move are no problem, unless they are stuck', () => {
     'shard 1 was recovered, and waits',
   ]
   expect(texts.map(toneOf)).toEqual(['well', 'warn', 'down'])
+})
+
+test('a shard that is being founded has no keys that could fail', () => {
+  const first = { ...shard(0, id(1), [1, 2, 3]), ranges: [ALL_HASHES] }
+  const shards = [first, shard(1, null, [])]
+  // A load balancer without a login has only its own status.
+  for (const told of [toldBy(1, status({ shards })), new Map()]) {
+    expect(verdictOf(seen({ shards }, { told }), [])).toMatchObject({
+      sentence: `Shard 1 has no keys, and is not ready for any; ${GO_ON}`,
+      margin: expect.stringContaining('can lose one server'),
+    })
+  }
 })
 
 test('what only the records of servers tell', () => {
