@@ -30,6 +30,8 @@ export class Call {
   isOver = false
   /** How many attempts of a write may have been made, or still be made, for all that is known. */
   openCount = 0
+  /** How many attempts may still be answered, as their connections are open. */
+  owedCount = 0
   /** When it was last written to a connection, and how long after that the server refused it. */
   writtenMs = 0
   refusalMs = 0

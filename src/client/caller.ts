@@ -11,6 +11,7 @@
  *   to say so: it would time out before the next refusal, and its outcome would not be known.
  * - A write whose connection was lost, or whose server said `outcome unknown`, is repeated if it has
  *   a number (numbers.ts), since it counts once then.
+ * - A write whose key has moved goes to the caller of the shard that has it now.
  *
  * A call waits in one of three places: with a session; in `#unsent` until some server may be tried;
  * or in `#resting` after a failure that may pass. One timer serves them all.
@@ -50,10 +51,16 @@ const SLOW_BYTES_PER_MS = 200
 /** While there are calls, connections are checked this often. */
 const WATCH_MS = 1_000
 
+/**
+ * Finds the caller for a key that has moved.
+ * @param shard The one that a server has named; null if it knew none.
+ */
+export type OwnerOf = (key: string, shard: number | null) => Caller
+
 export class Caller {
   readonly #io: Io
   readonly #directory: Directory
-  readonly #onMoved: (call: Call, shard: number | null) => void
+  readonly #ownerOf: OwnerOf
   readonly #shard: ShardPlace
   readonly #numbers: Numbers
   readonly #servers: Servers
@@ -79,20 +86,13 @@ export class Caller {
   #onClosed: (() => void) | null = null
 
   /** @param serversIo Its streams log in to servers. */
-  /** @param onMoved Is given writes whose keys are another shard's by now; null if it is not known which. */
-  constructor(
-    io: Io,
-    serversIo: Io,
-    directory: Directory,
-    shard: ShardPlace,
-    onMoved: (call: Call, shard: number | null) => void,
-  ) {
-    this.#onMoved = onMoved
+  constructor(io: Io, serversIo: Io, directory: Directory, shard: ShardPlace, ownerOf: OwnerOf) {
+    this.#ownerOf = ownerOf
     this.#io = io
     this.#directory = directory
     this.#shard = shard
     this.#alarm = new Alarm(io, (nowMs) => this.#ring(nowMs))
-    this.#numbers = new Numbers(io.clock, shard)
+    this.#numbers = new Numbers(io.clock, shard, (nowMs) => this.#learnSoon(nowMs))
     this.#servers = new Servers(serversIo, this.#numbers, {
       onReply: (session, ...reply) => this.#takeReply(session, ...reply),
       onLateReply: (...reply) => this.#takeLateReply(...reply),
@@ -100,8 +100,7 @@ export class Caller {
       onLost: (session, ...loss) => this.#takeLoss(session, ...loss),
       onAllClosed: () => this.#onClosed?.(),
     })
-    const learned = directory.newest(shard)
-    if (learned) this.#servers.learn(learned)
+    this.followDirectory()
   }
 
   /**
@@ -120,32 +119,57 @@ export class Caller {
       const nowMs = this.#io.clock.monotonicMs()
       const call = new Call(request, timeoutMs, nowMs, resolve, reject)
       call.signal = signal
-      this.#begin(call, nowMs)
+      if (this.#admit(call, nowMs)) this.#send(call, nowMs)
     }) as Promise<T>
   }
 
-  /** Makes a call that another shard has given back, for the time that is left. */
-  takeOver({ request, deadlineMs, resolve, reject, signal }: Call): void {
+  /**
+   * Makes a write anew whose key has moved, for the time that is left. It is another `Call`, so that late
+   * answers to the old number are not taken for answers to the new one.
+   * @param isNews Whether this shard was named as the one that has the key.
+   */
+  #takeOver(moved: Call, refusal: Refusal, isNews: boolean): void {
+    const { request, timeoutMs, deadlineMs, resolve, reject } = moved
+    const call = new Call(request, timeoutMs, deadlineMs - timeoutMs, resolve, reject)
+    call.signal = moved.signal
+    call.refusalMs = moved.refusalMs
+    call.lastFailure = refusal
+    call.failureCount = moved.failureCount
     const nowMs = this.#io.clock.monotonicMs()
-    const call = new Call(request, Math.max(1, deadlineMs - nowMs), nowMs, resolve, reject)
-    call.signal = signal
-    this.#begin(call, nowMs)
+    if (!this.#admit(call, nowMs)) return
+    // Two shards may name each other for a moment.
+    if (!isNews || call.failureCount > 0) return this.#rest(call, refusal)
+    call.failureCount++
+    this.#send(call, nowMs)
   }
 
-  #begin(call: Call, nowMs: number): void {
+  /** @returns false if the call has failed instead. */
+  #admit(call: Call, nowMs: number): boolean {
     const { request, signal, reject } = call
     if (signal?.aborted) {
-      return reject(errorOf(request, { code: 'aborted', why: 'its signal had ended it' }, true))
+      reject(errorOf(request, { code: 'aborted', why: 'its signal had ended it' }, true))
+      return false
     }
     if (this.#calls.size >= CALLS_MAX || this.#bytes + call.bytes > CALL_BYTES_MAX) {
       const why = `${this.#calls.size} calls of ${this.#bytes} bytes wait already: await some first`
-      return reject(errorOf(request, { code: 'busy', why }))
+      reject(errorOf(request, { code: 'busy', why }))
+      return false
     }
     this.#calls.add(call)
     this.#bytes += call.bytes
     if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
     this.#alarm.ringAt(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
-    this.#send(call, nowMs)
+    return true
+  }
+
+  get isIdle(): boolean {
+    return this.#calls.size === 0
+  }
+
+  /** Takes note of what the directory has heard last, whoever has asked it. */
+  followDirectory(): void {
+    const learned = this.#directory.newest(this.#shard)
+    if (learned) this.#servers.learn(learned)
   }
 
   /** Resolves when all calls have ended. */
@@ -249,12 +273,6 @@ export class Caller {
       call.resolve(result)
       return true
     }
-    const shard = shardMovedTo(line)
-    if (shard !== undefined) {
-      this.#end(call)
-      this.#onMoved(call, shard)
-      return true
-    }
     const refusal = refusalOf(line, call.request, session.server)
     // Only writes need these: a read that fails did nothing.
     if (!call.request.isRead) {
@@ -262,7 +280,9 @@ export class Caller {
       if (refusal.code === 'notNumber') call.openCount = 0 // found when it was applied
       call.refusalMs = this.#io.clock.monotonicMs() - call.writtenMs
     }
-    if (line === SESSION_OVER) this.#takeSessionOver(call, refusal)
+    const shard = shardMovedTo(line)
+    if (shard !== undefined) this.#takeMoved(call, refusal, shard)
+    else if (line === SESSION_OVER) this.#takeSessionOver(call, refusal)
     else if (refusal.isTransient || isOpen(call, refusal)) this.#rest(call, refusal)
     else this.#fail(call, refusal)
     return refusal.code !== 'protocol' || line.startsWith('ERROR')
@@ -272,17 +292,28 @@ export class Caller {
   #takeLateReply(call: Call, line: string, items: readonly RawItem[]): void {
     const result = call.request.readReply(line, items, [])
     if (result === UNEXPECTED) {
-      if (refusalOf(line, call.request, '').code !== 'unknown') call.openCount--
+      const { code } = refusalOf(line, call.request, '')
+      if (code !== 'unknown' || line === SESSION_OVER) call.openCount--
       return
     }
     this.#end(call)
     call.resolve(result)
   }
 
+  /** The write's number is used up, and none of its attempts has happened. */
+  #takeMoved(call: Call, refusal: Refusal, shard: number | null): void {
+    const owner = this.#ownerOf(call.request.key, shard)
+    this.#end(call)
+    owner.#takeOver(call, refusal, shard !== null && owner !== this)
+    this.#learnSoon(this.#io.clock.monotonicMs())
+  }
+
   /** Sends a write under another number, unless it was sent under this one before. */
   #takeSessionOver(call: Call, refusal: Refusal): void {
     if (call.number) this.#numbers.over(call.number)
-    if (call.mayHaveHappened) return this.#fail(call, refusal)
+    if (call.openCount > call.owedCount) return this.#fail(call, refusal)
+    // A slow server may still tell what became of an earlier attempt, as when its shard has ended.
+    if (call.mayHaveHappened) return this.#rest(call, refusal)
     call.number = null
     this.#takeBack([call])
     this.#sendUnsent()

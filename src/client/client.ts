@@ -78,8 +78,8 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
   const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
-  const shards = new Shards(io, directory, (shard, onMoved) => {
-    return new Caller(io, serversIo, directory, shard, onMoved)
+  const shards = new Shards(io, directory, (shard, ownerOf) => {
+    return new Caller(io, serversIo, directory, shard, ownerOf)
   })
   try {
     await shards.start()

@@ -38,12 +38,15 @@ export class Numbers {
   /** Asks a server for a session. */
   readonly request: string
   readonly #clock: Clock
+  readonly #onRefused: (nowMs: number) => void
   #session: WriteSession | null = null
   #usedMs = 0
   /** Until then writes have no number. */
   #withoutUntilMs = 0
 
-  constructor(clock: Clock, { index, count }: ShardPlace) {
+  /** @param onRefused A server knows sessions and opens none: the cluster may have other shards by now. */
+  constructor(clock: Clock, { index, count }: ShardPlace, onRefused: (nowMs: number) => void) {
+    this.#onRefused = onRefused
     this.request = count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
     this.#clock = clock
   }
@@ -66,6 +69,7 @@ export class Numbers {
       const isUnknown =
         line === 'ERROR' || line.startsWith('SERVER_ERROR not stored: not a command')
       this.#withoutUntilMs = nowMs + (isUnknown ? UNKNOWN_MS : REFUSED_MS)
+      if (!isUnknown) this.#onRefused(nowMs)
     }
   }
 

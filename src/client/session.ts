@@ -188,6 +188,7 @@ export class Session {
     const sent = this.written()
     const unsent = this.takeUnsent()
     for (const call of sent) this.leave(call)
+    for (const call of this.#sent) if (call) call.owedCount--
     this.#sent = []
     this.#head = 0
     this.#stream.destroy()
@@ -235,6 +236,7 @@ export class Session {
       call.writtenMs = nowMs
       this.#sent.push(call)
       this.#waitingCount++
+      call.owedCount++
       bytes += call.bytes
       if (this.#numbers) {
         call.openCount++
@@ -292,6 +294,7 @@ export class Session {
       this.#numbers?.answered(line)
       return this.#scheduleFlush()
     }
+    call.owedCount--
     if (call.session !== this || call.seq !== seq) {
       if (call.number && !call.isOver) this.#owner.onLateReply(call, line, items)
       return

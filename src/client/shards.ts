@@ -7,19 +7,16 @@
  */
 import type { Io } from '../io/io.ts'
 import type { ShardPlace } from '../protocol/shards.ts'
-import type { Call } from './call.ts'
-import type { Caller } from './caller.ts'
+import type { Caller, OwnerOf } from './caller.ts'
 import type { Directory } from './directory.ts'
 import { failureOfAll, joined, partsOf } from './join.ts'
 import type { Request } from './requests.ts'
 
-/** Keys are on their way to another shard for about so long. */
-const MOVING_MS = 20
+const WHOLE: ShardPlace = { index: 0, count: 1 }
+/** So long `stats` waits for news of the shards. */
+const LEARN_MS = 500
 
-type CreateCaller = (
-  place: ShardPlace,
-  onMoved: (call: Call, shard: number | null) => void,
-) => Caller
+type CreateCaller = (place: ShardPlace, ownerOf: OwnerOf) => Caller
 
 export class Shards {
   readonly #directory: Directory
@@ -32,31 +29,26 @@ export class Shards {
    * are: a program may go on when all data is deleted and its servers begin anew with other shards.
    */
   readonly #callers = new Map<number, Map<number, Caller>>()
+  /** Calls of `stats`, which are with no caller at times. */
+  readonly #counting = new Set<Promise<unknown>>()
 
   constructor(io: Io, directory: Directory, createCaller: CreateCaller) {
     this.#io = io
     this.#directory = directory
     this.#createCaller = createCaller
-    this.#whole = this.#create({ index: 0, count: 1 })
+    this.#whole = this.#create(WHOLE)
   }
 
   #create(place: ShardPlace): Caller {
-    return this.#createCaller(place, (call, shard) => this.#moved(call, shard))
+    return this.#createCaller(place, (key, shard) => this.#ownerOf(key, shard))
   }
 
-  /** The key of a write has moved to another shard, so it certainly did not happen. */
-  #moved(call: Call, shard: number | null): void {
+  /** See `OwnerOf`. */
+  #ownerOf(key: string, shard: number | null): Caller {
     const { shardCount } = this.#directory
-    if (shard !== null && shardCount > 1) {
-      return this.#callerOf(shard, Math.max(shardCount, shard + 1)).takeOver(call)
-    }
-    // It is on its way, or this client has not heard yet that there are several shards.
-    this.#io.timers.after(MOVING_MS, () => {
-      const index = this.#directory.shardOf(call.request.key)
-      const isDivided = this.#directory.shardCount > 1
-      const caller = isDivided ? this.#callerOf(index, this.#directory.shardCount) : this.#whole
-      caller.takeOver(call)
-    })
+    if (shard === null || shardCount === 1)
+      return this.#callerOf(this.#directory.shardOf(key), shardCount)
+    return this.#callerOf(shard, Math.max(shardCount, shard + 1))
   }
 
   /**
@@ -68,6 +60,11 @@ export class Shards {
   }
 
   call<T>(request: Request, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+    if (request.verb === 'stats') {
+      const counting = this.#count(request, timeoutMs, signal)
+      this.#counting.add(counting)
+      return counting.finally(() => this.#counting.delete(counting)) as Promise<T>
+    }
     const { shardCount } = this.#directory
     if (shardCount === 1) return this.#whole.call(request, timeoutMs, signal)
     const { key } = request
@@ -78,6 +75,24 @@ export class Shards {
     }
     const shard = this.#directory.shardOf(key)
     return this.#callerOf(shard, shardCount).call(request, timeoutMs, signal)
+  }
+
+  /** No server passes on `stats`, so it has to be known which shards there are now. */
+  async #count(request: Request, timeoutMs: number, signal: AbortSignal | undefined) {
+    const { clock, timers } = this.#io
+    const endMs = clock.monotonicMs() + timeoutMs
+    if (this.#directory.shardCount === 1) {
+      const counts = await this.#whole.call<Map<string, string>>(request, timeoutMs, signal)
+      if (!counts.has('shard')) return counts
+    }
+    const late = new AbortController()
+    const timer = timers.after(Math.min(LEARN_MS, timeoutMs / 2), () => late.abort())
+    const known = this.#directory.newest(WHOLE)?.servers ?? []
+    await this.#directory.learn(WHOLE, known, late.signal).catch(() => {}) // what is known may do
+    timer.cancel()
+    for (const caller of this.#all) caller.followDirectory()
+    const leftMs = Math.max(1, Math.round(endMs - clock.monotonicMs()))
+    return this.#callSeveral(request, this.#directory.shardCount, leftMs, signal)
   }
 
   async #callSeveral(
@@ -97,6 +112,7 @@ export class Shards {
   }
 
   #callerOf(index: number, count: number): Caller {
+    if (count === 1) return this.#whole
     let callers = this.#callers.get(count)
     if (!callers) {
       callers = new Map()
@@ -116,7 +132,10 @@ export class Shards {
 
   /** Resolves when all calls have ended. */
   async idle(): Promise<void> {
-    await Promise.all(this.#all.map((caller) => caller.idle()))
+    await Promise.allSettled(this.#counting)
+    // A write whose key has moved may go to one that was idle before.
+    do await Promise.all(this.#all.map((caller) => caller.idle()))
+    while (!this.#all.every((caller) => caller.isIdle))
   }
 
   /**
