@@ -84,6 +84,11 @@ interface PassedOn extends Waiter {
 const LOOK_MS = 5
 /** So long a `flush_all` waits for news of a shard that is being founded. */
 const FOUNDED_MS = 1_000
+/**
+ * So long the servers of a shard that has ended stay together. Not all hear of the end at once, and numbered
+ * writes that are on their way to its log would have no outcome.
+ */
+const ENDING_MS = 300
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
 /** What other servers ask on behalf of their clients. */
@@ -106,6 +111,7 @@ export class Shards implements Companion {
   #waitingReads: (() => void)[] = []
   #lookTimer: Timer | null = null
   #tickTimer: Timer | null = null
+  #endTimer: Timer | null = null
   /**
    * Whether this server has its shard's data. One that has joined with clients connected, as it was another
    * shard's before, has not: until then it passes on requests for its own shard, too.
@@ -258,7 +264,8 @@ export class Shards implements Companion {
     if (plan) {
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
-      if (hasEnded(this.#options.group, plan, states)) this.#options.onEnded()
+      const { io, group, onEnded } = this.#options
+      if (hasEnded(group, plan, states)) this.#endTimer ??= io.timers.after(ENDING_MS, onEnded)
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
     if (isChanged) this.#goOn()
@@ -331,6 +338,7 @@ export class Shards implements Companion {
     this.gossip.stop()
     this.#mover.stop()
     this.#tickTimer?.cancel()
+    this.#endTimer?.cancel()
     this.#lookTimer?.cancel()
     this.#options.node.companion = null
     this.#held.refuseAll('this server is stopping')
