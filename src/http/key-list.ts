@@ -57,7 +57,7 @@ function list(call: Call, options: KeyListOptions): void {
   const after = cursor ? Buffer.from(cursor, 'base64url').toString('latin1') : null
   // One that is too long for a key can't be told to other shards.
   const isTooLong = after !== null && after.length > KEY_BYTES_MAX
-  if (isTooLong && options.lists().ofAllShards) {
+  if (isTooLong && store.isDivided) {
     return call.fail('invalid', 'after= takes what a page had as next')
   }
   const isLocal = call.query.get('read') === 'local'

@@ -19,7 +19,7 @@ import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
-import { type ItemLists, listsWithin } from './dump-reply.ts'
+import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -190,11 +190,12 @@ export class ClientGateway implements ClientStore {
     return this.node?.unixMs ?? this.#options.io.clock.wallMs()
   }
 
-  /** For lists of keys, as of now. */
+  /** For lists of keys. One may go on while the cluster is divided, or this server changes shards. */
   get lists(): ItemLists {
-    const { shards } = this
-    // A list may go on for longer than this server belongs to a shard.
+    const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
+      this.node?.machine.itemsAfter(key, looksMax) ?? null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
+      if (!this.isDivided) return done(itemsAfter(what.after, what.looksMax) ?? NO_CLUSTER)
       const { shards } = this
       if (!shards) return this.#whenJoined(() => after(what, done), done)
       shards.lists.after(what, (part) => {
@@ -205,11 +206,11 @@ export class ClientGateway implements ClientStore {
     }
     const node = () => this.node
     return {
-      ...(shards || this.#isMoving ? { ofAllShards: after } : {}),
+      ofAllShards: after,
       get logTimeAheadMs() {
         return node()?.logTimeAheadMs ?? 0
       },
-      itemsAfter: (key, looksMax) => this.node?.machine.itemsAfter(key, looksMax) ?? null,
+      itemsAfter,
     }
   }
 

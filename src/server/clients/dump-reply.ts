@@ -25,7 +25,7 @@ const PART_LOOKS = 256
 const CACHEDUMP_BYTES_MAX = 256 * 1024
 const CACHEDUMP_LOOKS_MAX = 10_000
 
-const NO_CLUSTER = 'this server belongs to no cluster'
+export const NO_CLUSTER = 'this server belongs to no cluster'
 
 /** How each byte is written where it can't stand for itself. */
 const ESCAPES = Array.from({ length: 256 }, (_, byte) => {
@@ -38,7 +38,7 @@ export interface ItemLists {
    * belongs to no cluster.
    */
   readonly itemsAfter: (key: string | null, looksMax: number) => ItemsPart | null
-  /** The same for all shards; absent if there is one. */
+  /** The same for all shards; absent if there will never be more than one. */
   readonly ofAllShards?: (what: ListQuestion, done: OnListed) => void
   /** What to take from the times at which items expire to get Unix time. */
   readonly logTimeAheadMs: number
