@@ -3,7 +3,7 @@ import { basename, dirname } from 'node:path'
 import { fetchBackup } from '../src/client/backup-client.ts'
 import { LoginError } from '../src/client/login.ts'
 import type { Address, Disk, Io } from '../src/io/io.ts'
-import { type HashRange, isIn } from '../src/protocol/hash-ranges.ts'
+import { ALL_HASHES, difference, type HashRange, isIn } from '../src/protocol/hash-ranges.ts'
 import { hashOf } from '../src/protocol/key-hash.ts'
 import { clusterOfGroup } from '../src/protocol/shards.ts'
 import type { ClusterStatus, MemberStatus, ShardStatus } from '../src/protocol/status.ts'
@@ -162,7 +162,7 @@ async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
 }
 
 /**
- * Those shards are left out that are only being founded.
+ * Those shards are left out that are only being founded, or have no keys as the others have all.
  * @param asked Of the shard with this server, only these are asked.
  */
 function sourcesIn(
@@ -173,8 +173,11 @@ function sourcesIn(
   const joined = new Set(
     status.members.flatMap(({ id, cluster }) => (cluster === null ? [] : [id])),
   )
-  const founded = shards.filter(({ members }, shard) => {
-    return shard === 0 || members.some((id) => joined.has(id))
+  const named = shards.flatMap(({ ranges = [] }) => ranges)
+  const areAllNamed = difference([ALL_HASHES], named).length === 0
+  const founded = shards.filter(({ members, ranges = [] }, shard) => {
+    if (shard === 0) return true
+    return areAllNamed ? ranges.length > 0 : members.some((id) => joined.has(id))
   })
   return founded.map((shard) => {
     const source = sourceOf(status, shard)

@@ -14,7 +14,8 @@ import type { Disk, Io, Lock } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import type { ServerAddress } from '../../protocol/balancer.ts'
-import { groupIdOf, type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
+import { HASHES, widthOf } from '../../protocol/hash-ranges.ts'
+import { groupIdOf, rangesOf, type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { loadKeystore } from '../files/restore.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
@@ -81,7 +82,7 @@ export async function restoreBackup(
     const { clusterId: from, index, config } = header
     const timeMs = wallTimeOf(header, header.timeMs)
     const { shard } = config
-    const part = shard && shard.count > 1 ? shard : null
+    const part = shard && widthOf(rangesOf(shard)) < HASHES ? shard : null
     return { clusterId, servers: restored, from, part, index, timeMs }
   } finally {
     for (const lock of locks) await lock.release()

@@ -1,0 +1,58 @@
+/** Lists of keys and backups of a cluster whose number of shards changes meanwhile. */
+import { expect, test } from 'vitest'
+import { takeBackup } from '../../../bin/backup.ts'
+import { dumpReply } from '../../../src/server/clients/dump-reply.ts'
+import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
+import { within } from '../calls/in-sim.ts'
+import { ProgramIo } from '../calls/world-of-calls.ts'
+import { BALANCER_CLIENT_PORT, CLIENT_PORT } from '../cluster.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { divide, Keys, leaderOf } from './dividing.ts'
+
+async function clusterWith(keyCount: number): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
+  await cluster.pass(6_000)
+  await new Keys(cluster, keyCount).store()
+  return cluster
+}
+
+test('a list that began with one shard goes on with two', async () => {
+  const cluster = await clusterWith(600)
+  const { gateway } = leaderOf(cluster, 0)?.server ?? {}
+  const reply = gateway && dumpReply('mgdump', 'all', gateway.lists)
+  if (typeof reply !== 'object') throw new Error('there is no list')
+  let list = ''
+  const readPart = async () => {
+    await within(cluster, 3_000, new Promise<void>((done) => (reply.prepare ?? call)(done)))
+    const { value, done } = reply.next()
+    list += value
+    return !done
+  }
+  await readPart()
+  expect(await divide(cluster, 2)).toBe('done')
+  while (await readPart());
+  expect(list.match(/^mg /gm)?.length).toBe(600)
+})
+
+function call(done: () => void): void {
+  done()
+}
+
+test('a backup needs no shard without keys, and is not taken for a part when it is restored', async () => {
+  const cluster = await clusterWith(100)
+  const { world, servers } = cluster
+  leaderOf(cluster, 0)?.server?.gateway.divide(2)
+  const founder = () => servers.find(({ node, shard }) => node && shard === 1)
+  await world.runUntil(world.nowMs + 10_000, () => founder()?.node?.raft.role === 'leader')
+  await cluster.pass(50)
+  leaderOf(cluster, 0)?.server?.gateway.divide(null)
+  for (const server of servers) if (server.shard === 1) server.retire()
+  const { io } = new ProgramIo(world, cluster, 'operator')
+  await within(cluster, 1_000, io.disk.makeDirectory('backups'))
+  const asked = [{ host: 'lb', port: BALANCER_CLIENT_PORT }]
+  const backup = takeBackup({ io, servers: io, asked, whom: 'load balancer' }, 'backups/all')
+  expect((await within(cluster, 10_000, backup)).itemCount).toBe(100)
+  const address = { cip: 'new', cport: CLIENT_PORT, sip: 'new', sport: 6001 }
+  const restoring = restoreBackup(io, 'backups/all', [{ directory: 'restored', address }])
+  expect(await within(cluster, 10_000, restoring)).toMatchObject({ part: null })
+})
