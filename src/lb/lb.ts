@@ -28,6 +28,7 @@ import {
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import { shardOfGroup } from '../protocol/shards.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/status.ts'
+import { PROTOCOL } from '../protocol/versions.ts'
 import { type Answer, Clients } from './clients.ts'
 import {
   type Action,
@@ -197,7 +198,7 @@ export class Balancer {
         let { message } = action
         if (message.type === 'registered') {
           this.#announceCopy(message)
-          message = { ...message, http: this.http }
+          message = { ...message, http: this.http, protocol: PROTOCOL }
         }
         this.#socket?.send(encodeDatagram(message), action.to)
       } else {

@@ -181,6 +181,8 @@ export type ToServer =
       readonly neighbours?: readonly Neighbour[] | undefined
       /** Where the load balancer answers HTTP; without a host where it listens on all addresses. */
       readonly http?: BalancerHttp | undefined
+      /** The load balancer's version (versions.ts); earlier ones than 10 do not say. */
+      readonly protocol?: number | undefined
     }
   | {
       readonly type: 'form'
@@ -284,6 +286,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
       listOf(shaped({ ...ADDRESS, cluster: isName, hport: optional(isPort) }), SERVERS_MAX),
     ),
     http: optional(shaped({ host: optional(isName), port: isPort })),
+    protocol: optional(isCount),
   },
   form: {
     founder: optional(isName),

@@ -8,7 +8,7 @@
  */
 
 /** The version that this program has. */
-export const PROTOCOL = 9
+export const PROTOCOL = 10
 
 /** The version that all members have if the configuration names none. */
 export const FIRST_PROTOCOL = 2
@@ -36,12 +36,15 @@ export const SINCE = {
   keep: 7,
   /** Sessions, by which writes may be sent again; format 3 of keystore files. */
   sessions: 8,
-  /** Clusters of several shards, and requests that a server of one passes on to another. */
-  shards: 9,
+  /**
+   * Clusters of several shards, and keys that move between them. Version 9 had shards that stayed as they were
+   * founded: its servers can be members, but do not understand those of other shards that speak this one.
+   */
+  shards: 10,
   /** The option `replaced` of canonical commands. */
-  replaced: 9,
+  replaced: 10,
   /** Sessions of clients that belong to one user. */
-  owners: 9,
+  owners: 10,
   /** A `leave` names the term of its sender. */
-  leaveTerm: 9,
+  leaveTerm: 10,
 } as const

@@ -649,6 +649,11 @@ export class Node {
     return this.#members.liveCount
   }
 
+  /** The members that speak an earlier version than this one, or may, as the leader. */
+  olderMembers(version: number): ServerId[] {
+    return this.#members.olderThan(version)
+  }
+
   /** A member that the others could do best without; null if there is none. */
   spareMember(): ServerId | null {
     return this.#members.spare
@@ -1182,8 +1187,12 @@ export class Node {
     const { shard } = this.raft.config
     if (shard) {
       const hash = hashOfCommand(command)
+      const hasMoved = hash !== null && !takesHash(shard, hash, epoch)
+      const isFlush = hash === null
+      if (spoken < SINCE.shards && (hasMoved || isFlush))
+        return { kind: 'notStored', why: WHY_OLDER }
       // Whoever sent it hears that from the log, as it may have sent it to another leader as well.
-      if (hash !== null && !takesHash(shard, hash, epoch)) return MOVED
+      if (hasMoved) return MOVED
     }
     const timed = this.#clocks.byLogTime(command)
     // While this leader hands over, a lack of space is no reason: the next leader may have some.

@@ -229,6 +229,10 @@ export class Seat {
     return this.#link.balancers
   }
 
+  get olderBalancers(): readonly string[] {
+    return this.#link.olderBalancers
+  }
+
   report(): Report {
     const { requestCount } = this.#gateway.stats
     const { protocol = PROTOCOL, zone } = this.#options

@@ -59,6 +59,7 @@ export class Server {
       users: options.users,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,
+      olderBalancers: () => this.#seat.olderBalancers,
       whyNoNode: () => this.#seat.whyNoNode,
       connectionCount: () => this.#clients.count,
       connections: (nowMs) => this.#clients.facts(nowMs),

@@ -46,6 +46,7 @@ export interface ClientGatewayOptions {
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
+  readonly olderBalancers: () => readonly string[]
   readonly whyNoNode: () => string
   readonly connectionCount: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
@@ -270,7 +271,9 @@ export class ClientGateway implements ClientStore {
     const { shards } = this
     const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
-    return divide({ node, group, liveCount, shards: shards?.gossip.views ?? [] }, wanted)
+    const olderBalancers = this.#options.olderBalancers()
+    const views = shards?.gossip.views ?? []
+    return divide({ node, group, liveCount, olderBalancers, shards: views }, wanted)
   }
 
   setVerbosity(level: number): void {

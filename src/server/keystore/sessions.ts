@@ -84,7 +84,7 @@ export class Sessions {
   /**
    * Its id has the time in it, so that no other cluster has one like it: a program may go on when all data
    * is deleted and its servers begin anew.
-   * @param shard This one, if the cluster has several.
+   * @param shard This one; null in logs of earlier versions, if the cluster has no other.
    * @returns the id of a new session of a client; null if there is no room for it.
    */
   openForClient(timeMs: number, shard: ShardPlace | null, owner?: number): number | null {

@@ -51,7 +51,8 @@ import {
   shardToOpenIn,
   VOIDED,
 } from '../../protocol/session-lines.ts'
-import { EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
+import { SINCE } from '../../protocol/versions.ts'
+import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, STALE, type StoredItem } from './arena.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
@@ -402,7 +403,8 @@ export class StateMachine {
     if (command.length === OPEN.length) {
       return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
     }
-    const shard = shardToOpenIn(command) ?? null
+    // A cluster that is not divided may be later: its sessions are the first shard's then.
+    const shard = shardToOpenIn(command) ?? (this.#knowsShards ? { index: 0, count: 1 } : null)
     const id = this.sessions.openForClient(this.#timeMs, shard, ownerIn(command))
     return id === null ? TOO_MANY_SESSIONS : { line: `${SESSION_REPLY} ${id}` }
   }
@@ -598,7 +600,7 @@ export class StateMachine {
    */
   #applyFlush({ exptime, number: given }: FlushCommand, place: number): CommandReply {
     const { done, next } = this.#flushes
-    const number = given || (this.#config.shard?.index === 0 ? place : 0)
+    const number = given || (this.#numbersFlushes ? place : 0)
     // It was here before, or a later one was.
     if (given > 0 && given <= (exptime <= 0 ? done : Math.max(done, next))) return OK
     if (exptime <= 0) {
@@ -609,6 +611,15 @@ export class StateMachine {
     this.#flushAtMs = atMs > this.#timeMs ? atMs : 0
     this.#flushes = { done, next: this.#flushAtMs === 0 ? 0 : number }
     return OK
+  }
+
+  get #knowsShards(): boolean {
+    return configProtocol(this.#config) >= SINCE.shards
+  }
+
+  /** Earlier versions sent a flush to all shards themselves: with a number those would carry it out again. */
+  get #numbersFlushes(): boolean {
+    return this.#config.shard?.index === 0 && this.#knowsShards
   }
 
   /** Removes all items. A pending flush stays if it is a later one. */
@@ -677,7 +688,7 @@ export class StateMachine {
     const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
     this.#firstPlace = firstPlace
     // One that was pending when the cluster was divided needs a number, to count for keys that leave.
-    if (config.shard?.index === 0 && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
+    if (this.#numbersFlushes && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
       this.#flushes = { done: this.#flushes.done, next: this.#placeOf(index, 0) }
     }
     // A shard that was founded later has heard of no flush before.

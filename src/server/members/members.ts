@@ -120,6 +120,15 @@ export class Members {
     return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
   }
 
+  /** Those that are down may come back with any version. */
+  olderThan(version: number): ServerId[] {
+    const members = this.#raft.config.members.filter(({ id }) => {
+      const { isLive, protocol } = this.#healthOf(id)
+      return !isLive || (protocol ?? 0) < version
+    })
+    return members.map(({ id }) => id)
+  }
+
   /** A member that the others could do best without: one that stands by, or else another voter. */
   get spare(): ServerId | null {
     const others = this.#raft.config.members.filter(({ id }) => {

@@ -18,6 +18,7 @@ import {
   type ToServer,
 } from '../../protocol/balancer.ts'
 import { isSuccessor } from '../../protocol/cluster-id.ts'
+import { SINCE } from '../../protocol/versions.ts'
 
 const REGISTER_MS = 1_000
 /** A server that has just started registers more often until it has a cluster: its clients wait. */
@@ -138,6 +139,11 @@ export class BalancerLink {
     return this.#balancers
   }
 
+  /** Those that did not know the shards of this version when they answered last. */
+  get olderBalancers(): string[] {
+    return this.#balancers.filter(({ isOlder }) => isOlder).map(nameOf)
+  }
+
   #report(): Report {
     const { io, report, directory } = this.#options
     const nowMs = io.clock.passedMs()
@@ -147,7 +153,7 @@ export class BalancerLink {
     this.#reportedMs = nowMs
     const others = [...new Set(this.#balancers.flatMap((balancer) => balancer.others))]
     const own = report()
-    const older = this.#balancers.filter(({ isOlder }) => isOlder).map(nameOf)
+    const older = this.olderBalancers
     return {
       ...own,
       olderBalancers: older.length > 0 ? older.slice(0, BALANCERS_MAX) : undefined,
@@ -216,7 +222,7 @@ export class BalancerLink {
 
   #registered(balancer: Balancer, message: Registered): void {
     this.#hear(balancer)
-    balancer.isOlder = message.neighbours === undefined
+    balancer.isOlder = (message.protocol ?? 0) < SINCE.shards
     const { logger } = this.#options
     const { cluster, servers, refused, shard, neighbours } = message
     if (refused !== undefined && refused !== balancer.refused) {

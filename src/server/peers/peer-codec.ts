@@ -226,7 +226,7 @@ export class PeerCodec {
 
   /** @param protocol The version that the peer speaks. */
   encodeFrame(message: PeerMessage, protocol: number): Buffer[] {
-    const line = protocol >= SINCE.lines ? lineOf(message) : null
+    const line = protocol >= SINCE.lines ? lineOf(message, protocol) : null
     const header = line ?? JSON.stringify(this.#envelope(withoutPayload(message)))
     return encodeFrame(header, payloadOf(message))
   }

@@ -9,7 +9,8 @@
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index>
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
- *     runs <term> <session> <heard> <how> <epoch> [<id> <bytes>]…     likewise, in a session; `how` is the sum
+ *     runs <term> <session> <heard> <again: 0 or 1> [<id> <bytes>]…         likewise, in a session
+ *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…   the same since version 10; `how` is the sum
  *                                                   of 1 (sent again) and 2 (outcomes are to have values)
  *     forwardResp, and a line for each: <id> <index> <reply>, or <id> <JSON of another outcome>
  *     runsResp <session>, and the same lines
@@ -23,6 +24,7 @@
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import { parseObject } from '../../protocol/shape.ts'
+import { PROTOCOL, SINCE } from '../../protocol/versions.ts'
 import type { ServerId } from '../raft/types.ts'
 import type {
   Forward,
@@ -54,7 +56,7 @@ const NINE = 57
 const BRACE = 123
 
 /** @returns null for a message that has no line. */
-export function lineOf(message: PeerMessage): string | null {
+export function lineOf(message: PeerMessage, protocol = PROTOCOL): string | null {
   switch (message.type) {
     case 'append': {
       const { term, prev, commitIndex } = message
@@ -83,7 +85,10 @@ export function lineOf(message: PeerMessage): string | null {
       if (session) {
         const { id, heard, isAgain, needsValues, epoch } = session
         const how = (isAgain ? AGAIN : 0) + (needsValues ? NEEDS_VALUES : 0)
-        line = `runs ${term} ${id} ${heard} ${how} ${epoch}`
+        line =
+          protocol < SINCE.shards
+            ? `runs ${term} ${id} ${heard} ${how & AGAIN}`
+            : `runsAt ${term} ${id} ${heard} ${how} ${epoch}`
       }
       for (const { id, command } of message.requests) line += ` ${id} ${command.length}`
       return line
@@ -178,8 +183,10 @@ function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): Peer
       return { type, from, to, term, id: words.count(), index: words.count() }
     case 'forward':
       return readForward(words, { type, from, to, term }, payload)
-    case 'runs': {
-      const [id, heard, how, epoch] = [words.count(), words.count(), words.count(), words.count()]
+    case 'runs':
+    case 'runsAt': {
+      const [id, heard, how] = [words.count(), words.count(), words.count()]
+      const epoch = type === 'runs' ? 0 : words.count()
       const isAgain = (how & AGAIN) !== 0
       const session = { id, heard, isAgain, needsValues: (how & NEEDS_VALUES) !== 0, epoch }
       return readForward(words, { type: 'forward', from, to, term, session }, payload)

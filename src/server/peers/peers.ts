@@ -459,6 +459,8 @@ export class Peers {
     let route: Route | null = null
     /** Whether the peer is of another shard. */
     let isNeighbour = false
+    /** Whether it knows keys that move. If not, it would flush each shard by itself, and so twice. */
+    let knowsShards = false
     const [oldest] = this.#strangers
     if (oldest && this.#strangers.size >= STRANGERS_MAX) oldest.destroy()
     this.#strangers.add(stream)
@@ -494,7 +496,7 @@ export class Peers {
         if (!frame) return null
         const message = this.#codec?.decodeFrame(frame, route)
         const isExpected = message && (route === null) === (message.type === 'hello')
-        const mayCome = !isNeighbour || (message && isBetweenShards(message))
+        const mayCome = !isNeighbour || (knowsShards && message && isBetweenShards(message))
         const isOwn = route === null || message?.from === route.from
         if (isExpected && mayCome && isOwn && this.#isForMe(message)) return message
       } catch {
@@ -516,6 +518,7 @@ export class Peers {
             if (!this.#welcome(message, stream)) return
             route = { from: message.from, to: message.to }
             isNeighbour = this.#codec?.isNeighbour(message.cluster) ?? false
+            knowsShards = message.protocol >= SINCE.shards
             decoder.headerBytesMax = FRAME_HEADER_BYTES_MAX
             decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX
           } else {

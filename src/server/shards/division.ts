@@ -31,6 +31,8 @@ export interface DivisionSituation {
   readonly group: string
   /** How many servers of all shards answer. */
   readonly liveCount: number
+  /** Load balancers that do not know keys that move. */
+  readonly olderBalancers: readonly string[]
   /** What is known of each shard; null if nothing is. */
   readonly shards: readonly (KnownShard | null)[]
 }
@@ -51,12 +53,13 @@ export function divide(
   const firsts = typeof wanted === 'number' ? equalFirsts(wanted) : wanted
   const count = firsts?.length ?? shard.count
   if (count < 1 || count > SHARDS_MAX) return refuse(`a cluster has 1 to ${SHARDS_MAX} shards`)
-  if (configProtocol(raft.config) < SINCE.shards) return refuse(WHY_OLDER)
   const plan = shard.moves?.plan ?? null
   const isPlanned = firsts === null ? plan?.isHeld !== false : isSame(plan, firsts, shard)
   // A recovered shard may not have the newest plan yet.
   if (shard.moves?.isUnsure) return { isDone: false, why: whyUnsure(0, shards) }
   if (isPlanned) return progressOf(plan, shards)
+  const older = firsts === null ? null : whyOlder(situation)
+  if (older !== null) return refuse(older)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
   if (firsts !== null && liveCount < needed) {
     const missing = needed - liveCount
@@ -71,6 +74,19 @@ export function divide(
     isDone: false,
     why: isProposed ? 'the plan is being written down' : 'another change is under way',
   }
+}
+
+/** An older load balancer would found shards that take themselves for the owners of keys. */
+function whyOlder({ node, olderBalancers }: DivisionSituation): string | null {
+  const areServersNew = configProtocol(node.raft.config) >= SINCE.shards
+  if (areServersNew && olderBalancers.length === 0) return null
+  const servers = areServersNew ? [] : node.olderMembers(SINCE.shards)
+  const names = [
+    ...servers.map((id) => `server ${id}`),
+    ...olderBalancers.map((name) => `load balancer ${name}`),
+  ]
+  if (names.length === 0) return WHY_OLDER
+  return `that needs this version everywhere; of an earlier one, or down since they were: ${names.join(', ')}`
 }
 
 function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardState): boolean {

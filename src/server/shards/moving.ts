@@ -338,7 +338,9 @@ function nextPiece(situation: MovingSituation): Pick<Gift, 'range' | 'to'> | nul
     if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
     const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
     if (other.leader === null || !isAble || !mayGive(other.group)) continue
-    if (other.state.moves?.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
+    // One that has logged no plan may have members of an earlier version, and would not take the piece.
+    if (!other.state.moves) continue
+    if (other.state.moves.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
     for (const range of ranges) {
       const surplus = overlap(range, wanted)
       if (!surplus) continue

@@ -20,10 +20,12 @@ import {
   type ShardPlace,
   type ShardState,
 } from '../../protocol/shards.ts'
+import { SINCE } from '../../protocol/versions.ts'
 import { FoundItem, type StoredItem } from '../keystore/arena.ts'
 import type { Companion, Node } from '../node.ts'
 import type { PeerMessage, SentItem, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
-import { whyNotOpen } from '../peers/refusals.ts'
+import { WHY_OLDER, whyNotOpen } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from '../requests/gathering.ts'
 import type { Reader } from '../requests/reads.ts'
@@ -200,9 +202,20 @@ export class Shards implements Companion {
 
   #tick(): void {
     this.#tickTimer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
+    this.#look()
+    if (!this.#hasData) this.#tryToRead()
+  }
+
+  #look(): void {
+    if (this.#hasOlder) return
     this.#mover.look()
     this.#releases.look()
-    if (!this.#hasData) this.#tryToRead()
+  }
+
+  /** Whether this shard was founded by an earlier version, which some of its members may still have. */
+  get #hasOlder(): boolean {
+    const { config } = this.#options.node.raft
+    return config.shard !== undefined && configProtocol(config) < SINCE.shards
   }
 
   /** How many members each shard has, as far as is known. */
@@ -269,8 +282,7 @@ export class Shards implements Companion {
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
     if (isChanged) this.#goOn()
-    this.#mover.look()
-    this.#releases.look()
+    this.#look()
   }
 
   /** null for this server's own shard. */
@@ -533,6 +545,7 @@ export class Shards implements Companion {
    */
   #flushAll(command: Buffer, waiter: Waiter): void {
     const { client } = waiter
+    if (this.#hasOlder) return waiter.done({ kind: 'notStored', why: WHY_OLDER })
     const kept = Buffer.from(command)
     const done = (outcome: WriteOutcome) => {
       client.isFlushing = false

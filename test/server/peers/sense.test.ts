@@ -37,7 +37,7 @@ async function start() {
       { host: to.host.name, port: 6001 },
       { onData: () => {}, onEnd: () => {}, onClose },
     )
-    const hello = { type: 'hello', from, protocol: 9, sip: 'broken', sport: 6001, life: 'x' }
+    const hello = { type: 'hello', from, protocol: 10, sip: 'broken', sport: 6001, life: 'x' }
     stream.writeAll(encodeFrame(textOf(to, { ...hello, stream: ++streamCount })))
     return Object.assign(state, { stream })
   }
@@ -115,17 +115,17 @@ const inTerm5 = (role: string, leaderId: string | null) => ({ term: 5, role, lea
 
 test('a leader that was cut off is sent away by a later one', () => {
   const leave = { type: 'leave', ...ROUTE, term: 6 } as const
-  expect(new Sense().refusalOf(leave, inTerm5('leader', 'b'), 9)).toBeNull()
+  expect(new Sense().refusalOf(leave, inTerm5('leader', 'b'), 10)).toBeNull()
 })
 
 test('a leader of 0.1.0, which names no term, sends away a server that has not heard of it', () => {
   const leave = { type: 'leave', ...ROUTE } as const
   expect(new Sense().refusalOf(leave, inTerm5('follower', null), 6)).toBeNull()
-  expect(new Sense().refusalOf(leave, inTerm5('follower', null), 9)).not.toBeNull()
+  expect(new Sense().refusalOf(leave, inTerm5('follower', null), 10)).not.toBeNull()
 })
 
 test('a last piece of a snapshot may have the term in which its sender was deposed', () => {
   const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
   const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
-  expect(new Sense().refusalOf(snap, inTerm5('follower', 'c'), 9)).toBeNull()
+  expect(new Sense().refusalOf(snap, inTerm5('follower', 'c'), 10)).toBeNull()
 })
