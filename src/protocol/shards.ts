@@ -27,6 +27,8 @@ export interface ShardPlace {
 export interface ShardState extends ShardPlace {
   /** Absent as long as no keys have moved: then it has its equal part. */
   readonly moves?: Moves | undefined
+  /** Somebody has left it so many servers on purpose: no other shard makes up for that, until the next plan. */
+  readonly serversMin?: number | undefined
 }
 
 export interface Moves {

@@ -49,7 +49,7 @@ const MOVES: Shape = {
   isUnsure: optional(isBoolean),
   heard: optional(shaped({ groups: listOf(isName, SHARDS_MAX), place: isCount })),
 }
-const STATE: Shape = { ...SHARD, moves: optional(shaped(MOVES)) }
+const STATE: Shape = { ...SHARD, moves: optional(shaped(MOVES)), serversMin: optional(isCount) }
 
 export const isShardStateOrNull: Check = (value) => {
   return value === null || hasShape(value as Record<string, unknown>, STATE)

@@ -126,7 +126,13 @@ function change(moves: Moves, own: ShardState, gone: readonly HashRange[] = []):
 }
 
 function withPlan(moves: Moves, plan: Plan, own: ShardState): Step {
-  return change({ ...moves, plan }, { ...own, count: plan.groups.length })
+  const isSame = `${plan.firsts}` === `${moves.plan?.firsts}`
+  const rest = isSame ? own : withoutServersMin(own)
+  return change({ ...moves, plan }, { ...rest, count: plan.groups.length })
+}
+
+function withoutServersMin({ serversMin: _, ...rest }: ShardState): ShardState {
+  return rest
 }
 
 /** The hashes of which a shard has to keep no items. */
@@ -165,7 +171,7 @@ export function planned(
   const [number, isHeld] = [(plan?.number ?? 0) + 1, firsts === null]
   const { ended = [], settings = {} } = plan ?? {}
   const next = { number, firsts: wanted, groups, ended, flush, isHeld, settings }
-  return { ...own, count: groups.length, moves: { ...moves, plan: next } }
+  return { ...withoutServersMin(own), count: groups.length, moves: { ...moves, plan: next } }
 }
 
 /** @param states What is known of shards. */

@@ -5,6 +5,7 @@
  * new server. Load balancers say which (src/lb/placement.ts).
  */
 import type { Clock } from '../../io/io.ts'
+import type { ShardState } from '../../protocol/shards.ts'
 import type { Node } from '../node.ts'
 import type { PeerMessage, Release } from '../peers/peer-messages.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
@@ -25,13 +26,21 @@ const ON_ITS_WAY_MS = 15_000
  * Whether a shard lets a server go. Pure.
  * @param sizes How many servers each shard has that is to have keys.
  * @param onTheirWay How many have left their shard, and joined no other one yet.
+ * @param mins See `ShardState.serversMin`.
  */
-export function mayRelease(own: number, sizes: readonly number[], onTheirWay: number): boolean {
+export function mayRelease(
+  own: number,
+  sizes: readonly number[],
+  onTheirWay: number,
+  mins: readonly (number | undefined)[] = [],
+): boolean {
   const size = sizes[own]
   if (size === undefined || sizes.length < 2) return false
   const total = sizes.reduce((sum, each) => sum + each, onTheirWay)
   const fair = Math.floor(total / sizes.length)
-  const lacking = sizes.reduce((sum, each) => sum + Math.max(0, fair - each), 0)
+  const lacking = sizes.reduce((sum, each, shard) => {
+    return sum + Math.max(0, Math.min(fair, mins[shard] ?? fair) - each)
+  }, 0)
   return size > fair && lacking > onTheirWay
 }
 
@@ -42,6 +51,7 @@ export interface ReleasesOptions {
   readonly node: Node
   /** How many members each shard has, as far as is known. */
   readonly sizes: () => readonly number[]
+  readonly states: () => readonly (ShardState | null)[]
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
 }
@@ -97,16 +107,32 @@ export class Releases {
 
   /** Somebody wants a member to join another shard. Whoever does asks again until it has left. */
   let(id: ServerId, shard: number): Divided {
-    const { node, self } = this.#options
+    const { node, self, own } = this.#options
     const { role, leaderId, config } = node.raft
     if (role !== 'leader') return { isDone: false, why: whyNotLeader(leaderId) }
     if (!memberOf(config, id)) return { isDone: true, why: `server ${id} has left` }
+    const serversMin = config.members.length - 1
+    const needed = Math.min(config.floor, 2)
+    if (serversMin < needed) {
+      const servers = needed === 1 ? 'its server' : `${needed} servers`
+      return {
+        isDone: false,
+        isRefused: true,
+        why: `shard ${own} needs ${servers}: start another one first`,
+      }
+    }
+    // It would hold its clients' requests, and then not be let go.
+    if (node.liveMemberCount <= needed) return { isDone: false, why: 'too few others answer' }
     if (id === self) {
       void node.handOver()
       return { isDone: false, why: 'it leads, and hands over first' }
     }
     if (this.#leaving && this.#leaving.id !== id)
       return { isDone: false, why: 'another server is leaving' }
+    if (config.shard && config.shard.serversMin !== serversMin) {
+      node.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
+      return { isDone: false, why: 'that is being written down' }
+    }
     if (!this.#leaving) this.#prepare(id, shard)
     return { isDone: false, why: 'it answers its clients first' }
   }
@@ -125,7 +151,8 @@ export class Releases {
     // A shard that is to end can't give its keys away with one server.
     const isOneAlone = node.raft.config.floor > 1 && all.includes(1, wanted.length)
     const helps = isOneAlone && (all[own] ?? 0) > 2 && this.onTheirWay === 0
-    if (!helps && !mayRelease(own, wanted, this.onTheirWay)) {
+    const mins = this.#options.states().map((state) => state?.serversMin)
+    if (!helps && !mayRelease(own, wanted, this.onTheirWay, mins)) {
       this.#sinceMs = null
       return false
     }

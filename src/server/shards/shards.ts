@@ -172,6 +172,7 @@ export class Shards implements Companion {
     })
     this.#releases = new Releases({
       ...{ clock: io.clock, self: self.id, node, send, flush, own: place.index },
+      states: () => this.states,
       // Of this shard's own servers only those can go, or stay for others, that live.
       sizes: () => {
         return this.#sizes.map((size, shard) =>
@@ -329,6 +330,7 @@ export class Shards implements Companion {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
     if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
+    if (this.#hasOlder) return { isDone: false, isRefused: true, why: WHY_OLDER }
     return this.#releases.let(server, shard)
   }
 
