@@ -10,11 +10,12 @@ import { shared } from '../src/http/shared.ts'
 import type { Io } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import type { ShardControl } from '../src/server/shards/control.ts'
-import { changeFirstShard, changeShardOf } from './ask-leader.ts'
+import { changeShardOf } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 import { type NodePlan, socketAddressOf } from './node-places.ts'
 import { observe } from './observe.ts'
 import { addressText, isMember, type Overview, overviewOf } from './overview.ts'
+import { divideKeys } from './reshard.ts'
 import { explain } from './run.ts'
 
 /** What a node answers while it has no server. */
@@ -110,10 +111,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
 
   async reshard(count: number): Promise<string | null> {
     const say = (line: string) => this.#options.logger.info({}, `resharding: ${line}`)
-    return changeFirstShard(this.#cluster, `shard-count ${count}`, RESHARD_MS, say).then(
-      () => null,
-      explain,
-    )
+    return divideKeys(this.#cluster, count, RESHARD_MS, say).then(() => null, explain)
   }
 
   async addMember(address: string, shard: number): Promise<string | null> {
@@ -123,6 +121,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
       return nodes.find((node) => node.address === address)?.shard
     }
     if ((await shardNow()) === undefined) await this.add(address)
+    if ((await shardNow()) === shard) return null
     const { members } = await this.#look()
     const id = members.find((member) => socketAddressOf(member) === address)?.id
     if (id === undefined) return `no node at ${address} has joined: start one there with store node`

@@ -6,10 +6,10 @@
  */
 import { HASHES, overlap } from '../src/protocol/hash-ranges.ts'
 import { equalFirsts, rangeOf } from '../src/protocol/shards.ts'
-import { changeFirstShard, changeShardOf } from './ask-leader.ts'
+import { changeFirstShard, changeShardOf, fetchShards, waitUntil } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
-import { type Observation, overviewOf, shardsOf } from './overview.ts'
+import { isMember, type Observation, overviewOf, shardsOf } from './overview.ts'
 import { describeRanges } from './shards.ts'
 
 /** About so many keys, and bytes, move in a second where nothing else happens. */
@@ -17,12 +17,14 @@ const KEYS_PER_SECOND = 20_000
 const BYTES_PER_SECOND = 15 * 1024 * 1024
 /** A line that differs only in how much is left is written so often. */
 const PROGRESS_MS = 2_000
+/** So long it waits for servers that have left their shard. */
+const JOINING_MS = 10_000
 
 /** @throws Error with the reason why the keys are not divided like that. */
 export async function reshard(cluster: Cluster, count: number, timeoutMs: number): Promise<void> {
   say(describeMove(await observe(cluster, new Map()), count))
   let [saidMs, said] = [0, '']
-  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, (why) => {
+  await divideKeys(cluster, count, timeoutMs, (why) => {
     const nowMs = cluster.io.clock.monotonicMs()
     const news = why.replace(/^[\d.]+ %/, '')
     if (news === said && nowMs - saidMs < PROGRESS_MS) return
@@ -31,6 +33,26 @@ export async function reshard(cluster: Cluster, count: number, timeoutMs: number
     say(why)
   })
   say(count === 1 ? 'done: one shard has all keys' : `done: ${count} shards have equal parts`)
+}
+
+/**
+ * Resolves when the keys are divided, and the servers that changed shards meanwhile are members again: until
+ * then they count nowhere, and the next change would be refused for lack of them.
+ */
+export async function divideKeys(
+  cluster: Cluster,
+  count: number,
+  timeoutMs: number,
+  say: (line: string) => void,
+): Promise<void> {
+  const liveCount = async () => {
+    const { members } = overviewOf(await observe(cluster, new Map()))
+    return members.filter((member) => isMember(member) && member.alive === true).length
+  }
+  const before = await liveCount().catch(() => 0)
+  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, say)
+  const whyNotBack = async () => ((await liveCount()) < before ? 'servers join their shards' : null)
+  await waitUntil(cluster, whyNotBack, JOINING_MS, say).catch(() => {}) // some may have died
 }
 
 /** Ends a move after the piece that is on its way. */
@@ -46,6 +68,11 @@ export async function moveServer(
   shard: number,
   timeoutMs: number,
 ): Promise<void> {
+  const { shards } = await fetchShards(cluster)
+  // A leader would say that it has left.
+  const own = shards.find(({ members }) => members.includes(id))
+  if (!own) throw new Error(`there is no server ${id}: store shards names all`)
+  if (own.shard === shard) return say(`server ${id} is in shard ${shard} already`)
   await changeShardOf(cluster, id, `move-server ${id} ${shard}`, timeoutMs, say)
   say(`server ${id} joins shard ${shard}, as a new server`)
 }
