@@ -113,6 +113,8 @@ interface Server {
    * registered.
    */
   place: number | null
+  /** Whether this balancer may let it form a group. */
+  mayForm: boolean
   from: Address
   readonly firstHeardMs: number
   lastHeardMs: number
@@ -155,6 +157,7 @@ export class Coordinator {
   #members: Report['members']
   readonly #directory: string
   readonly #shardNow: () => ShardPlace | undefined
+  readonly #isLater: () => boolean
   #isFounderGone = false
   readonly #isSingle: boolean
   readonly #neighbours: () => readonly Neighbour[]
@@ -169,6 +172,11 @@ export class Coordinator {
     readonly directory: string
     /** Which shard of the cluster this is about; absent if there is one. */
     readonly shard?: () => ShardPlace | undefined
+    /**
+     * Whether a group that is formed now comes later than its cluster. It has no keys before the plan has its
+     * name, so nothing is lost if two load balancers form one each.
+     */
+    readonly isLater?: () => boolean
     /** A new cluster has each key on one server only. */
     readonly isSingle?: boolean
     /** The servers of the other shards. */
@@ -176,6 +184,7 @@ export class Coordinator {
   }) {
     this.#directory = options.directory
     this.#shardNow = options.shard ?? (() => undefined)
+    this.#isLater = options.isLater ?? (() => false)
     this.#isSingle = options.isSingle ?? false
     this.#neighbours = options.neighbours ?? (() => [])
     this.#startedMs = options.nowMs
@@ -243,13 +252,14 @@ export class Coordinator {
     } else {
       const requests = { perSecond: 0, count: requestCount, sinceMs: nowMs }
       const heard = { firstHeardMs: nowMs, lastHeardMs: nowMs, requests, lives }
-      this.#servers.set(report.id, { report, place: null, from, ...heard })
+      this.#servers.set(report.id, { report, place: null, mayForm: false, from, ...heard })
     }
     const actions = [...this.#maybeAdopt(nowMs, report), ...this.#maybeFormed(report)]
     if (report.members && report.cluster === this.cluster) this.#members = report.members
     if (message.type === 'register') {
       const server = this.#servers.get(report.id)
-      if (server) server.place = message.place
+      const mayForm = message.place === 0 || (message.isNext === true && this.#isLater())
+      if (server) Object.assign(server, { place: message.place, mayForm })
       actions.push(...this.#answerRegister(nowMs, report, message.place, from))
     }
     if (!wasLed && this.#isLed(nowMs)) actions.push(...this.#tellWaiting(nowMs, report.id))
@@ -342,7 +352,7 @@ export class Coordinator {
       if (live.length < this.serversNeeded) {
         return 'one server has registered, a new cluster needs two'
       }
-      if (live.every(({ place }) => place !== 0)) {
+      if (live.every(({ mayForm }) => !mayForm)) {
         return 'waiting for the first load balancer of their list to form a cluster'
       }
       return 'forming a cluster'
@@ -530,8 +540,8 @@ export class Coordinator {
 
   #replaceFounder(nowMs: number): Action[] {
     const { record } = this
-    const [free] = this.#live(nowMs).filter(({ place, report }) => {
-      return place === 0 && report.cluster === null
+    const [free] = this.#live(nowMs).filter(({ mayForm, report }) => {
+      return mayForm && report.cluster === null
     })
     if (!record || !free) return []
     this.#isFounderGone = false
@@ -545,7 +555,7 @@ export class Coordinator {
     const known = this.#live(nowMs)
     if (known.some(({ report }) => report.waits !== undefined)) return null
     if (this.#shard && known.some(({ report }) => !knowsShards(report))) return null
-    const live = known.filter(({ place }) => place === 0)
+    const live = known.filter(({ mayForm }) => mayForm)
     const isEarly = nowMs - this.#startedMs < this.#timing.formAfterMs
     if (live.length < this.serversNeeded || isEarly) return null
     const [first] = live.sort((a, b) => a.firstHeardMs - b.firstHeardMs)

@@ -77,6 +77,7 @@ export class Shards {
       ...{ nowMs, random, timing, directory, isSingle, record },
       createClusterId: () => this.#newGroupId(index),
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
+      isLater: () => index > 0 && this.#division !== null,
       neighbours: () => this.#neighboursOf(index),
     })
   }

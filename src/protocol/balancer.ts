@@ -150,6 +150,8 @@ export type ToBalancer =
       readonly server: Report
       /** The position of this balancer in the server's list of balancers, from 0. */
       readonly place: number
+      /** Whether there are others before it in that list, and all of them are silent. */
+      readonly isNext?: boolean | undefined
     }
   | { readonly type: 'lbHeartbeatResp'; readonly server: Report }
   | { readonly type: 'statusResp'; readonly server: Report }
@@ -259,7 +261,7 @@ const REPORT: Shape = {
 }
 
 const TO_BALANCER: Readonly<Record<string, Shape>> = {
-  register: { server: shaped(REPORT), place: isCount },
+  register: { server: shaped(REPORT), place: isCount, isNext: optional(isBoolean) },
   lbHeartbeatResp: { server: shaped(REPORT) },
   statusResp: { server: shaped(REPORT) },
 }

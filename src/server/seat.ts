@@ -37,6 +37,7 @@ import { memberOf } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
 import { furthest, NO_ENTRY } from './raft/term-runs.ts'
 import type { EntryId } from './raft/types.ts'
+import type { BalancersNow } from './shards/division.ts'
 import { newestPlan } from './shards/moving.ts'
 import { type KnownShards, writeShardFile } from './shards/shard-file.ts'
 import { Shards } from './shards/shards.ts'
@@ -229,8 +230,8 @@ export class Seat {
     return this.#link.balancers
   }
 
-  get olderBalancers(): readonly string[] {
-    return this.#link.olderBalancers
+  get balancersNow(): BalancersNow {
+    return { hasBalancer: this.#link.isAnswered(), olderBalancers: this.#link.olderBalancers }
   }
 
   report(): Report {
@@ -410,6 +411,7 @@ export class Seat {
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES } = this.#options
     return new Shards({
       ...{ io, node, group, place, views, requestTimeoutMs, self: this.#self },
+      hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       heldBytesMax: clientMemoryBytes * HELD_PART,
       send: (message) => this.#peers.send(message),
       flush: () => this.#peers.flush(),

@@ -59,7 +59,7 @@ export class Server {
       users: options.users,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,
-      olderBalancers: () => this.#seat.olderBalancers,
+      balancersNow: () => this.#seat.balancersNow,
       whyNoNode: () => this.#seat.whyNoNode,
       connectionCount: () => this.#clients.count,
       connections: (nowMs) => this.#clients.facts(nowMs),

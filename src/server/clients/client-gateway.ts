@@ -14,7 +14,7 @@ import type { Node } from '../node.ts'
 import { memberOf } from '../raft/config.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
-import { type Divided, divide } from '../shards/division.ts'
+import { type BalancersNow, type Divided, divide } from '../shards/division.ts'
 import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
@@ -46,7 +46,7 @@ export interface ClientGatewayOptions {
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
-  readonly olderBalancers: () => readonly string[]
+  readonly balancersNow: () => BalancersNow
   readonly whyNoNode: () => string
   readonly connectionCount: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
@@ -271,9 +271,9 @@ export class ClientGateway implements ClientStore {
     const { shards } = this
     const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
-    const olderBalancers = this.#options.olderBalancers()
+    const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
-    return divide({ node, group, liveCount, olderBalancers, shards: views }, wanted)
+    return divide({ node, group, liveCount, ...balancers, shards: views }, wanted)
   }
 
   setVerbosity(level: number): void {

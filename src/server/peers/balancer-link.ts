@@ -124,7 +124,8 @@ export class BalancerLink {
     const isNew = server.cluster === null && (server.runsMs ?? 0) < NEW_MS
     this.#timer = io.timers.after(isNew ? REGISTER_NEW_MS : REGISTER_MS, () => this.register())
     for (const [place, balancer] of this.#balancers.entries()) {
-      send({ type: 'register', server, place }, balancer.address)
+      const next = place > 0 && this.#decides(balancer) ? { isNext: true } : {}
+      send({ type: 'register', server, place, ...next }, balancer.address)
       this.#watch(balancer)
     }
   }
@@ -137,6 +138,12 @@ export class BalancerLink {
 
   get balancers(): readonly HeardBalancer[] {
     return this.#balancers
+  }
+
+  /** Whether a load balancer has answered lately, and not only before that time. */
+  isAnswered(sinceMs = Number.NEGATIVE_INFINITY): boolean {
+    const fromMs = Math.max(sinceMs, this.#options.io.clock.monotonicMs() - 2 * REGISTER_MS)
+    return this.#balancers.some(({ hasAnswered, heardMs }) => hasAnswered && heardMs >= fromMs)
   }
 
   /** Those that did not know the shards of this version when they answered last. */

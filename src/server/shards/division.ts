@@ -21,18 +21,26 @@ import { type KnownShard, planned, wantedRange } from './moving.ts'
 /** With fewer, a shard would take no writes once one of them fails. */
 const SERVERS_PER_SHARD = 2
 
+export const WHY_NO_BALANCER = 'no load balancer answers, and servers need one to change shards'
+
 /** Whether the keys are divided as wanted; if not, why not yet, or why never. */
 export interface Divided extends Changed {
   readonly isRefused?: boolean
 }
 
-export interface DivisionSituation {
+/** How a server finds its load balancers. */
+export interface BalancersNow {
+  /** Whether any of them answers. */
+  readonly hasBalancer: boolean
+  /** Those that do not know keys that move. */
+  readonly olderBalancers: readonly string[]
+}
+
+export interface DivisionSituation extends BalancersNow {
   readonly node: Node
   readonly group: string
   /** How many servers of all shards answer. */
   readonly liveCount: number
-  /** Load balancers that do not know keys that move. */
-  readonly olderBalancers: readonly string[]
   /** What is known of each shard; null if nothing is. */
   readonly shards: readonly (KnownShard | null)[]
 }
@@ -67,6 +75,9 @@ export function divide(
     return refuse(
       `${count} shards need ${needed} servers, ${each} each, and ${liveCount} answer: start ${missing} more`,
     )
+  }
+  if (count !== shard.count && !situation.hasBalancer) {
+    return { isDone: false, why: WHY_NO_BALANCER }
   }
   const next = planned(shard, firsts, group, node.machine.flushes.done)
   const isProposed = node.changeConfig({ ...raft.config, shard: next })
@@ -117,9 +128,7 @@ function whyNotDivided(plan: Plan | null, shards: Known): string | null {
     const flows = flowsOf(plan, shards)
     const takers = flows.length > 0 ? flows.map(({ to }) => to) : [...firsts.keys()]
     for (const shard of takers.filter((each) => groups[each] === null)) {
-      waits.push(
-        `shard ${shard} is being founded: it waits for servers and the first load balancer`,
-      )
+      waits.push(`shard ${shard} is being founded: it waits for servers and a load balancer`)
     }
     waits.push(...flows.flatMap((flow) => whyNotTaken(flow, plan, shards) ?? []))
     const width = flows.reduce((sum, flow) => sum + flow.width, 0)

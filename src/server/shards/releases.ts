@@ -11,7 +11,7 @@ import type { PeerMessage, Release } from '../peers/peer-messages.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Divided } from './division.ts'
+import { type Divided, WHY_NO_BALANCER } from './division.ts'
 
 /** Shards may have too few servers for so long before another one helps: new ones may be about to join. */
 const PATIENCE_MS = { planned: 500, otherwise: 10_000 } as const
@@ -52,6 +52,8 @@ export interface ReleasesOptions {
   /** How many members each shard has, as far as is known. */
   readonly sizes: () => readonly number[]
   readonly states: () => readonly (ShardState | null)[]
+  /** Whether a load balancer answers, and has since that time. Without one no server can join a shard. */
+  readonly hasBalancer: (sinceMs?: number) => boolean
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
 }
@@ -121,6 +123,7 @@ export class Releases {
         why: `shard ${own} needs ${servers}: start another one first`,
       }
     }
+    if (!this.#options.hasBalancer()) return { isDone: false, why: WHY_NO_BALANCER }
     // It would hold its clients' requests, and then not be let go.
     if (node.liveMemberCount <= needed) return { isDone: false, why: 'too few others answer' }
     if (id === self) {
@@ -157,6 +160,7 @@ export class Releases {
       return false
     }
     this.#sinceMs ??= nowMs
+    if (!this.#options.hasBalancer(this.#sinceMs)) return false
     return nowMs - this.#sinceMs >= (plan ? PATIENCE_MS.planned : PATIENCE_MS.otherwise)
   }
 

@@ -40,7 +40,7 @@ import { Lists } from './lists.ts'
 import { Mover } from './mover.ts'
 import { hasEnded, newestPlan } from './moving.ts'
 import { ReadsForOthers } from './reads-for-others.ts'
-import { Releases } from './releases.ts'
+import { Releases, type ReleasesOptions } from './releases.ts'
 import { RemoteShard } from './remote-shard.ts'
 import { Routes } from './routes.ts'
 import { ShardTable } from './shard-table.ts'
@@ -57,6 +57,7 @@ export interface ShardsOptions {
   readonly requestTimeoutMs: number
   /** How many bytes of writes may wait for a shard that has no leader. */
   readonly heldBytesMax: number
+  readonly hasBalancer: ReleasesOptions['hasBalancer']
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
   /** The servers of other shards, or their addresses, have changed. */
@@ -173,6 +174,7 @@ export class Shards implements Companion {
     this.#releases = new Releases({
       ...{ clock: io.clock, self: self.id, node, send, flush, own: place.index },
       states: () => this.states,
+      hasBalancer: options.hasBalancer,
       // Of this shard's own servers only those can go, or stay for others, that live.
       sizes: () => {
         return this.#sizes.map((size, shard) =>

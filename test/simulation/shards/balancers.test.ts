@@ -1,0 +1,42 @@
+/** The number of shards is changed while load balancers are down. */
+import { expect, test } from 'vitest'
+import { BalancerProcess, ServerProcess } from '../cluster.ts'
+import { SETTINGS, SmallCluster } from '../small-cluster.ts'
+import { divide, Keys, leaderOf } from './dividing.ts'
+
+const lasting = test.runIf(process.env.LONG)
+
+lasting('the second load balancer founds a shard while the first one is down', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 0)
+  const { world, network } = cluster
+  const fail = (_: unknown, error: Error) => {
+    throw error
+  }
+  const servers = Array.from({ length: 6 }, (_, at) => {
+    return new ServerProcess(world, network, `s${at}`, ['lb', 'lb2'], SETTINGS, fail)
+  })
+  Object.assign(cluster, { servers })
+  for (const each of [new BalancerProcess(world, network, 'lb2'), ...servers]) each.startAfter(0)
+  await cluster.pass(8_000)
+  const keys = new Keys(cluster, 100)
+  await keys.store()
+  cluster.balancer.kill(25_000)
+  expect(await divide(cluster, 2, 20)).toBe('done')
+  await cluster.pass(25_000)
+  expect(servers.map(({ node, shard }) => node && shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
+  expect(await keys.count()).toBe(100)
+})
+
+lasting.each(['before', 'after'])(
+  'no server leaves its shard when the load balancer has died %s the plan was asked for',
+  async (when) => {
+    const cluster = new SmallCluster(() => {}, {}, 1, 1, 6)
+    await cluster.pass(8_000)
+    cluster.balancer.kill(15_000)
+    await cluster.pass(when === 'before' ? 5_000 : 0)
+    const why = await divide(cluster, 2, 8)
+    expect(leaderOf(cluster, 0)?.node?.raft.config.members.length).toBe(6)
+    expect(why).toContain('load balancer')
+    expect(await divide(cluster, 2)).toBe('done')
+  },
+)
