@@ -159,7 +159,7 @@ export class Coordinator {
   readonly #shardNow: () => ShardPlace | undefined
   readonly #isLater: () => boolean
   #isFounderGone = false
-  readonly #isSingle: boolean
+  readonly #isSingle: () => boolean
   readonly #neighbours: () => readonly Neighbour[]
 
   constructor(options: {
@@ -177,15 +177,15 @@ export class Coordinator {
      * name, so nothing is lost if two load balancers form one each.
      */
     readonly isLater?: () => boolean
-    /** A new cluster has each key on one server only. */
-    readonly isSingle?: boolean
+    /** Whether a new group has each key on one server only. */
+    readonly isSingle?: () => boolean
     /** The servers of the other shards. */
     readonly neighbours?: () => readonly Neighbour[]
   }) {
     this.#directory = options.directory
     this.#shardNow = options.shard ?? (() => undefined)
     this.#isLater = options.isLater ?? (() => false)
-    this.#isSingle = options.isSingle ?? false
+    this.#isSingle = options.isSingle ?? (() => false)
     this.#neighbours = options.neighbours ?? (() => [])
     this.#startedMs = options.nowMs
     this.#leaderlessSinceMs = options.nowMs
@@ -403,7 +403,7 @@ export class Coordinator {
     const refused = record && isStranger ? refusal(report, record.cluster) : undefined
     if (record?.formedBy === report.id && report.lastIndex === 0 && !isStranger) {
       const { cluster } = record
-      const shape = { shard: this.#shard, isSingle: this.#isSingle || undefined }
+      const shape = { shard: this.#shard, isSingle: this.#isSingle() || undefined }
       const message = { type: 'form', founder: report.id, cluster, place, ...shape } as const
       return [{ kind: 'send', to, message }]
     }
@@ -564,7 +564,7 @@ export class Coordinator {
 
   /** How many servers there have to be before the cluster is formed. */
   get serversNeeded(): number {
-    return this.#isSingle ? 1 : 2
+    return this.#isSingle() ? 1 : 2
   }
 
   #save(record: ClusterRecord): Action[] {

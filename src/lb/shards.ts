@@ -74,7 +74,10 @@ export class Shards {
   #createCoordinator(nowMs: number, index: number, record: ClusterRecord | null): Coordinator {
     const { random, timing, directory, isSingle } = this.#options
     return new Coordinator({
-      ...{ nowMs, random, timing, directory, isSingle, record },
+      ...{ nowMs, random, timing, directory, record },
+      // Flags count only for a new cluster.
+      isSingle: () =>
+        this.#division ? this.first.reports.some((each) => each.isSingle) : isSingle,
       createClusterId: () => this.#newGroupId(index),
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
       isLater: () => index > 0 && this.#division !== null,
