@@ -96,10 +96,13 @@ export class ClientGateway implements ClientStore {
   /** New requests wait: this server is about to join another shard. */
   isHolding = false
   #isMoving = false
+  /** That of the shard that it has left: it counts until the log of the next one tells. */
+  #itemSizeMaxBefore = ITEM_SIZE_MAX
 
   /** This server belongs to no shard for now: requests wait until it has joined the next one. */
   leave(): void {
     this.#isMoving = true
+    this.#itemSizeMaxBefore = this.itemSizeMax
     this.node = null
     this.shards = null
     this.isHolding = false
@@ -216,7 +219,7 @@ export class ClientGateway implements ClientStore {
   }
 
   get itemSizeMax(): number {
-    return this.node?.itemSizeMax ?? ITEM_SIZE_MAX
+    return this.node?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
   changeItemSizeMax(bytes: number): string {
