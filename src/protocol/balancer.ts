@@ -150,6 +150,8 @@ export type ToBalancer =
       readonly server: Report
       /** The position of this balancer in the server's list of balancers, from 0. */
       readonly place: number
+      /** Whether there are others before it in that list, and all of them are silent. */
+      readonly isNext?: boolean | undefined
     }
   | { readonly type: 'lbHeartbeatResp'; readonly server: Report }
   | { readonly type: 'statusResp'; readonly server: Report }
@@ -181,6 +183,8 @@ export type ToServer =
       readonly neighbours?: readonly Neighbour[] | undefined
       /** Where the load balancer answers HTTP; without a host where it listens on all addresses. */
       readonly http?: BalancerHttp | undefined
+      /** The load balancer's version (versions.ts); earlier ones than 10 do not say. */
+      readonly protocol?: number | undefined
     }
   | {
       readonly type: 'form'
@@ -257,7 +261,7 @@ const REPORT: Shape = {
 }
 
 const TO_BALANCER: Readonly<Record<string, Shape>> = {
-  register: { server: shaped(REPORT), place: isCount },
+  register: { server: shaped(REPORT), place: isCount, isNext: optional(isBoolean) },
   lbHeartbeatResp: { server: shaped(REPORT) },
   statusResp: { server: shaped(REPORT) },
 }
@@ -284,6 +288,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
       listOf(shaped({ ...ADDRESS, cluster: isName, hport: optional(isPort) }), SERVERS_MAX),
     ),
     http: optional(shaped({ host: optional(isName), port: isPort })),
+    protocol: optional(isCount),
   },
   form: {
     founder: optional(isName),

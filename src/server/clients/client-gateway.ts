@@ -14,12 +14,12 @@ import type { Node } from '../node.ts'
 import { memberOf } from '../raft/config.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
-import { type Divided, divide } from '../shards/division.ts'
+import { type BalancersNow, type Divided, divide } from '../shards/division.ts'
 import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
-import { type ItemLists, listsWithin } from './dump-reply.ts'
+import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -46,6 +46,7 @@ export interface ClientGatewayOptions {
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
+  readonly balancersNow: () => BalancersNow
   readonly whyNoNode: () => string
   readonly connectionCount: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
@@ -95,10 +96,13 @@ export class ClientGateway implements ClientStore {
   /** New requests wait: this server is about to join another shard. */
   isHolding = false
   #isMoving = false
+  /** That of the shard that it has left: it counts until the log of the next one tells. */
+  #itemSizeMaxBefore = ITEM_SIZE_MAX
 
   /** This server belongs to no shard for now: requests wait until it has joined the next one. */
   leave(): void {
     this.#isMoving = true
+    this.#itemSizeMaxBefore = this.itemSizeMax
     this.node = null
     this.shards = null
     this.isHolding = false
@@ -190,11 +194,12 @@ export class ClientGateway implements ClientStore {
     return this.node?.unixMs ?? this.#options.io.clock.wallMs()
   }
 
-  /** For lists of keys, as of now. */
+  /** For lists of keys. One may go on while the cluster is divided, or this server changes shards. */
   get lists(): ItemLists {
-    const { shards } = this
-    // A list may go on for longer than this server belongs to a shard.
+    const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
+      this.node?.machine.itemsAfter(key, looksMax) ?? null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
+      if (!this.isDivided) return done(itemsAfter(what.after, what.looksMax) ?? NO_CLUSTER)
       const { shards } = this
       if (!shards) return this.#whenJoined(() => after(what, done), done)
       shards.lists.after(what, (part) => {
@@ -205,16 +210,16 @@ export class ClientGateway implements ClientStore {
     }
     const node = () => this.node
     return {
-      ...(shards || this.#isMoving ? { ofAllShards: after } : {}),
+      ofAllShards: after,
       get logTimeAheadMs() {
         return node()?.logTimeAheadMs ?? 0
       },
-      itemsAfter: (key, looksMax) => this.node?.machine.itemsAfter(key, looksMax) ?? null,
+      itemsAfter,
     }
   }
 
   get itemSizeMax(): number {
-    return this.node?.itemSizeMax ?? ITEM_SIZE_MAX
+    return this.node?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
   changeItemSizeMax(bytes: number): string {
@@ -269,7 +274,9 @@ export class ClientGateway implements ClientStore {
     const { shards } = this
     const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
-    return divide({ node, group, liveCount, shards: shards?.gossip.views ?? [] }, wanted)
+    const balancers = this.#options.balancersNow()
+    const views = shards?.gossip.views ?? []
+    return divide({ node, group, liveCount, ...balancers, shards: views }, wanted)
   }
 
   setVerbosity(level: number): void {

@@ -21,12 +21,22 @@ import { type KnownShard, planned, wantedRange } from './moving.ts'
 /** With fewer, a shard would take no writes once one of them fails. */
 const SERVERS_PER_SHARD = 2
 
+export const WHY_NO_BALANCER = 'no load balancer answers, and servers need one to change shards'
+
 /** Whether the keys are divided as wanted; if not, why not yet, or why never. */
 export interface Divided extends Changed {
   readonly isRefused?: boolean
 }
 
-export interface DivisionSituation {
+/** How a server finds its load balancers. */
+export interface BalancersNow {
+  /** Whether any of them answers. */
+  readonly hasBalancer: boolean
+  /** Those that do not know keys that move. */
+  readonly olderBalancers: readonly string[]
+}
+
+export interface DivisionSituation extends BalancersNow {
   readonly node: Node
   readonly group: string
   /** How many servers of all shards answer. */
@@ -51,12 +61,13 @@ export function divide(
   const firsts = typeof wanted === 'number' ? equalFirsts(wanted) : wanted
   const count = firsts?.length ?? shard.count
   if (count < 1 || count > SHARDS_MAX) return refuse(`a cluster has 1 to ${SHARDS_MAX} shards`)
-  if (configProtocol(raft.config) < SINCE.shards) return refuse(WHY_OLDER)
   const plan = shard.moves?.plan ?? null
   const isPlanned = firsts === null ? plan?.isHeld !== false : isSame(plan, firsts, shard)
   // A recovered shard may not have the newest plan yet.
   if (shard.moves?.isUnsure) return { isDone: false, why: whyUnsure(0, shards) }
   if (isPlanned) return progressOf(plan, shards)
+  const older = firsts === null ? null : whyOlder(situation)
+  if (older !== null) return refuse(older)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
   if (firsts !== null && liveCount < needed) {
     const missing = needed - liveCount
@@ -65,12 +76,28 @@ export function divide(
       `${count} shards need ${needed} servers, ${each} each, and ${liveCount} answer: start ${missing} more`,
     )
   }
+  if (count !== shard.count && !situation.hasBalancer) {
+    return { isDone: false, why: WHY_NO_BALANCER }
+  }
   const next = planned(shard, firsts, group, node.machine.flushes.done)
   const isProposed = node.changeConfig({ ...raft.config, shard: next })
   return {
     isDone: false,
     why: isProposed ? 'the plan is being written down' : 'another change is under way',
   }
+}
+
+/** An older load balancer would found shards that take themselves for the owners of keys. */
+function whyOlder({ node, olderBalancers }: DivisionSituation): string | null {
+  const areServersNew = configProtocol(node.raft.config) >= SINCE.shards
+  if (areServersNew && olderBalancers.length === 0) return null
+  const servers = areServersNew ? [] : node.olderMembers(SINCE.shards)
+  const names = [
+    ...servers.map((id) => `server ${id}`),
+    ...olderBalancers.map((name) => `load balancer ${name}`),
+  ]
+  if (names.length === 0) return WHY_OLDER
+  return `that needs this version everywhere; of an earlier one, or down since they were: ${names.join(', ')}`
 }
 
 function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardState): boolean {
@@ -101,9 +128,7 @@ function whyNotDivided(plan: Plan | null, shards: Known): string | null {
     const flows = flowsOf(plan, shards)
     const takers = flows.length > 0 ? flows.map(({ to }) => to) : [...firsts.keys()]
     for (const shard of takers.filter((each) => groups[each] === null)) {
-      waits.push(
-        `shard ${shard} is being founded: it waits for servers and the first load balancer`,
-      )
+      waits.push(`shard ${shard} is being founded: it waits for servers and a load balancer`)
     }
     waits.push(...flows.flatMap((flow) => whyNotTaken(flow, plan, shards) ?? []))
     const width = flows.reduce((sum, flow) => sum + flow.width, 0)

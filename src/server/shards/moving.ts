@@ -126,7 +126,13 @@ function change(moves: Moves, own: ShardState, gone: readonly HashRange[] = []):
 }
 
 function withPlan(moves: Moves, plan: Plan, own: ShardState): Step {
-  return change({ ...moves, plan }, { ...own, count: plan.groups.length })
+  const isSame = `${plan.firsts}` === `${moves.plan?.firsts}`
+  const rest = isSame ? own : withoutServersMin(own)
+  return change({ ...moves, plan }, { ...rest, count: plan.groups.length })
+}
+
+function withoutServersMin({ serversMin: _, ...rest }: ShardState): ShardState {
+  return rest
 }
 
 /** The hashes of which a shard has to keep no items. */
@@ -165,7 +171,7 @@ export function planned(
   const [number, isHeld] = [(plan?.number ?? 0) + 1, firsts === null]
   const { ended = [], settings = {} } = plan ?? {}
   const next = { number, firsts: wanted, groups, ended, flush, isHeld, settings }
-  return { ...own, count: groups.length, moves: { ...moves, plan: next } }
+  return { ...withoutServersMin(own), count: groups.length, moves: { ...moves, plan: next } }
 }
 
 /** @param states What is known of shards. */
@@ -338,7 +344,9 @@ function nextPiece(situation: MovingSituation): Pick<Gift, 'range' | 'to'> | nul
     if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
     const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
     if (other.leader === null || !isAble || !mayGive(other.group)) continue
-    if (other.state.moves?.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
+    // One that has logged no plan may have members of an earlier version, and would not take the piece.
+    if (!other.state.moves) continue
+    if (other.state.moves.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
     for (const range of ranges) {
       const surplus = overlap(range, wanted)
       if (!surplus) continue

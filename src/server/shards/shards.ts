@@ -20,10 +20,12 @@ import {
   type ShardPlace,
   type ShardState,
 } from '../../protocol/shards.ts'
+import { SINCE } from '../../protocol/versions.ts'
 import { FoundItem, type StoredItem } from '../keystore/arena.ts'
 import type { Companion, Node } from '../node.ts'
 import type { PeerMessage, SentItem, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
-import { whyNotOpen } from '../peers/refusals.ts'
+import { WHY_OLDER, whyNotOpen } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from '../requests/gathering.ts'
 import type { Reader } from '../requests/reads.ts'
@@ -38,7 +40,7 @@ import { Lists } from './lists.ts'
 import { Mover } from './mover.ts'
 import { hasEnded, newestPlan } from './moving.ts'
 import { ReadsForOthers } from './reads-for-others.ts'
-import { Releases } from './releases.ts'
+import { Releases, type ReleasesOptions } from './releases.ts'
 import { RemoteShard } from './remote-shard.ts'
 import { Routes } from './routes.ts'
 import { ShardTable } from './shard-table.ts'
@@ -55,6 +57,7 @@ export interface ShardsOptions {
   readonly requestTimeoutMs: number
   /** How many bytes of writes may wait for a shard that has no leader. */
   readonly heldBytesMax: number
+  readonly hasBalancer: ReleasesOptions['hasBalancer']
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
   /** The servers of other shards, or their addresses, have changed. */
@@ -84,6 +87,11 @@ interface PassedOn extends Waiter {
 const LOOK_MS = 5
 /** So long a `flush_all` waits for news of a shard that is being founded. */
 const FOUNDED_MS = 1_000
+/**
+ * So long the servers of a shard that has ended stay together. Not all hear of the end at once, and numbered
+ * writes that are on their way to its log would have no outcome.
+ */
+const ENDING_MS = 300
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
 /** What other servers ask on behalf of their clients. */
@@ -106,6 +114,7 @@ export class Shards implements Companion {
   #waitingReads: (() => void)[] = []
   #lookTimer: Timer | null = null
   #tickTimer: Timer | null = null
+  #endTimer: Timer | null = null
   /**
    * Whether this server has its shard's data. One that has joined with clients connected, as it was another
    * shard's before, has not: until then it passes on requests for its own shard, too.
@@ -164,6 +173,8 @@ export class Shards implements Companion {
     })
     this.#releases = new Releases({
       ...{ clock: io.clock, self: self.id, node, send, flush, own: place.index },
+      states: () => this.states,
+      hasBalancer: options.hasBalancer,
       // Of this shard's own servers only those can go, or stay for others, that live.
       sizes: () => {
         return this.#sizes.map((size, shard) =>
@@ -194,9 +205,20 @@ export class Shards implements Companion {
 
   #tick(): void {
     this.#tickTimer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
+    this.#look()
+    if (!this.#hasData) this.#tryToRead()
+  }
+
+  #look(): void {
+    if (this.#hasOlder) return
     this.#mover.look()
     this.#releases.look()
-    if (!this.#hasData) this.#tryToRead()
+  }
+
+  /** Whether this shard was founded by an earlier version, which some of its members may still have. */
+  get #hasOlder(): boolean {
+    const { config } = this.#options.node.raft
+    return config.shard !== undefined && configProtocol(config) < SINCE.shards
   }
 
   /** How many members each shard has, as far as is known. */
@@ -258,12 +280,12 @@ export class Shards implements Companion {
     if (plan) {
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
-      if (hasEnded(this.#options.group, plan, states)) this.#options.onEnded()
+      const { io, group, onEnded } = this.#options
+      if (hasEnded(group, plan, states)) this.#endTimer ??= io.timers.after(ENDING_MS, onEnded)
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
     if (isChanged) this.#goOn()
-    this.#mover.look()
-    this.#releases.look()
+    this.#look()
   }
 
   /** null for this server's own shard. */
@@ -310,6 +332,7 @@ export class Shards implements Companion {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
     if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
+    if (this.#hasOlder) return { isDone: false, isRefused: true, why: WHY_OLDER }
     return this.#releases.let(server, shard)
   }
 
@@ -331,6 +354,7 @@ export class Shards implements Companion {
     this.gossip.stop()
     this.#mover.stop()
     this.#tickTimer?.cancel()
+    this.#endTimer?.cancel()
     this.#lookTimer?.cancel()
     this.#options.node.companion = null
     this.#held.refuseAll('this server is stopping')
@@ -525,6 +549,7 @@ export class Shards implements Companion {
    */
   #flushAll(command: Buffer, waiter: Waiter): void {
     const { client } = waiter
+    if (this.#hasOlder) return waiter.done({ kind: 'notStored', why: WHY_OLDER })
     const kept = Buffer.from(command)
     const done = (outcome: WriteOutcome) => {
       client.isFlushing = false
