@@ -2,9 +2,13 @@
  * Three servers for each shard and a load balancer in simulated time, without faults: for tests that tell
  * a story.
  */
+import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
+import { Balancer } from '../../src/lb/lb.ts'
 import {
+  BALANCER_CLIENT_PORT,
   BalancerProcess,
   CLIENT_PORT,
+  DATA,
   REQUEST_TIMEOUT_MS,
   ServerProcess,
   type Settings,
@@ -34,11 +38,27 @@ export interface Talk {
   replies: string
 }
 
+/** A load balancer that founds shards of one copy. */
+class SingleCopyBalancer extends BalancerProcess {
+  override async start(...[io, onFailure]: Parameters<BalancerProcess['start']>): Promise<void> {
+    const { name: host } = this.host
+    await Balancer.start({
+      ...{ io, onFailure, logger: this.logger(), directory: DATA, shards: this.shards },
+      client: { host, port: BALANCER_CLIENT_PORT },
+      server: { host, port: 5001 },
+      timing: { ...DEFAULT_COORDINATOR_TIMING, heartbeatMs: 500, suspectMs: 1_200 },
+      isSingle: true,
+    })
+  }
+}
+
 export class SmallCluster {
   readonly world: World
   readonly network: SimNetwork
   readonly servers: readonly ServerProcess[]
+  /** The first one. */
   readonly balancer: BalancerProcess
+  readonly balancers: readonly BalancerProcess[]
   readonly #client: ReturnType<Host['boot']>
 
   /**
@@ -51,30 +71,26 @@ export class SmallCluster {
     seed = 1,
     shards = 1,
     serverCount = 3 * shards,
+    { balancerCount = 1, isSingle = false } = {},
   ) {
     const world = new World(seed)
     const network = new SimNetwork(world)
     this.world = world
     this.network = network
-    this.balancer = new BalancerProcess(world, network, 'lb')
-    this.balancer.shards = shards
+    const names = ['lb', 'lb2'].slice(0, balancerCount)
+    const Kind = isSingle ? SingleCopyBalancer : BalancerProcess
+    this.balancers = names.map((name) => Object.assign(new Kind(world, network, name), { shards }))
+    this.balancer = this.balancers[0] as BalancerProcess
     this.servers = Array.from({ length: serverCount }, (_, at) => `s${at + 1}`).map(
       (name) =>
-        new ServerProcess(
-          world,
-          network,
-          name,
-          ['lb'],
-          { ...SETTINGS, ...settings },
-          (_, error) => {
-            throw error
-          },
-        ),
+        new ServerProcess(world, network, name, names, { ...SETTINGS, ...settings }, (_, error) => {
+          throw error
+        }),
     )
     this.#client = new Host(world, network, 'client').boot()
     this.#settlePromises()
     prepare(this)
-    for (const process of [this.balancer, ...this.servers]) process.startAfter(0)
+    for (const process of [...this.balancers, ...this.servers]) process.startAfter(0)
   }
 
   /** Some call others, and in a quiet world nobody would look after those. */

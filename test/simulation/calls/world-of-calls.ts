@@ -48,9 +48,12 @@ export class Hunt {
   running = 0
   isStopped = false
 
-  constructor(plan: Plan) {
+  constructor(
+    plan: Plan,
+    cluster = new SmallCluster(() => {}, plan.settings, plan.seed, plan.shards),
+  ) {
     this.plan = plan
-    this.cluster = new SmallCluster(() => {}, plan.settings, plan.seed, plan.shards)
+    this.cluster = cluster
   }
 
   say(what: string): void {
@@ -62,12 +65,7 @@ export class Hunt {
     const { world } = cluster
     await cluster.settle()
     await cluster.pass(3_000)
-    for (let at = 0; at < plan.programs; at++) {
-      const program = new ProgramIo(world, cluster, `c${at}`)
-      this.programs.push(program)
-      this.running++
-      void this.#program(program).then(() => this.running--)
-    }
+    this.startPrograms()
     const clients = this.programs.map(({ name }) => name)
     const endMs = world.nowMs + plan.ms
     while (world.nowMs < endMs) {
@@ -81,6 +79,16 @@ export class Hunt {
     heal(cluster)
     await cluster.pass(10_000)
     await this.#check()
+  }
+
+  startPrograms(): void {
+    const { cluster, plan } = this
+    for (let at = 0; at < plan.programs; at++) {
+      const program = new ProgramIo(cluster.world, cluster, `c${at}`)
+      this.programs.push(program)
+      this.running++
+      void this.#program(program).then(() => this.running--)
+    }
   }
 
   async #program(program: ProgramIo): Promise<void> {
@@ -100,9 +108,9 @@ export class Hunt {
     if (tookMs > 1_000) this.say(`close took ${tookMs} ms`)
   }
 
-  async #check(): Promise<void> {
-    const { cluster } = this
-    const { world, network } = cluster
+  /** Programs that have ended keep nothing open. */
+  checkClosed(): void {
+    const { network } = this.cluster
     for (const { name, openTimers } of this.programs) {
       if (openTimers.size > 0) {
         this.say(`${name} has ${openTimers.size} timers left: ${[...openTimers].join()}`)
@@ -110,6 +118,12 @@ export class Hunt {
       const streams = [...network.streams].filter(({ host }) => host.name === name)
       if (streams.length > 0) this.say(`${name} has ${streams.length} connections left`)
     }
+  }
+
+  async #check(): Promise<void> {
+    const { cluster } = this
+    const { world } = cluster
+    this.checkClosed()
     await world.runUntil(world.nowMs + 60_000, () => {
       return cluster.shards.every((servers) => {
         const at = servers.map(({ node }) => node?.machine.appliedIndex ?? -1)

@@ -1,0 +1,289 @@
+/**
+ * One seed: somebody changes the number of shards again and again, cancels that and moves servers by hand, while
+ * all kinds of clients go on (owner.ts, stock.ts, and programs on the library).
+ *
+ * A seed draws a cluster and a world for it. Where that has no faults and no limits, no client may hear an error.
+ * In the end the move has to finish, all requests have to be answered, and nothing may be left over.
+ */
+import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { shardOfKey } from '../../../src/protocol/shards.ts'
+import * as faults from '../calls/faults.ts'
+import { type Fault, Hunt, heal } from '../calls/world-of-calls.ts'
+import { REQUEST_TIMEOUT_MS, type ServerProcess, SLOWNESS } from '../cluster.ts'
+import { equip, GOOD_HARDWARE } from '../hardware.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { World } from '../world.ts'
+import { Owner } from './owner.ts'
+import { Scene } from './scene.ts'
+import { Stock } from './stock.ts'
+
+const SHARDS_MAX = 4
+const MIB = 1024 * 1024
+
+/** A load balancer ends, or all of them do, and may come back without what they knew. */
+const loseBalancers: Fault = ({ world, balancers }) => {
+  for (const balancer of world.chance(0.5) ? balancers : [world.pick(balancers)]) {
+    balancer.kill(world.between(100, 15_000))
+    if (world.chance(0.3)) balancer.forgetDisk()
+  }
+}
+
+const setClocks: Fault = ({ world, servers }) => {
+  const ms = world.pick([-1, 1]) * world.between(10_000, 8 * 3_600_000)
+  for (const { host } of servers) if (host.isUp && world.chance(0.5)) host.setWallClock(ms)
+}
+
+const { upgrade, pauseLong, setClock, ...USUAL } = faults
+
+function drawShape(seed: number) {
+  const dice = new World(seed ^ 0x5eed)
+  const isSingle = dice.chance(0.2)
+  const serverCount = dice.pick(isSingle ? [2, 3, 4] : [4, 5, 6, 6, 7, 9])
+  const shardsMax = Math.min(SHARDS_MAX, isSingle ? serverCount : Math.floor(serverCount / 2))
+  return {
+    ...{ isSingle, serverCount, shardsMax, shards: dice.pick([1, dice.integer(1, shardsMax)]) },
+    balancerCount: dice.pick([1, 2]),
+    trouble: dice.pick(['none', 'none', 'clocks', 'balancers', 'sleep', 'all', 'all'] as const),
+    hardware: dice.pick(['good', 'good', 'good', 'slow', 'thin', 'small', 'tight'] as const),
+    stock: dice.pick([
+      { keyCount: 300, valueBytesMax: 100 },
+      { keyCount: 5_000, valueBytesMax: 10 },
+      { keyCount: 100, valueBytesMax: 60_000 },
+    ]),
+    hasFlushes: dice.chance(0.3),
+    hasLeases: dice.chance(0.3),
+    movesServers: dice.chance(0.3),
+  }
+}
+
+const FAULTS: Record<ReturnType<typeof drawShape>['trouble'], readonly Fault[]> = {
+  none: [],
+  clocks: [setClocks],
+  balancers: [loseBalancers],
+  sleep: [faults.pause, faults.pause, faults.pause, pauseLong],
+  all: [...Object.values(USUAL), setClocks, loseBalancers],
+}
+
+export class ReshardingRun {
+  readonly shape: ReturnType<typeof drawShape>
+  readonly cluster: SmallCluster
+  readonly scene: Scene
+  readonly #limits = { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 }
+  readonly #hunt: Hunt
+  /** How long anything may take once faults are over. */
+  readonly #patienceMs: number
+  /** What is asked for until it is done. */
+  #wish: (() => boolean) | null = null
+  #why = ''
+
+  constructor(seed: number) {
+    const shape = drawShape(seed)
+    const { hardware, trouble, shards, serverCount } = shape
+    const isSlow = hardware === 'slow' || hardware === 'thin'
+    const settings = {
+      limits: this.#limits,
+      requestTimeoutMs: isSlow ? 20_000 : REQUEST_TIMEOUT_MS,
+      ...(isSlow && { slowness: { ...SLOWNESS, lateMs: 5_000 } }),
+      ...(hardware === 'tight' && { clientMemoryBytes: MIB }),
+    }
+    this.shape = shape
+    this.#patienceMs = isSlow ? 600_000 : 120_000
+    const prepare = (cluster: SmallCluster) => this.#equip(cluster)
+    this.cluster = new SmallCluster(prepare, settings, seed, shards, serverCount, shape)
+    const isPunctual = !isSlow && (trouble === 'none' || trouble === 'clocks')
+    this.scene = new Scene(this.cluster, isPunctual ? 3_000 : this.#patienceMs)
+    const programs = shape.hasFlushes ? 0 : 1 // their model knows no flush_all
+    const plan = { seed, programs, lanes: 4, timeoutsMs: [isSlow ? 100_000 : 30_000] }
+    const rest = { ms: 0, faults: [], faultEveryMs: [0, 0] as const }
+    const chances = { idleChance: 0, abortChance: 0, largeChance: 0 }
+    this.#hunt = new Hunt({ ...plan, ...rest, ...chances }, this.cluster)
+  }
+
+  #equip({ world, network, hosts }: SmallCluster): void {
+    const kind = this.shape.hardware
+    const syncMs = world.between(100, 1_000)
+    const hardware = {
+      ...GOOD_HARDWARE,
+      ...(kind === 'slow' && { syncDelayMs: [syncMs / 2, syncMs] as const }),
+      ...(kind === 'thin' && { bytesPerMs: world.between(250, 1_250) }),
+      ...(kind === 'small' && { diskBytes: Math.floor(world.between(6, 12) * MIB) }),
+    }
+    if (kind === 'small') this.#limits.diskReserveBytes = Math.floor(hardware.diskBytes / 8)
+    for (const host of hosts) equip(host, network, hardware)
+  }
+
+  /** @returns what was wrong. */
+  async run(ms: number): Promise<string[]> {
+    const { scene, shape } = this
+    await this.#run(ms).catch((error: Error) => scene.say(error.stack ?? ''))
+    const errors = [...scene.errors, ...this.#hunt.errors]
+    const isKind = ['none', 'clocks'].includes(shape.trouble) && shape.hardware === 'good'
+    // A session ends with its shard: what was sent twice under one of its numbers stays unknown.
+    const wrongCalls = this.#hunt.wrong.filter((what) => !what.includes('session over'))
+    return [...scene.wrong, ...wrongCalls, ...(isKind ? errors : [])]
+  }
+
+  async #run(ms: number): Promise<void> {
+    const { cluster, scene, shape } = this
+    const { world, servers } = cluster
+    await this.#until(() => this.#whyNotAllMembers)
+    await cluster.pass(3_000)
+    if (shape.hasLeases) for (const { node } of servers) node?.changeReadMode('lease')
+    const stock = new Stock(scene, shape.stock, shape.trouble === 'all')
+    await this.#until(() => (stock.isStored ? null : 'the first keys are not stored'))
+    if (shape.hardware === 'tight') this.#limitMemory(world.between(0.6, 1.5) * this.#itemBytes)
+    const owners = ['o1', 'o2', 'o3'].map((name) => this.#createOwner(name))
+    this.#hunt.startPrograms()
+    await this.#disturb(ms)
+    this.#heal()
+    const count = world.integer(1, shape.shardsMax)
+    await this.#until(() => (this.#divide(count) ? null : `no ${count} shards: ${this.#why}`))
+    scene.isStopped = true
+    this.#hunt.isStopped = true
+    const clients = [stock, ...owners]
+    const whyNotAnswered = () => clients.find(({ waitsFor }) => waitsFor)?.waitsFor ?? null
+    await this.#until(whyNotAnswered)
+    await this.#until(() => (this.#hunt.running > 0 ? 'a program has not ended' : null))
+    await this.#until(() => this.#whyNotAllMembers)
+    for (const owner of owners) owner.readAll()
+    await this.#until(whyNotAnswered)
+    for (const client of clients) client.close()
+    await this.#until(() => this.#whyNotTidy(count))
+    this.#hunt.checkClosed()
+    for (const [key, value] of stock.items) this.#checkItem(key, [value], count)
+    for (const [key, values] of this.#hunt.ended) this.#checkItem(key, values, count)
+  }
+
+  #createOwner(name: string): Owner {
+    const { world } = this.cluster
+    const burstMax = world.pick([3, 30, 300])
+    return new Owner(this.scene, name, {
+      ...{ burstMax, keyCount: world.pick([3, 30, 300]), restMs: 60 + 4 * burstMax },
+      valueBytesMax: world.pick([0, 3_000, 30_000]),
+      flushChance: this.shape.hasFlushes && name === 'o1' ? (60 + 4 * burstMax) / 10_000 : 0,
+    })
+  }
+
+  async #until(whyNot: () => string | null): Promise<void> {
+    const { world } = this.cluster
+    const endMs = world.nowMs + this.#patienceMs
+    for (let why = whyNot(); why !== null; why = whyNot()) {
+      if (world.nowMs > endMs) throw new Error(`waited in vain: ${why}`)
+      await this.cluster.pass(100)
+    }
+  }
+
+  // ---------------------------------------------------------------- changes and faults
+
+  async #disturb(ms: number): Promise<void> {
+    const { cluster, shape, scene } = this
+    const { world } = cluster
+    const endMs = world.nowMs + (shape.hardware === 'slow' ? 4 * ms : ms)
+    const wishChance = world.pick([0.01, 0.03, 0.1])
+    const drawn = FAULTS[shape.trouble]
+    while (world.nowMs < endMs && scene.wrong.length === 0) {
+      if (world.chance(this.#wish ? wishChance : 0.1)) this.#wish = this.#drawWish()
+      if (this.#wish?.()) this.#wish = null
+      if (drawn.length > 0 && world.chance(0.04)) {
+        const fault = world.pick(drawn)
+        world.trace('!', () => fault.name)
+        fault(cluster, ['o1', 'c0'])
+      }
+      await cluster.pass(100)
+    }
+  }
+
+  #drawWish(): () => boolean {
+    const { world, servers } = this.cluster
+    const count = world.integer(1, this.shape.shardsMax)
+    if (!this.shape.movesServers || world.chance(0.5)) {
+      const wanted = world.chance(0.15) ? null : count
+      world.trace('!', () => `shards ${wanted ?? '--cancel'}`)
+      return () => this.#divide(wanted)
+    }
+    const { id, shard, host } = world.pick(servers)
+    world.trace('!', () => `shards add ${host.name} ${count - 1}`)
+    return () => {
+      const reply = this.#leaderOf(shard)?.server?.gateway.moveServer(id ?? '', count - 1)
+      return /^(done|refused)/.test(reply ?? '')
+    }
+  }
+
+  #divide(wanted: number | null): boolean {
+    const { isDone = false, why } = this.#leaderOf(0)?.server?.gateway.divide(wanted) ?? {}
+    this.#why = why ?? 'shard 0 has no leader'
+    return isDone
+  }
+
+  #leaderOf(shard: number): ServerProcess | undefined {
+    const own = this.cluster.servers.filter((server) => server.shard === shard)
+    // One that has slept may not know yet that another one leads.
+    return own.find(({ host, node, group }) => {
+      if (node?.raft.role !== 'leader' || host.isPaused) return false
+      return own.every(
+        (each) => each.group !== group || (each.node?.raft.term ?? 0) <= node.raft.term,
+      )
+    })
+  }
+
+  get #itemBytes(): number {
+    const leaders = this.cluster.servers.filter(({ node }) => node?.raft.role === 'leader')
+    return leaders.reduce((sum, { node }) => sum + (node?.machine.items.bytes ?? 0), 0)
+  }
+
+  #limitMemory(bytes: number): void {
+    this.#limits.memoryBytes = bytes
+    for (const { server } of this.cluster.servers) server?.gateway.setMemoryLimit(bytes)
+  }
+
+  /** Slow disks and thin links stay. */
+  #heal(): void {
+    const { cluster } = this
+    const thinTo = this.shape.hardware === 'thin' ? [...cluster.network.thinTo] : []
+    heal(cluster)
+    for (const [name, rate] of thinTo) cluster.network.thinTo.set(name, Math.max(250, rate))
+    this.#limitMemory(Number.POSITIVE_INFINITY)
+    for (const { disk } of cluster.hosts) disk.diskBytes *= 10
+  }
+
+  // ---------------------------------------------------------------- the end
+
+  get #whyNotAllMembers(): string | null {
+    const outside = this.cluster.servers.find(({ node, id }) => {
+      return !node?.raft.leaderId || !node.machine.config.members.some((each) => each.id === id)
+    })
+    return outside ? `${outside.host.name} is no member of a shard with a leader` : null
+  }
+
+  #whyNotTidy(count: number): string | null {
+    const { servers } = this.cluster
+    for (const process of servers) {
+      const { host, node, server, shard } = process
+      const leader = this.#leaderOf(shard)?.node
+      if (!node || !leader || shard >= count) return `${host.name} is in no shard`
+      const { items, appliedIndex } = node.machine
+      const { length } = servers.filter((each) => each.shard === shard)
+      const whys = {
+        'has requests left': !node.isIdle || server?.shards?.isIdle === false,
+        'lets requests wait': server?.gateway.isHolding,
+        'is behind': appliedIndex !== leader.machine.appliedIndex,
+        'differs from its leader': items.bytes !== leader.machine.items.bytes,
+        'has a gift left': node.machine.config.shard?.moves?.gift,
+        'is in a shard with too few servers': length < Math.floor(servers.length / count),
+        'is in a shard with members that are gone': node.raft.config.members.length !== length,
+      }
+      const [why] = Object.entries(whys).find(([, isSo]) => isSo) ?? []
+      if (why) return `${host.name} ${why}`
+    }
+    const untidy = servers.find(({ node }) => {
+      return node && [...node.machine.items].some(([key]) => !node.hasHash(hashOf(key)))
+    })
+    return untidy ? `${untidy.host.name} has items of another shard` : null
+  }
+
+  #checkItem(key: string, values: readonly (string | null)[], count: number): void {
+    const { machine } = this.#leaderOf(shardOfKey(key, count))?.node ?? {}
+    const value = machine?.get(key)?.value.toString() ?? null
+    if (!values.includes(value)) this.scene.say(`in the end ${key} is ${value?.slice(0, 50)}`)
+  }
+}
