@@ -1,0 +1,177 @@
+/** What the seeds of random.test.ts have found, or came close to: each test is a story of its own. */
+import { expect, test } from 'vitest'
+import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { clientOf, within } from '../calls/in-sim.ts'
+import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
+import { Host } from '../host.ts'
+import { divide, Keys, leaderOf } from '../shards/dividing.ts'
+import { SmallCluster } from '../small-cluster.ts'
+
+async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await cluster.pass(7_000)
+  return cluster
+}
+
+/** Asks for so many shards, and does not wait for them. */
+function plan(cluster: SmallCluster, count: number): void {
+  leaderOf(cluster, 0)?.server?.gateway.divide(count)
+}
+
+function until({ world }: SmallCluster, isDone: () => boolean): Promise<void> {
+  return world.runUntil(world.nowMs + 20_000, isDone)
+}
+
+/** Asks these servers again and again. @returns a function that ends it, and tells the errors that were heard. */
+function keepAsking(cluster: SmallCluster, servers: readonly ServerProcess[], ms: number) {
+  const talks = servers.map((server) => cluster.connect(server))
+  let [turn, isOver] = [0, false]
+  const ask = () => {
+    if (isOver) return
+    for (const talk of talks) talk.send(`set key${turn++ % 50} 0 0 1\r\nv\r\n`)
+    cluster.world.after(ms, ask)
+  }
+  ask()
+  return async () => {
+    isOver = true
+    await cluster.pass(3_000)
+    return [...new Set(talks.flatMap(({ replies }) => replies.match(/SERVER_ERROR.*/g) ?? []))]
+  }
+}
+
+test('a list that is read while one shard becomes two has every key', async () => {
+  const cluster = await clusterOf(1, 4)
+  const { world, network } = cluster
+  const keys = Array.from({ length: 8_000 }, (_, at) => `key${at}`.padEnd(250, '%'))
+  const leader = leaderOf(cluster, 0) as ServerProcess
+  const sets = keys.map((key) => `set ${key} 0 0 1 noreply\r\nv\r\n`).join('')
+  await cluster.ask(`${sets}mn\r\n`, leader, 'MN\r\n')
+  const chunks: Buffer[] = []
+  const stream = new Host(world, network, 'reader')
+    .boot()
+    .network.connect(
+      { host: leader.host.name, port: CLIENT_PORT },
+      { onData: (chunk) => chunks.push(Buffer.from(chunk)), onEnd: () => {}, onClose: () => {} },
+    )
+  stream.write('lru_crawler metadump all\r\n')
+  stream.pause()
+  expect(await divide(cluster, 2)).toBe('done')
+  stream.resume()
+  await cluster.pass(2_000)
+  const list = Buffer.concat(chunks).toString()
+  expect([list.match(/^key=/gm)?.length, list.slice(-5)]).toEqual([keys.length, 'END\r\n'])
+})
+
+test('a server that founds a shard in vain, after a flush_all, comes back', async () => {
+  const cluster = await clusterOf(1, 4)
+  plan(cluster, 2)
+  await cluster.pass(100)
+  cluster.connect(leaderOf(cluster, 0) as ServerProcess).send('flush_all\r\n')
+  await until(cluster, () => cluster.servers.some(({ shard }) => shard === 1))
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(10_000)
+  expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+})
+
+test('a server dies as it founds a shard, which is not wanted any more when it is back', async () => {
+  const cluster = await clusterOf(1, 4)
+  const founder = () => cluster.servers.find(({ shard }) => shard === 1)
+  plan(cluster, 2)
+  await until(cluster, () => founder() !== undefined)
+  founder()?.kill(2_000)
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(20_000)
+  expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+})
+
+test('requests that wait for a shard when it ends go to the one that has their keys', async () => {
+  const cluster = await clusterOf(2, 4)
+  const [staying = [], ending = []] = cluster.shards
+  const follower = staying.find((each) => each !== leaderOf(cluster, 0)) as ServerProcess
+  for (const { host } of ending) cluster.network.cuts.add(`${follower.host.name}>${host.name}`)
+  const key = ['a', 'b', 'c', 'd'].find((each) => shardOfKey(each, 2) === 1)
+  const talks = [`touch ${key} 0\r\n`, `get ${key}\r\n`].map((request) => {
+    const talk = cluster.connect(follower)
+    talk.send(request)
+    return talk
+  })
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(3_000)
+  expect(talks.map(({ replies }) => replies)).toEqual(['NOT_FOUND\r\n', 'END\r\n'])
+})
+
+test('a get that waits for a piece is answered, though its server has to leave its shard', async () => {
+  const cluster = await clusterOf(2, 4)
+  const [takers = [], givers = []] = cluster.shards
+  const leader = leaderOf(cluster, 1) as ServerProcess
+  const follower = givers.find((each) => each !== leader) as ServerProcess
+  plan(cluster, 1)
+  await until(cluster, () => Boolean(leader.node?.raft.config.shard?.moves?.gift))
+  for (const { host } of takers) host.pause()
+  await cluster.pass(100)
+  const keys = [1, 0].map((shard) =>
+    ['a', 'b', 'c', 'd'].find((key) => shardOfKey(key, 2) === shard),
+  )
+  const talk = cluster.connect(follower)
+  talk.send(`get ${keys.join(' ')}\r\n`)
+  await cluster.pass(100)
+  const route = { from: leader.id ?? '', to: follower.id ?? '' }
+  follower.node?.receive({ type: 'release', ...route, step: 'done' })
+  await cluster.pass(15_000)
+  expect(talk.replies).toMatch(/^(END|SERVER_ERROR)/)
+})
+
+test('two shards are asked for, one, and two again: clients hear no error', async () => {
+  const cluster = await clusterOf(1, 4)
+  const stop = keepAsking(cluster, cluster.servers, 500)
+  plan(cluster, 2)
+  await until(cluster, () => cluster.servers.some(({ node }) => !node))
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(2_000)
+  expect(await divide(cluster, 2)).toBe('done')
+  expect(await stop()).toEqual([])
+})
+
+test('a shard with slow disks ends: writes that were on their way to it are answered', async () => {
+  const cluster = await clusterOf(2, 4)
+  const [staying = [], ending = []] = cluster.shards
+  for (const { host } of ending) host.syncDelayMs = [100, 200]
+  const stop = keepAsking(cluster, staying, 20)
+  await cluster.pass(500)
+  expect(await divide(cluster, 1)).toBe('done')
+  expect(await stop()).toEqual([])
+})
+
+test('no server leaves its shard while no load balancer can tell it where to go', async () => {
+  const cluster = await clusterOf(1, 4)
+  cluster.balancer.kill(20_000)
+  await cluster.pass(5_000)
+  const stop = keepAsking(cluster, cluster.servers, 500)
+  expect(await divide(cluster, 2)).toBe('done')
+  expect(await stop()).toEqual([])
+})
+
+test('the servers of a shard that ends go on answering until there is a load balancer', async () => {
+  const cluster = await clusterOf(2, 4)
+  cluster.balancer.kill(20_000)
+  await cluster.pass(5_000)
+  const stop = keepAsking(cluster, cluster.servers, 500)
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(20_000)
+  expect(await stop()).toEqual([])
+  expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+})
+
+test('the first write of a program after the number of shards has changed has a number', async () => {
+  const cluster = await clusterOf(1, 4)
+  await new Keys(cluster, 1).store()
+  const client = await clientOf(cluster, 'program')
+  expect(await divide(cluster, 2)).toBe('done')
+  // Without a number it could not be sent again.
+  cluster.network.onSent = (bytes, _, stream) => {
+    if (stream?.host.name !== 'program' || !Buffer.from(bytes).includes('touch')) return
+    cluster.network.onSent = null
+    cluster.world.after(1, () => cluster.network.breakStream(stream))
+  }
+  expect(await within(cluster, 5_000, client.touch('key0', 0))).toBe(true)
+})
