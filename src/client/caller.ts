@@ -304,6 +304,7 @@ export class Caller {
   #takeMoved(call: Call, refusal: Refusal, shard: number | null): void {
     const owner = this.#ownerOf(call.request.key, shard)
     this.#end(call)
+    this.#numbers.moved()
     owner.#takeOver(call, refusal, shard !== null && owner !== this)
     this.#learnSoon(this.#io.clock.monotonicMs())
   }

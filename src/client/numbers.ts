@@ -36,18 +36,22 @@ export interface CallNumber {
 
 export class Numbers {
   /** Asks a server for a session. */
-  readonly request: string
+  request: string
+  readonly #shard: ShardPlace
   readonly #clock: Clock
   readonly #onRefused: (nowMs: number) => void
   #session: WriteSession | null = null
+  /** Whether sessions are asked of the first shard, as its own one has ended. */
+  #isBorrowed = false
   #usedMs = 0
   /** Until then writes have no number. */
   #withoutUntilMs = 0
 
   /** @param onRefused A server knows sessions and opens none: the cluster may have other shards by now. */
-  constructor(clock: Clock, { index, count }: ShardPlace, onRefused: (nowMs: number) => void) {
+  constructor(clock: Clock, shard: ShardPlace, onRefused: (nowMs: number) => void) {
     this.#onRefused = onRefused
-    this.request = count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
+    this.#shard = shard
+    this.request = requestFor(shard)
     this.#clock = clock
   }
 
@@ -68,9 +72,33 @@ export class Numbers {
     } else {
       const isUnknown =
         line === 'ERROR' || line.startsWith('SERVER_ERROR not stored: not a command')
-      this.#withoutUntilMs = nowMs + (isUnknown ? UNKNOWN_MS : REFUSED_MS)
+      if (!this.#takeCount(line))
+        this.#withoutUntilMs = nowMs + (isUnknown ? UNKNOWN_MS : REFUSED_MS)
       if (!isUnknown) this.#onRefused(nowMs)
     }
+  }
+
+  /**
+   * A refusal may tell that the number of shards has changed. A session of any shard will do then: its answers
+   * say where keys have moved to.
+   * @returns whether there is something else to ask for now.
+   */
+  #takeCount(refusal: string): boolean {
+    const [, told] = /the cluster has (one|\d+) shard/.exec(refusal) ?? []
+    if (told === undefined) return false
+    const count = told === 'one' ? 1 : Number(told)
+    const before = this.request
+    this.#isBorrowed = this.#shard.index >= count
+    this.request = requestFor({ index: this.#isBorrowed ? 0 : this.#shard.index, count })
+    return this.request !== before
+  }
+
+  /** A key is not of the session's shard. If that stood in for one that had ended, this one may be back. */
+  moved(): void {
+    if (!this.#isBorrowed) return
+    this.#isBorrowed = false
+    this.#session = null
+    this.request = requestFor(this.#shard)
   }
 
   /** The next number; null if writes have none now. */
@@ -95,6 +123,10 @@ export class Numbers {
   over({ session }: CallNumber): void {
     if (this.#session === session) this.#session = null
   }
+}
+
+function requestFor({ index, count }: ShardPlace): string {
+  return count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
 }
 
 /** The line that goes before the request. */

@@ -195,7 +195,7 @@ export class Peers {
     this.#neighbours = neighbours
     const addresses = new Map([...neighbours, ...own])
     for (const [id, { stream }] of this.#outgoing) {
-      const known = this.#addresses.get(id)
+      const known = this.#addresses.get(id) ?? this.#introduced.get(id)
       const now = addresses.get(id)
       if (now && (now.host !== known?.host || now.port !== known.port)) stream.destroy()
     }
@@ -563,8 +563,10 @@ export class Peers {
     before?.destroy()
     this.#introduce(from, { host: sip, port: sport })
     this.#protocols.set(from, protocol)
-    if (!this.#outgoing.has(from))
+    if (!this.#outgoing.has(from)) {
+      this.#retryAtMs.delete(from) // it takes streams by now, and may wait for an answer
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })
+    }
     // Answers that were still on their way on the old stream have to be asked for again.
     if (before) this.#handler.onOutgoingLost(from)
     return true

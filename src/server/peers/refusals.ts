@@ -38,7 +38,7 @@ export function refusalText(refusal: Refusal['refused']): string {
 /**
  * @param command Opens a session.
  * @param count How many shards the cluster has.
- * @returns why the session can't be opened; null if it can.
+ * @returns why the session can't be opened; null if it can. The library reads the count from these words.
  */
 export function whyNotOpen(command: Buffer, count: number): string | null {
   if (command.equals(OPEN)) return null

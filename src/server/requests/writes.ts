@@ -10,6 +10,7 @@
  * and it never overtakes another write of its connection.
  */
 import type { Clock } from '../../io/io.ts'
+import { goalOf } from '../../protocol/command-shard.ts'
 import { isCanonical } from '../../protocol/commands.ts'
 import { type Run, VOIDED, withoutNumber } from '../../protocol/session-lines.ts'
 import { SINCE } from '../../protocol/versions.ts'
@@ -25,7 +26,7 @@ import type {
   SenderSession,
   WriteOutcome,
 } from '../peers/peer-messages.ts'
-import { refusalText } from '../peers/refusals.ts'
+import { MOVED_OUTCOME, refusalText } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
@@ -484,6 +485,14 @@ export class Writes {
         writes[at] = { count: write.count }
         this.#tell(write, { kind: 'unknown', why })
       }
+    }
+  }
+
+  /** The group has no keys any more: gives back the writes to keys that no leader can have. */
+  giveBack(): void {
+    for (const write of [...this.#writes]) {
+      const isHere = write.waitsFor !== null || (write.isNumbered && write.openCount === 0)
+      if (isHere && 'hash' in goalOf(write.command)) this.#finish(write, MOVED_OUTCOME)
     }
   }
 

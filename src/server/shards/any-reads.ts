@@ -28,6 +28,8 @@ export interface AnyReadsOptions {
   ) => void
   /** Calls back soon, or once keys have arrived at another shard. */
   readonly later: (goOn: () => void) => void
+  /** Then nobody can be asked any more. */
+  readonly isStopped: () => boolean
   readonly nowMs: () => number
   readonly requestTimeoutMs: number
 }
@@ -69,6 +71,7 @@ export class AnyRead {
   }
 
   start(): void {
+    if (this.#options.isStopped()) return this.#done('this server is stopping')
     // What was found before may be older by now than what the client has read meanwhile.
     this.found.clear()
     this.failures.clear()

@@ -118,7 +118,10 @@ export class Mover {
     const isSettled = log.termAt(node.machine.appliedIndex) === raft.term
     if (!isSettled || (log.config?.index ?? 0) > node.machine.appliedIndex) return
     const others = this.#options.others()
-    if (!this.#flushUpTo(Math.max(...others.map((other) => other?.flush ?? 0)))) return
+    // A new group has nothing to flush. With one voter it takes no commands, and has to log the plan all the same.
+    const isNew = node.machine.config.shard?.moves?.had.length === 0
+    const flush = Math.max(...others.map((other) => other?.flush ?? 0))
+    if (!this.#flushUpTo(flush) && !isNew) return
     const step = this.#nextStep(others)
     if (step?.kind === 'take') this.#take(step.offers)
     else if (step) this.#change(step.state, step.gone)

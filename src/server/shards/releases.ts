@@ -80,6 +80,8 @@ export class Releases {
   #sinceMs: number | null = null
   /** How many servers the other shards had at the last look. */
   #elsewhereCount = 0
+  /** And how many this one had: a server may come back, as a new one. */
+  #ownCount = 0
 
   constructor(options: ReleasesOptions) {
     this.#options = options
@@ -101,6 +103,9 @@ export class Releases {
     )
     this.#leftMs.splice(0, elsewhereCount - this.#elsewhereCount) // so many have arrived
     this.#elsewhereCount = elsewhereCount
+    const ownCount = node.raft.config.members.length
+    this.#leftMs.splice(0, ownCount - this.#ownCount)
+    this.#ownCount = ownCount
     if (this.#leaving) return this.#goOn(this.#leaving, nowMs)
     if (!this.#isDue(nowMs)) return
     const id = node.spareMember()

@@ -197,10 +197,11 @@ export class RemoteReads {
     return Math.min(this.#askAgainMs, oldest?.deadlineMs ?? Number.POSITIVE_INFINITY)
   }
 
-  failAll(why: string): void {
+  /** @param result Why they fail; or no items, so that they are asked of another shard. */
+  endAll(result: FoundItems | string): void {
     this.#askAgain()
     const all = this.#new
     this.#new = []
-    for (const read of all) this.#end(read, why)
+    for (const read of all) this.#end(read, result)
   }
 }

@@ -97,6 +97,7 @@ export class RemoteShard {
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     this.#writes.write(command, waiter, nowMs, deadlineMs)
+    if (this.isTroubled) this.#wake() // to ask who leads
   }
 
   /** @param done Gets what was found, for some of the keys at least; or why nothing was read. */
@@ -173,12 +174,18 @@ export class RemoteShard {
     this.#wake()
   }
 
+  /** The shard has no keys any more, and may never answer: what waits for it is for others. */
+  giveBack(): void {
+    this.#writes.giveBack()
+    this.#reads.endAll(new Map())
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
     const why = 'this server is stopping'
     this.#writes.finishAll(why)
-    this.#reads.failAll(why)
+    this.#reads.endAll(why)
   }
 
   // ---------------------------------------------------------------- turns

@@ -74,6 +74,10 @@ export class Routes {
     return null
   }
 
+  hasAny(shard: number): boolean {
+    return this.#claims.some((claim) => claim.shard === shard && claim.ranges.length > 0)
+  }
+
   epochOf(shard: number): number {
     return this.#claims.find((claim) => claim.shard === shard)?.epoch ?? 0
   }

@@ -33,6 +33,7 @@ import { readerOf } from '../requests/reads.ts'
 import { type ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
 import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
 import type { Divided } from './division.ts'
+import { Ending } from './ending.ts'
 import { Gossip } from './gossip.ts'
 import { HeldWrites } from './held-writes.ts'
 import { InOrder } from './in-order.ts'
@@ -87,11 +88,6 @@ interface PassedOn extends Waiter {
 const LOOK_MS = 5
 /** So long a `flush_all` waits for news of a shard that is being founded. */
 const FOUNDED_MS = 1_000
-/**
- * So long the servers of a shard that has ended stay together. Not all hear of the end at once, and numbered
- * writes that are on their way to its log would have no outcome.
- */
-const ENDING_MS = 300
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
 /** What other servers ask on behalf of their clients. */
@@ -109,18 +105,21 @@ export class Shards implements Companion {
   readonly #routes = new Routes()
   readonly #mover: Mover
   readonly #releases: Releases
+  readonly #ending = new Ending()
+  /** Whether the plan says that this server's group has ended. */
+  #hasEnded = false
   readonly #held: HeldWrites
   /** Reads of keys that are on their way to another shard. */
   #waitingReads: (() => void)[] = []
   #lookTimer: Timer | null = null
   #tickTimer: Timer | null = null
-  #endTimer: Timer | null = null
   /**
    * Whether this server has its shard's data. One that has joined with clients connected, as it was another
    * shard's before, has not: until then it passes on requests for its own shard, too.
    */
   #hasData: boolean
   #isTrying = false
+  #isStopped = false
   /** null in the place of this server's own, unless it had no data at first. */
   readonly #remotes: (RemoteShard | null)[] = []
   /** The groups that these are for, without their recoveries. */
@@ -190,6 +189,7 @@ export class Shards implements Companion {
         this.#waitingReads.push(goOn)
         this.#lookSoon()
       },
+      isStopped: () => this.#isStopped,
       nowMs: () => io.clock.monotonicMs(),
     }
     const view = (shard: number) => this.#viewOf(shard)
@@ -207,6 +207,18 @@ export class Shards implements Companion {
     this.#tickTimer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
     this.#look()
     if (!this.#hasData) this.#tryToRead()
+    this.#maybeLeave()
+  }
+
+  #maybeLeave(): void {
+    const { io, node, hasBalancer, onEnded } = this.#options
+    const situation = {
+      hasEnded: this.#hasEnded,
+      hasPlace: this.place.index < this.place.count,
+      isEmpty: node.raft.log.lastIndex === 0,
+      hasBalancer: hasBalancer(),
+    }
+    if (this.#ending.isDue(situation, io.clock.monotonicMs())) onEnded()
   }
 
   #look(): void {
@@ -280,11 +292,15 @@ export class Shards implements Companion {
     if (plan) {
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
-      const { io, group, onEnded } = this.#options
-      if (hasEnded(group, plan, states)) this.#endTimer ??= io.timers.after(ENDING_MS, onEnded)
+      this.#hasEnded ||= hasEnded(this.#options.group, plan, states)
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
-    if (isChanged) this.#goOn()
+    if (isChanged) {
+      for (const [shard, remote] of this.#remotes.entries()) {
+        if (!this.#routes.hasAny(shard)) remote?.giveBack()
+      }
+      this.#goOn()
+    }
     this.#look()
   }
 
@@ -301,6 +317,7 @@ export class Shards implements Companion {
       return before
     }
     // Sessions with a group that has ended mean nothing to the one in its place.
+    before?.giveBack()
     before?.stop()
     const remote = new RemoteShard({
       ...{ io, shard, self: self.id, requestTimeoutMs, send, flush, onAnswered, onSettled },
@@ -351,10 +368,10 @@ export class Shards implements Companion {
   }
 
   stop(): void {
+    this.#isStopped = true
     this.gossip.stop()
     this.#mover.stop()
     this.#tickTimer?.cancel()
-    this.#endTimer?.cancel()
     this.#lookTimer?.cancel()
     this.#options.node.companion = null
     this.#held.refuseAll('this server is stopping')

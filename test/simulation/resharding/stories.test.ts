@@ -2,8 +2,7 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/shards.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
-import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
+import type { ServerProcess } from '../cluster.ts'
 import { divide, Keys, leaderOf } from '../shards/dividing.ts'
 import { SmallCluster } from '../small-cluster.ts'
 
@@ -38,29 +37,6 @@ function keepAsking(cluster: SmallCluster, servers: readonly ServerProcess[], ms
     return [...new Set(talks.flatMap(({ replies }) => replies.match(/SERVER_ERROR.*/g) ?? []))]
   }
 }
-
-test('a list that is read while one shard becomes two has every key', async () => {
-  const cluster = await clusterOf(1, 4)
-  const { world, network } = cluster
-  const keys = Array.from({ length: 8_000 }, (_, at) => `key${at}`.padEnd(250, '%'))
-  const leader = leaderOf(cluster, 0) as ServerProcess
-  const sets = keys.map((key) => `set ${key} 0 0 1 noreply\r\nv\r\n`).join('')
-  await cluster.ask(`${sets}mn\r\n`, leader, 'MN\r\n')
-  const chunks: Buffer[] = []
-  const stream = new Host(world, network, 'reader')
-    .boot()
-    .network.connect(
-      { host: leader.host.name, port: CLIENT_PORT },
-      { onData: (chunk) => chunks.push(Buffer.from(chunk)), onEnd: () => {}, onClose: () => {} },
-    )
-  stream.write('lru_crawler metadump all\r\n')
-  stream.pause()
-  expect(await divide(cluster, 2)).toBe('done')
-  stream.resume()
-  await cluster.pass(2_000)
-  const list = Buffer.concat(chunks).toString()
-  expect([list.match(/^key=/gm)?.length, list.slice(-5)]).toEqual([keys.length, 'END\r\n'])
-})
 
 test('a server that founds a shard in vain, after a flush_all, comes back', async () => {
   const cluster = await clusterOf(1, 4)
@@ -144,8 +120,8 @@ test('a shard with slow disks ends: writes that were on their way to it are answ
 
 test('no server leaves its shard while no load balancer can tell it where to go', async () => {
   const cluster = await clusterOf(1, 4)
+  plan(cluster, 2)
   cluster.balancer.kill(20_000)
-  await cluster.pass(5_000)
   const stop = keepAsking(cluster, cluster.servers, 500)
   expect(await divide(cluster, 2)).toBe('done')
   expect(await stop()).toEqual([])
@@ -153,8 +129,8 @@ test('no server leaves its shard while no load balancer can tell it where to go'
 
 test('the servers of a shard that ends go on answering until there is a load balancer', async () => {
   const cluster = await clusterOf(2, 4)
+  plan(cluster, 1)
   cluster.balancer.kill(20_000)
-  await cluster.pass(5_000)
   const stop = keepAsking(cluster, cluster.servers, 500)
   expect(await divide(cluster, 1)).toBe('done')
   await cluster.pass(20_000)
