@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { splitAddress } from '../src/client/where.ts'
 import type { Address } from '../src/io/io.ts'
+import { ZONE_LENGTH_MAX } from '../src/protocol/balancer.ts'
 import { ITEM_SIZE_BOUNDS } from '../src/protocol/commands.ts'
 import { SHARDS_MAX } from '../src/protocol/shards.ts'
 import { printableMessage } from '../src/server/inspect/printable.ts'
@@ -156,6 +157,11 @@ export function parseEvictAfter(text: string): number {
   const ms = parseCount(text)
   if (ms < 5_000) throw new InvalidArgumentError('milliseconds, 5000 at least.')
   return ms
+}
+
+export function parseZone(text: string): string {
+  if (text.length <= ZONE_LENGTH_MAX) return text
+  throw new InvalidArgumentError(`a name of up to ${ZONE_LENGTH_MAX} characters.`)
 }
 
 /** Parses the size of a segment. With smaller ones the log would start new files all the time. */

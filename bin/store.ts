@@ -64,6 +64,7 @@ import {
   parseSocketPath,
   parseView,
   parseVoters,
+  parseZone,
   runCommand,
 } from './run.ts'
 import { showShards } from './shards.ts'
@@ -313,6 +314,7 @@ addHttpFlags(
   .option(
     '--zone <name>',
     'what fails together, such as a rack: servers of a shard are spread over zones (default: the host)',
+    parseZone,
   )
   .option('--request-timeout <ms>', 'how long a request waits for a leader', parseCount, 2_000)
   .option('--evict-after <ms>', 'a server silent for so long is replaced', parseEvictAfter, 30_000)

@@ -473,9 +473,9 @@ export class Coordinator {
         .filter(({ report: { cluster } }) => {
           return cluster === this.cluster || (cluster === null && !this.#shard)
         })
-        .map(({ report: { id, cip, cport, sip, sport, protocol, hport }, lastHeardMs }) => {
+        .map(({ report: { id, cip, cport, sip, sport, protocol, hport, zone }, lastHeardMs }) => {
           const silentMs = Math.floor(nowMs - lastHeardMs)
-          return { id, cip, cport, sip, sport, protocol, hport, silentMs }
+          return { id, cip, cport, sip, sport, protocol, hport, zone, silentMs }
         })
     )
   }

@@ -215,7 +215,7 @@ export class Shards {
    * The shard that a server without a cluster is to join. Until there is a cluster all wait together.
    * Then the answer stays: a server that is told of several shards might join the wrong one.
    */
-  #place(nowMs: number, { id, joins, zone, sip }: Report): number {
+  #place(nowMs: number, { id, joins, zone, sip, was }: Report): number {
     if (this.records.length === 0) return 0
     const placed = joins ?? this.#placed.get(id)
     const wanted = this.#division?.wanted ?? this.count
@@ -231,10 +231,12 @@ export class Shards {
       const others = coordinator.liveReports(nowMs).filter((report) => report.id !== id)
       const zones = others.map((report) => report.zone ?? report.sip)
       // A shard of which no member was heard has one all the same: the server that founded it.
-      const isHeard = others.some(({ cluster }) => cluster !== null)
-      return isHeard || !coordinator.record ? zones : ['', ...zones]
+      const { record } = coordinator
+      const isHeard = others.some((each) => each.cluster !== null || each.id === record?.formedBy)
+      return isHeard || !record ? zones : ['', ...zones]
     })
-    const shard = placementOf([{ id, zone: zone ?? sip }], zones).get(id) ?? 0
+    const server = { id, zone: zone ?? sip, isReleased: was !== undefined }
+    const shard = placementOf([server], zones).get(id) ?? 0
     this.#placed.set(id, shard)
     return shard
   }

@@ -130,6 +130,7 @@ export interface Registration extends ServerAddress {
   /** The version of the protocol between servers that it reported. */
   readonly protocol?: number | undefined
   readonly hport?: number | undefined
+  readonly zone?: string | undefined
 }
 
 /** A server of another shard. */
@@ -204,6 +205,8 @@ export type ToServer =
 
 /** A load balancer knows at most this many servers; so many fit into one datagram. */
 export const SERVERS_MAX = 64
+/** The longest name of a zone: that datagram has one for each server. */
+export const ZONE_LENGTH_MAX = 100
 /** At most this many processes that use one id are told apart. */
 export const LIVES_MAX = 8
 /** At most this many of the load balancers in a server's list are named. */
@@ -275,6 +278,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
         silentMs: isCount,
         protocol: optional(isCount),
         hport: optional(isPort),
+        zone: optional(isText),
       }),
       SERVERS_MAX,
     ),

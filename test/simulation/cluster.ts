@@ -154,6 +154,8 @@ export interface Settings {
   readonly gatherBytes: number
   /** What clients may take of a server's memory, if it is not the usual. */
   readonly clientMemoryBytes?: number
+  /** Absent: each host is a zone. */
+  readonly zoneOf?: (host: string) => string | undefined
 }
 
 export class ServerProcess extends Process {
@@ -264,6 +266,7 @@ export class ServerProcess extends Process {
     const { evictAfterMs, segmentBytes, snapshotPieceBytes, scrubIntervalMs } = this.#settings
     const { limits, oldProtocol, gatherBytes, requestTimeoutMs, slowness } = this.#settings
     const { clientMemoryBytes } = this.#settings
+    const zone = this.#settings.zoneOf?.(name)
     const server = await Server.start({
       io,
       logger: this.logger(),
@@ -279,6 +282,7 @@ export class ServerProcess extends Process {
       membership: { evictAfterMs, votersMax: 5 },
       ...(this.#isOld ? { protocol: oldProtocol } : {}),
       ...(clientMemoryBytes === undefined ? {} : { clientMemoryBytes }),
+      ...(zone === undefined ? {} : { zone }),
       ...{ segmentBytes, snapshotPieceBytes, scrubIntervalMs },
       limits,
       slowness,

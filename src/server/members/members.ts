@@ -7,7 +7,7 @@
  */
 import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import type { Registration, Report } from '../../protocol/balancer.ts'
+import type { Registration, Report, ServerAddress } from '../../protocol/balancer.ts'
 import { describeCondition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
@@ -129,12 +129,22 @@ export class Members {
     return members.map(({ id }) => id)
   }
 
-  /** A member that the others could do best without: one that stands by, or else another voter. */
+  /**
+   * A member that the others could do best without: of the zone that has most of them, and there one that stands
+   * by, or else another voter.
+   */
   get spare(): ServerId | null {
-    const others = this.#raft.config.members.filter(({ id }) => {
-      return id !== this.#raft.id && this.#healthOf(id).isLive
-    })
-    return (others.findLast(({ voter }) => !voter) ?? others.at(-1))?.id ?? null
+    const live = this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive)
+    const zoneOf = ({ id, sip }: ServerAddress) => {
+      return this.#registered.find((server) => server.id === id)?.zone ?? sip
+    }
+    const crowdOf = (member: ServerAddress) => {
+      return live.filter((other) => zoneOf(other) === zoneOf(member)).length
+    }
+    const others = live.filter(({ id }) => id !== this.#raft.id)
+    const most = Math.max(...others.map(crowdOf))
+    const crowded = others.filter((member) => crowdOf(member) === most)
+    return (crowded.findLast(({ voter }) => !voter) ?? crowded.at(-1))?.id ?? null
   }
 
   /** As the leader: proposes the next change, if one is due. */

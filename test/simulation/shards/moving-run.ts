@@ -63,7 +63,9 @@ export class MovingRun {
     this.#network = network
     const balancer = new BalancerProcess(world, network, 'lb')
     balancer.shards = world.pick([2, 3, 3])
-    const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]) }
+    const zoneCount = world.pick([2, 3, 9])
+    const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % zoneCount}`
+    const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]), zoneOf }
     const onFailure = ({ host }: ServerProcess, { stack }: Error) => {
       this.#pending ??= new Violation(`no process ends by itself: ${host.name}: ${stack}`)
     }
