@@ -253,9 +253,10 @@ async function takeAll(
   const taken = sources.map((source, shard) => {
     const part = takeFromAny(io, source, paths[shard] as string, receiving)
     return part.catch((error: Error) => {
+      if (receiving.failure) return null
       const isShard = sources.length > 1 && !(error instanceof FileError || 'code' in error)
       if (isShard) error.message = `shard ${shard}: ${error.message}`
-      receiving.failure ??= error
+      receiving.failure = error
       return null
     })
   })

@@ -107,7 +107,7 @@ export function describeMove(observation: Observation, count: number): string {
   const keys = Math.round(movedKeys).toLocaleString('en-US')
   const mebibytes = Math.ceil(movedBytes / 2 ** 20).toLocaleString('en-US')
   const live = members.filter(({ alive }) => alive === true).length
-  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} keys move, ${mebibytes} MiB, in ${duration(seconds)} or more`
+  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${duration(seconds)} or more`
   const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]
   const servers = least === most ? `${least}` : `${least} or ${most}`
   const parts = firsts.map((_, index) => {

@@ -150,6 +150,12 @@ describe('of several shards', () => {
     expect(await disk.list('backups')).toEqual([])
   })
 
+  test('one fails while the other is under way: only that one is named', async () => {
+    const { server, take } = await play(status({ members: members.slice(1), shards }))
+    for (const at of [2, 3, 4]) server(at, Buffer.from('none'))
+    await expect(take()).rejects.toThrow(/^shard 0: server /)
+  })
+
   test('no server of one is alive: nobody is asked', async () => {
     const [a, b, ...others] = members
     const dead = others.map((each) => ({ ...each, alive: false }))

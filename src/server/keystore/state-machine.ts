@@ -97,7 +97,7 @@ export interface MachineState {
 export interface Flushes {
   /** That of the newest one that was carried out. */
   readonly done: number
-  /** That of the one that is pending; 0 if none is. */
+  /** That of the one that is pending, or that has cancelled it, so that no piece brings it back; else 0. */
   readonly next: number
 }
 
@@ -609,7 +609,7 @@ export class StateMachine {
     }
     const atMs = expiryOf(exptime, this.#timeMs)
     this.#flushAtMs = atMs > this.#timeMs ? atMs : 0
-    this.#flushes = { done, next: this.#flushAtMs === 0 ? 0 : number }
+    this.#flushes = { done, next: number }
     return OK
   }
 

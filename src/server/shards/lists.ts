@@ -180,7 +180,7 @@ export class Lists {
     const head = { type: 'listResp', from: self, to: from, id, end: range[1] } as const
     const what = { after, looksMax: Math.min(looksMax, LISTED_MAX), isLocal }
     const list = (why: string | null) => {
-      const failure = why ?? (this.#has(range) ? null : 'these keys have moved')
+      const failure = why ?? (this.#has(range) ? null : 'these keys are not here now')
       if (failure !== null) send({ ...head, failure, last: null, items: [] })
       else send({ ...head, failure, ...this.#ownForOthers(what, range) })
       flush()
@@ -190,13 +190,10 @@ export class Lists {
   }
 
   #has(range: HashRange): boolean {
-    const { shard } = this.#options.node.machine.config
-    return (
-      shard === undefined ||
-      rangesOf(shard).some(([first, last]) => {
-        return first <= range[0] && range[1] <= last
-      })
-    )
+    const { config, appliedIndex } = this.#options.node.machine
+    // One that has just started knows neither its ranges nor its items.
+    if (!config.shard) return appliedIndex > 0
+    return rangesOf(config.shard).some(([first, last]) => first <= range[0] && range[1] <= last)
   }
 
   #own({ after, looksMax }: ListQuestion, range: HashRange): ListedPart {

@@ -356,7 +356,7 @@ export class Mover {
         failure,
         ...part,
         flush: flushes.done,
-        nextFlush: flushes.next,
+        nextFlush: machine.flushAtMs === 0 ? 0 : flushes.next,
         nextFlushMs,
         place,
       })

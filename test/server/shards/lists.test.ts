@@ -23,8 +23,7 @@ let servers: Map<string, Lists>
 /** What keeps the server of this shard from linearizable reads. */
 let failures: Map<number, string>
 
-/** Server `s0` has shard 0, and so on; each other shard also has a member `t1`, `t2`. */
-function createServer(index: number): Lists {
+function machineOf(index: number): StateMachine {
   const machine = new StateMachine()
   const config = { ...EMPTY_CONFIG, shard: { index, count: COUNT } }
   machine.restore({ index: 0, timeMs: 0, flushAtMs: 0, config })
@@ -36,6 +35,11 @@ function createServer(index: number): Lists {
     }
     machine.restoreItem(key, { ...times, flags: 7, marks: 0, value: Buffer.from('hello') })
   }
+  return machine
+}
+
+/** Server `s0` has shard 0, and so on; each other shard also has a member `t1`, `t2`. */
+function createServer(index: number, machine = machineOf(index)): Lists {
   const node = {
     ...{ machine, logTimeAheadMs: index * 1_000, canReadNow: () => false },
     barrier: (reader: Reader) => reader.done(failures.get(index) ?? null),
@@ -149,6 +153,14 @@ test('what must be the newest is not listed where that is not known', () => {
   for (let at = 0; at < 50; at++) pass(50)
   expect(told).toEqual(['shard 1: no leader is known, waited 2000 ms'])
   expect(ask('s0', null, 1_000, true)[0]).toMatchObject({ last: null })
+})
+
+test('a server that has just started, and applied nothing, does not list its shard as empty', () => {
+  servers.set('t1', createServer(1))
+  servers.set('s1', createServer(1, new StateMachine()))
+  const told = ask('s0', null, 1_000)
+  pass(50)
+  expect((told[0] as ListedPart).items).toHaveLength(KEYS.length)
 })
 
 test('a server that stops leaves nobody waiting', () => {

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/shards.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
+import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { DATA, type ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
@@ -99,6 +100,20 @@ test('a flush_all that did not reach a shard does not remove what is written min
   await keys.store()
   await cluster.pass(60_000)
   expect(await divide(cluster, 1)).toBe('done')
+  expect(await keys.count()).toBe(300)
+})
+
+test('a delayed flush_all that was cancelled does not come back with a piece', async () => {
+  const cluster = await clusterOf(2)
+  const keys = new Keys(cluster, 300)
+  await keys.store()
+  const taker = leaderOf(cluster, 0) as ServerProcess
+  expect(await cluster.ask('flush_all 20\r\n', taker)).toBe('OK\r\n')
+  // A time that is over cancels it: first in this shard, while the other one has yet to hear of that.
+  const ignored = waiterOf(new ClientState(), () => {})
+  taker.node?.write(Buffer.from('flush_all 2592001\r\n'), ignored)
+  expect(await divide(cluster, 1)).toBe('done')
+  await cluster.pass(25_000)
   expect(await keys.count()).toBe(300)
 })
 
