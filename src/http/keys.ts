@@ -11,10 +11,9 @@ import {
   type StoreVerb,
 } from '../protocol/commands.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
-import type { ClientStore } from '../server/clients/client-store.ts'
+import { type ClientStore, whenReadable } from '../server/clients/client-store.ts'
 import { replyLine } from '../server/clients/outcome-lines.ts'
 import type { WriteOutcome } from '../server/peers/peer-messages.ts'
-import { readerOf } from '../server/requests/reads.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import type { Call, Headers } from './call.ts'
 import type { Route } from './routes.ts'
@@ -101,7 +100,7 @@ class Keys {
       if (why === null) this.#answer(call)
       else call.fail('notRead', why)
     }
-    store.barrier(readerOf(done, call.client, () => [call.parameter]))
+    whenReadable(store, call.parameter, call.client, done)
   }
 
   #answer(call: Call): void {
@@ -211,7 +210,7 @@ class Keys {
       call.fail('tooLarge', 'the value would get longer than the cluster takes')
     }
     if (!store.isAway(call.parameter)) return done()
-    store.barrier(readerOf(done, call.client, () => [call.parameter]))
+    whenReadable(store, call.parameter, call.client, done)
   }
 }
 

@@ -44,6 +44,12 @@ describe('PUT and GET', () => {
     expect(got.headers).not.toHaveProperty('expires')
   })
 
+  test('a key that leaves for another shard while it is read is asked for again', async () => {
+    await ask('PUT', path, { body: 'hello' })
+    served.store.leaves(key, 3)
+    expect(await ask('GET', path)).toMatchObject({ status: 200, body: 'hello' })
+  })
+
   test('an empty value, with flags', async () => {
     await ask('PUT', path, { headers: { 'Content-Length': 0, 'Raftcached-Flags': '4294967295' } })
     const { status, body, headers } = await ask('GET', path)

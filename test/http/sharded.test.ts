@@ -238,3 +238,9 @@ test('the view', async () => {
   trouble = 'this node has not joined yet'
   expect(await reply('GET', VIEW)).toEqual([503, { error: trouble, message: 'Error in GET' }])
 })
+
+test('a key that leaves for another shard while it is read is asked for again', async () => {
+  await reply('PUT', KEY, { value: 'here' })
+  store.leaves('k', 3)
+  expect(await reply('GET', KEY)).toMatchObject([200, { value: 'here' }])
+})

@@ -5,9 +5,8 @@
  * linearizable, so no client is ever shown less than that, whatever metadata it sends.
  */
 import { canonicalLine, canonicalStore, fitsCommand, keyWord } from '../../protocol/commands.ts'
-import type { ClientStore } from '../../server/clients/client-store.ts'
+import { type ClientStore, whenReadable } from '../../server/clients/client-store.ts'
 import { replyLine } from '../../server/clients/outcome-lines.ts'
-import { readerOf } from '../../server/requests/reads.ts'
 import { waiterOf } from '../../server/requests/writes.ts'
 import type { Call } from '../call.ts'
 import type { Route } from '../routes.ts'
@@ -56,7 +55,7 @@ function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
     const message = 'Retrieved successfully'
     answer(call, 200, { doesExist: true, message, value, [METADATA]: `${item.casUnique}` })
   }
-  store.barrier(readerOf(done, call.client, () => [key]))
+  whenReadable(store, key, call.client, done)
 }
 
 function put(call: Call, options: ShardedKeysOptions): void {

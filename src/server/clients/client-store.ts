@@ -1,10 +1,11 @@
-/** The interface through which clients' connections use the server (`NodeStore` implements it). */
+/** The interface through which clients' connections use the server (`ClientGateway` implements it). */
 import type { Users } from '../../guards/users.ts'
 import type { Address } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands.ts'
 import type { FoundItem, Item, StoredItem } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
-import type { Reader } from '../requests/reads.ts'
+import type { ClientPace } from '../requests/gathering.ts'
+import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
@@ -27,7 +28,10 @@ export interface ClientStore {
    * @returns false if they can't be written together; then nothing has happened.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
-  /** Tells the reader once reads on this server are linearizable, or why they can't be made. */
+  /**
+   * Tells the reader once reads on this server are linearizable, or why they can't be made. Its keys may have
+   * moved by then: it has to ask `isAway` before it reads one, or it would take that for a miss.
+   */
   barrier(reader: Reader): void
   /** Whether reads are linearizable right now; this holds until more input is taken in. */
   canReadNow(): boolean
@@ -109,4 +113,18 @@ export interface ClientStore {
   changeShardCount(wanted: string): string
   /** @throws Error with the reason, in one line. */
   openBackup(): Promise<Backup>
+}
+
+/** Calls back once this key can be read, which has to be done at once; or with the reason why it can't be. */
+export function whenReadable(
+  store: ClientStore,
+  key: string,
+  pace: ClientPace,
+  done: (failure: string | null) => void,
+): void {
+  const told = (failure: string | null) => {
+    if (failure === null && store.isAway(key)) whenReadable(store, key, pace, done)
+    else done(failure)
+  }
+  store.barrier(readerOf(told, pace, () => [key]))
 }

@@ -648,6 +648,7 @@ export class Connection implements StreamHandler {
   /** Called when the get of this slot may be made, or with the reason why it can't be. */
   settleGet(slot: GetSlot, failure: string | null): void {
     const { key } = slot
+    if (failure === null && this.#store.isAway(key)) return this.#store.barrier(slot)
     const line = failure === null ? null : `SERVER_ERROR ${failure}\r\n`
     if (line === null && !this.#replies.pool.isAmple) return this.#getWithRoom(slot)
     if (slot.next) {
@@ -923,6 +924,7 @@ export class Connection implements StreamHandler {
         if (this.#isClosed) return
         const failure = why ?? left.upcoming.map((key) => this.#store.failureOf(key)).find(Boolean)
         if (failure) this.#sendPart([], `SERVER_ERROR ${failure}\r\n`)
+        else if (this.#store.isAway(left.next ?? '')) ask(left)
         else makePart()
       }
       // Its turn comes before that of all requests behind it.

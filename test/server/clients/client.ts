@@ -47,6 +47,8 @@ export class ReplicaStore implements ClientStore {
   /** Whether plain sets that came together are one write. */
   takesSets = false
   users: Users | null = null
+  #awayKey: string | null = null
+  #awayCount = 0
 
   write(command: Buffer, waiter: Waiter): void {
     this.writes.push({ command: Buffer.from(command), done: (outcome) => waiter.done(outcome) })
@@ -62,7 +64,16 @@ export class ReplicaStore implements ClientStore {
   }
 
   barrier(reader: Reader): void {
-    this.barriers.push((failure) => reader.done(failure))
+    this.barriers.push((failure) => {
+      if (--this.#awayCount === 0) this.#awayKey = null
+      reader.done(failure)
+    })
+  }
+
+  /** This key is another shard's, and not at hand before so many reads have been confirmed. */
+  leaves(key: string, readCount: number): void {
+    this.#awayKey = key
+    this.#awayCount = readCount
   }
 
   whyNothingHere: string | null = null
@@ -71,10 +82,12 @@ export class ReplicaStore implements ClientStore {
     return this.isLeased
   }
 
-  readonly isDivided = false
+  get isDivided(): boolean {
+    return this.#awayKey !== null
+  }
 
-  isAway(): boolean {
-    return false
+  isAway(key: string): boolean {
+    return key === this.#awayKey
   }
 
   putAway(): void {}
@@ -88,11 +101,11 @@ export class ReplicaStore implements ClientStore {
   }
 
   get(key: string, nowS?: number) {
-    return this.machine.get(key, nowS)
+    return this.isAway(key) ? undefined : this.machine.get(key, nowS)
   }
 
   find(key: string, nowS: number) {
-    return this.machine.find(key, nowS)
+    return this.isAway(key) ? null : this.machine.find(key, nowS)
   }
 
   preview(item: Item | undefined, options: Options) {
