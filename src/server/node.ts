@@ -777,6 +777,8 @@ export class Node {
   report(): Omit<Report, 'requestCount' | 'life'> {
     const { raft } = this
     const { shard } = raft.config
+    // Load balancers keep the plan with the highest number, and one that is not committed may lose that to another.
+    const plan = this.machine.config.shard?.moves?.plan
     const { term: lastTerm, index: lastIndex } = raft.log.last
     return {
       ...this.#options.self,
@@ -791,7 +793,7 @@ export class Node {
       appliedIndex: this.machine.appliedIndex,
       ...(shard ? { shards: shard.count } : {}),
       ...(shard?.moves ? { ranges: shard.moves.ranges } : {}),
-      ...(shard?.moves?.plan ? { division: divisionOf(shard.moves.plan) } : {}),
+      ...(plan ? { division: divisionOf(plan) } : {}),
       ...(raft.role === 'leader' ? { reads: this.readMode, ...this.#members.report() } : {}),
       ...(raft.role === 'leader' && raft.config.floor === 1 ? { isSingle: true } : {}),
     }

@@ -263,13 +263,15 @@ export class ReshardingRun {
       if (!node || !leader || shard >= count) return `${host.name} is in no shard`
       const { items, appliedIndex } = node.machine
       const { length } = servers.filter((each) => each.shard === shard)
+      const { serversMin = servers.length } = node.machine.config.shard ?? {}
+      const fair = Math.min(serversMin, Math.floor(servers.length / count))
       const whys = {
         'has requests left': !node.isIdle || server?.shards?.isIdle === false,
         'lets requests wait': server?.gateway.isHolding,
         'is behind': appliedIndex !== leader.machine.appliedIndex,
         'differs from its leader': items.bytes !== leader.machine.items.bytes,
         'has a gift left': node.machine.config.shard?.moves?.gift,
-        'is in a shard with too few servers': length < Math.floor(servers.length / count),
+        'is in a shard with too few servers': length < fair,
         'is in a shard with members that are gone': node.raft.config.members.length !== length,
       }
       const [why] = Object.entries(whys).find(([, isSo]) => isSo) ?? []

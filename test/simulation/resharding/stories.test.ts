@@ -151,3 +151,17 @@ test('the first write of a program after the number of shards has changed has a 
   }
   expect(await within(cluster, 5_000, client.touch('key0', 0))).toBe(true)
 })
+
+test('a plan that was never committed is not what load balancers go by', async () => {
+  const cluster = await clusterOf(1, 4)
+  const leader = leaderOf(cluster, 0) as ServerProcess
+  for (const { host } of cluster.servers)
+    cluster.network.cuts.add(`${leader.host.name}>${host.name}`)
+  plan(cluster, 2)
+  expect(leader.node?.raft.config.shard?.count).toBe(2)
+  await cluster.pass(2_000)
+  cluster.network.cuts.clear()
+  leader.swapDisk(100)
+  await cluster.pass(10_000)
+  expect(cluster.servers.map(({ node, shard }) => node && shard)).toEqual([0, 0, 0, 0])
+})
