@@ -580,11 +580,12 @@ export class Shards implements Companion {
     this.#writeTo(0, command, waiterOf(client, doneFirst))
   }
 
-  /** False for one that is only being founded. */
+  /** False for one that is only being founded, or is gone. */
   #hasKeys(shard: number): boolean {
     const { states } = this
     const state = states[shard]
-    if (newestPlan(states)?.groups[shard] === null) return false
+    const plan = newestPlan(states)
+    if (plan && !plan.groups[shard]) return false
     return !state || rangesOf(state).length > 0 || state.moves?.isUnsure === true
   }
 

@@ -119,7 +119,9 @@ export class ReshardingRun {
     const errors = [...scene.errors, ...this.#hunt.errors]
     const isKind = ['none', 'clocks'].includes(shape.trouble) && shape.hardware === 'good'
     // A session ends with its shard: what was sent twice under one of its numbers stays unknown.
-    const wrongCalls = this.#hunt.wrong.filter((what) => !what.includes('session over'))
+    // And while the only server of a shard is down, no session is opened there: writes have no numbers.
+    const unknown = shape.isSingle ? /session over|lost after it was sent/ : /session over/
+    const wrongCalls = this.#hunt.wrong.filter((what) => !unknown.test(what))
     return [...scene.wrong, ...wrongCalls, ...(isKind ? errors : [])]
   }
 

@@ -165,3 +165,15 @@ test('a plan that was never committed is not what load balancers go by', async (
   await cluster.pass(10_000)
   expect(cluster.servers.map(({ node, shard }) => node && shard)).toEqual([0, 0, 0, 0])
 })
+
+test('a flush_all does not wait for a shard that was planned, and is not any more', async () => {
+  const cluster = await clusterOf(2, 6)
+  plan(cluster, 3)
+  await cluster.pass(50)
+  const talk = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
+  talk.send('flush_all\r\n')
+  await cluster.pass(50)
+  expect(await divide(cluster, 2)).toBe('done')
+  await cluster.pass(2_000)
+  expect(talk.replies).toBe('OK\r\n')
+})
