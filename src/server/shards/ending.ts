@@ -1,5 +1,5 @@
 /**
- * Decides when a server leaves a shard that the plan does not have. Pure.
+ * Decides when a server leaves a group that the plan does not have. Pure.
  *
  * In: what is known of its group, again and again. Out: whether it is to begin anew now. While it stays it passes
  * on its clients' requests, so to wait costs them nothing.
@@ -18,7 +18,9 @@ export interface EndingSituation {
   readonly hasEnded: boolean
   /** Whether the plan has a shard with the number of its own. */
   readonly hasPlace: boolean
-  /** Whether its log has no entry. */
+  /** Whether the plan names its group. */
+  readonly isNamed: boolean
+  /** Whether it has no entry in its log, and knows no leader. */
   readonly isEmpty: boolean
   /** Only a load balancer can tell it which shard to join. */
   readonly hasBalancer: boolean
@@ -39,9 +41,9 @@ export class Ending {
 }
 
 /** @returns null if there is no reason to leave. */
-function staysMsIn({ hasEnded, hasPlace, isEmpty }: EndingSituation): number | null {
+function staysMsIn({ hasEnded, hasPlace, isNamed, isEmpty }: EndingSituation): number | null {
   // The group that takes the place of this one needs servers.
   if (hasEnded) return hasPlace ? 0 : ENDED_MS
   // Its group never began, so no plan will name it as ended. Without any entry there is nothing to lose.
-  return isEmpty && !hasPlace ? IN_VAIN_MS : null
+  return isEmpty && !isNamed ? IN_VAIN_MS : null
 }

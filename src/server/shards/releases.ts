@@ -156,8 +156,8 @@ export class Releases {
     const { plan } = node.machine.config.shard?.moves ?? {}
     const all = sizes()
     const wanted = all.slice(0, plan?.firsts.length)
-    // A shard that is to end can't give its keys away with one server.
-    const isOneAlone = node.raft.config.floor > 1 && all.includes(1, wanted.length)
+    // With one server a shard can neither take keys nor give them away. Those that are to end help, too.
+    const isOneAlone = node.raft.config.floor > 1 && all.includes(1)
     const helps = isOneAlone && (all[own] ?? 0) > 2 && this.onTheirWay === 0
     const mins = this.#options.states().map((state) => state?.serversMin)
     if (!helps && !mayRelease(own, wanted, this.onTheirWay, mins)) {

@@ -106,8 +106,9 @@ export class Shards implements Companion {
   readonly #mover: Mover
   readonly #releases: Releases
   readonly #ending = new Ending()
-  /** Whether the plan says that this server's group has ended. */
+  /** What the plan says of this server's group. Without one, all groups came with their cluster. */
   #hasEnded = false
+  #isNamed = true
   readonly #held: HeldWrites
   /** Reads of keys that are on their way to another shard. */
   #waitingReads: (() => void)[] = []
@@ -215,7 +216,8 @@ export class Shards implements Companion {
     const situation = {
       hasEnded: this.#hasEnded,
       hasPlace: this.place.index < this.place.count,
-      isEmpty: node.raft.log.lastIndex === 0,
+      isNamed: this.#isNamed,
+      isEmpty: node.raft.log.lastIndex === 0 && node.raft.leaderId === null,
       hasBalancer: hasBalancer(),
     }
     if (this.#ending.isDue(situation, io.clock.monotonicMs())) onEnded()
@@ -292,7 +294,9 @@ export class Shards implements Companion {
     if (plan) {
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
-      this.#hasEnded ||= hasEnded(this.#options.group, plan, states)
+      const { group } = this.#options
+      this.#hasEnded ||= hasEnded(group, plan, states)
+      this.#isNamed = plan.groups.includes(originOf(group))
     }
     const isChanged = this.#routes.update(states.slice(0, this.place.count))
     if (isChanged) {

@@ -177,3 +177,14 @@ test('a flush_all does not wait for a shard that was planned, and is not any mor
   await cluster.pass(2_000)
   expect(talk.replies).toBe('OK\r\n')
 })
+
+test('a server dies as it founds a shard, and the load balancer forgets who was to do that', async () => {
+  const cluster = await clusterOf(1, 4)
+  const founder = () => cluster.servers.find(({ shard }) => shard === 1)
+  plan(cluster, 2)
+  await until(cluster, () => founder() !== undefined)
+  founder()?.kill(500)
+  cluster.balancer.kill(500)
+  cluster.balancer.forgetDisk()
+  expect(await divide(cluster, 2)).toBe('done')
+})

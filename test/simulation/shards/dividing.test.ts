@@ -8,6 +8,7 @@ import { SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
 
 const long = test.runIf(process.env.LONG)
+const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** Six servers, unless more are asked for. */
 async function clusterOf(shards: number, serverCount = 6): Promise<SmallCluster> {
@@ -51,8 +52,7 @@ test('all servers end while keys move, and those of the shard that takes them ar
 async function recoverFirst(cluster: SmallCluster, survivor: ServerProcess): Promise<void> {
   const others = cluster.servers.filter((server) => server !== survivor && server.shard === 0)
   for (const server of others) server.swapDisk(5_000)
-  const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const recovering = recover(survivor.host.boot(), logger, DATA, true)
+  const recovering = recover(survivor.host.boot(), NOBODY, DATA, true)
   await cluster.pass(1_000)
   await recovering
   survivor.host.kill()
@@ -224,4 +224,20 @@ test('the first plan is lost when only the load balancer has heard of it', async
   await recoverFirst(cluster, survivor)
   expect(servers.map(({ shard }) => shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
   expect(await divide(cluster, 3)).toBe('done')
+})
+
+test('a shard that is to end lends a server to one that was recovered with a single one', async () => {
+  const cluster = await clusterOf(2)
+  await new Keys(cluster, 8_000).store()
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  survivor.server?.gateway.divide(1)
+  await cluster.pass(30)
+  for (const server of cluster.servers) if (server.shard === 0) server.kill(1e8)
+  const recovering = recover(survivor.host.boot(), NOBODY, DATA, true)
+  await cluster.pass(1_000)
+  await recovering
+  survivor.host.kill()
+  survivor.startAfter(0)
+  await cluster.pass(10_000)
+  expect(await divide(cluster, 1)).toBe('done')
 })
