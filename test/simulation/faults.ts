@@ -518,7 +518,7 @@ export class Faults {
 
   /**
    * Whether one more voter of a shard may be without what it had: the others are a quorum that has it,
-   * also if a voter less is wanted at this very moment.
+   * also if a voter less is wanted at this very moment. A copy needs all other voters, to confirm it.
    */
   #mayLoseOne(group: string | null): boolean {
     const servers = this.#servers.filter((each) => each.group === group)
@@ -529,7 +529,8 @@ export class Faults {
     const isShrinking =
       this.#world.nowMs < this.#removalUntilMs || configs.some(({ floor }) => floor < 3)
     const isCalm = servers.every(({ host }) => host.isUp && !host.isPaused)
-    if (!isComplete || isShrinking || (lostCount > 0 && !isCalm)) return false
+    const isCopied = servers.some(({ copy }) => copy !== null)
+    if (!isComplete || isShrinking || isCopied || (lostCount > 0 && !isCalm)) return false
     return 2 * (lostCount + 1) < voterCount
   }
 

@@ -57,7 +57,8 @@ const SHARDS = [2, 2, 3, 4]
 const KEY_EVERY = 3
 /** Within so long after the faults everything must work. */
 const HEAL_MS = 30_000
-const CONVERGE_MS = 5_000
+/** A move may first wait until a dead member is evicted, and then until servers count as too few. */
+const CONVERGE_MS = 15_000
 /** No piece is on its way for longer then, with the starts and elections that it has to wait for. */
 const PIECE_MS = 15_000
 /** On bad hardware nobody else comes to lead for so long. */
