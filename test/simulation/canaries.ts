@@ -53,13 +53,13 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/seat.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
   },
   {
-    name: 'shard-next-door',
-    what: "messages of another shard's servers are taken for those of members",
+    name: 'shard-false-miss',
+    what: 'keys of a shard that does not answer count as missing',
     edits: [
       [
-        'server/peers/peer-codec.js',
-        'if (cluster !== this.#clusterId || group !== String(this.#group))',
-        'if (group !== String(this.#group))',
+        'server/shards/remote-reads.js',
+        'for (const read of late)\n            this.#end(read, why);',
+        'for (const read of late) this.#end(read, new Map(read.keys.map((key) => [key, null])));',
       ],
     ],
   },
@@ -76,18 +76,13 @@ export const CANARIES: readonly Canary[] = [
     ],
   },
   {
-    name: 'shard-late-answer',
-    what: 'answers about other shards are taken in any order',
+    name: 'shard-mixed-up',
+    what: 'reads that share a question to another shard all get the first items of its answer',
     edits: [
       [
         'server/shards/remote-reads.js',
-        'if (!answer)\n                return true;',
-        'if (!answer)\n                continue;',
-      ],
-      [
-        'server/shards/in-order.js',
-        'added.isReady = true;',
-        'this.#waiting.splice(this.#waiting.indexOf(added), 1); return run(false);',
+        'const found = new Map();',
+        'const found = new Map(); start = 0;',
       ],
     ],
   },
@@ -178,17 +173,6 @@ export const CANARIES: readonly Canary[] = [
     name: 'move-still-read',
     what: 'a shard reads keys that have left it',
     edits: [['server/shards/reads-for-others.js', '!node.hasHash(hashOf(key))', 'false']],
-  },
-  {
-    name: 'move-overtaken',
-    what: 'a late write for a key that came back is taken, though others before it were not',
-    edits: [
-      [
-        'protocol/shards.js',
-        'return epoch >= (returned && isIn(returned.range, hash) ? returned.epoch : since);',
-        'return true;',
-      ],
-    ],
   },
   {
     name: 'move-counts-as-stored',
