@@ -5,11 +5,11 @@
 import type { Dice } from './dice.ts'
 import { randomInput } from './inputs.ts'
 import { mutate, rawBytes } from './mutate.ts'
-import { findMalformed } from './replies.ts'
+import { findMalformed, findMalformedPacket } from './replies.ts'
 
 export interface Dialect {
   readonly input: (dice: Dice) => string
-  readonly findMalformed: (replies: string) => string | null
+  readonly findMalformed: (replies: string, input: string) => string | null
   /** Sent after each input, on a connection of its own. */
   readonly probe: string
   readonly answer: RegExp
@@ -26,9 +26,14 @@ function longValue(dice: Dice): string {
   return `set long 0 0 ${bytes}\r\n${'x'.repeat(bytes)}\r\nget${' long'.repeat(dice.integer(1, 9))}\r\n`
 }
 
+/** The first byte of a connection chooses its protocol. */
+function findMalformedReply(replies: string, input: string): string | null {
+  return input.startsWith('\x80') ? findMalformedPacket(replies) : findMalformed(replies)
+}
+
 export const REQUESTS: Dialect = {
   input: (dice) => (dice.chance(0.02) ? longValue(dice) : randomInput(dice).text),
-  findMalformed,
+  findMalformed: findMalformedReply,
   probe: 'version\r\n',
   answer: /^VERSION [\d.]+\r\n$/,
 }
@@ -43,7 +48,7 @@ export const LOGINS: Dialect = {
     ])
     return login + REQUESTS.input(dice)
   },
-  findMalformed,
+  findMalformed: findMalformedReply,
   probe: `${LOGIN}version\r\n`,
   answer: /^STORED\r\nVERSION [\d.]+\r\n$/,
 }

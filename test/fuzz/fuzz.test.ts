@@ -7,7 +7,7 @@ import { fuzzBinaryDecoder, fuzzEndlessPackets } from './binary.ts'
 import { fuzzDecoder, fuzzEndlessStreams } from './decoder.ts'
 import { fuzzLive } from './live.ts'
 import { fuzzMembers } from './members.ts'
-import { findMalformed } from './replies.ts'
+import { findMalformed, findMalformedPacket } from './replies.ts'
 
 let cluster: TestCluster
 
@@ -35,6 +35,7 @@ test('strangers change nothing, and broken members end nobody', () => fuzzMember
 test('a live server answers well, closes when its client does, and goes on', async () => {
   const { place, cport } = await cluster.leader()
   await fuzzLive({ host: place.cip, port: cport }, 1, 500, 8)
+  await fuzzLive({ host: place.cip, port: cport }, 5_090, 1, 1) // begins like a packet
 })
 
 test('what is no reply of memcached is recognised', () => {
@@ -45,4 +46,8 @@ test('what is no reply of memcached is recognised', () => {
   expect(findMalformed('VA 2 v\r\nhi\r\n')).toMatch(/no reply/)
   expect(findMalformed('STORED\r\nundefined\r\n')).toMatch(/no reply/)
   expect(findMalformed('STORED')).toMatch(/unfinished/)
+  const header = `\x81${'\0'.repeat(10)}\x02${'\0'.repeat(12)}`
+  expect(findMalformedPacket(`${header}hi${header}ho`)).toBeNull()
+  expect(findMalformedPacket(`${header}h`)).toMatch(/unfinished/)
+  expect(findMalformedPacket(`${header}hiERROR\r\n`)).toMatch(/no packet/)
 })

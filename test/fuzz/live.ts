@@ -48,7 +48,7 @@ async function findFault(
 ): Promise<string | null> {
   const replies = await exchange(target, text, dice.chance(0.3) ? dice.integer(0, text.length) : 0)
   if (replies === null) return `neither answered nor closed within ${ANSWER_MS} ms`
-  const malformed = findMalformed(replies)
+  const malformed = findMalformed(replies, text)
   if (malformed !== null) return malformed
   const answered = await exchange(target, probe, 0)
   if (answered !== null && answer.test(answered)) return null

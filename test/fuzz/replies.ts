@@ -77,3 +77,20 @@ export function findMalformed(text: string): string | null {
   if (open !== '') return `a list of ${open} without its END`
   return rest === '' ? null : `an unfinished reply: ${rest.slice(0, 200)}`
 }
+
+const PACKET_HEADER_BYTES = 24
+
+/** The same for the binary protocol: whole packets, each with room for its extras and key. */
+export function findMalformedPacket(text: string): string | null {
+  let rest = Buffer.from(text, 'latin1')
+  while (rest.length > 0) {
+    const start = rest.toString('hex', 0, PACKET_HEADER_BYTES)
+    if (rest[0] !== 0x81) return `no packet of memcached's: ${start}`
+    if (rest.length < PACKET_HEADER_BYTES) return `an unfinished packet: ${start}`
+    const bodyBytes = rest.readUInt32BE(8)
+    if (rest.readUInt16BE(2) + rest.readUInt8(4) > bodyBytes) return `too short a body: ${start}`
+    if (rest.length < PACKET_HEADER_BYTES + bodyBytes) return `an unfinished packet: ${start}`
+    rest = rest.subarray(PACKET_HEADER_BYTES + bodyBytes)
+  }
+  return null
+}
