@@ -23,7 +23,8 @@ const WORKERS = 3
 
 /** They measure time, or take both cores themselves. */
 const ALONE = [
-  'test/e2e/{failover,membership}.test.ts',
+  'test/e2e/failover.test.ts',
+  ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
   'test/{bench,fuzz,io,memcached-suite}/**/*.test.ts',
 ]
 

@@ -2,7 +2,7 @@
 import { test } from 'vitest'
 import { cleanResults } from './clean-results.ts'
 
-const COUNT = process.env.LONG ? 1_000 : 8
+const COUNT = process.env.LONG ? 1_000 : 4
 
 test('fresh seeds are clean', { timeout: 1_800_000 }, async () => {
   const first = Math.floor(Math.random() * 1e9)

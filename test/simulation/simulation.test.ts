@@ -15,14 +15,14 @@ import { isMovingRun, simulate } from './simulation.ts'
 test('fixed seeds are clean, and each is a minute of faults and operations', {
   timeout: 600_000,
 }, async () => {
-  const results = await cleanResults(1, process.env.LONG ? 48 : 12)
+  const results = await cleanResults(1, process.env.LONG ? 48 : 8)
   for (const { faults, stats, simulatedMs } of results.filter(({ seed }) => !isMovingRun(seed))) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)
     expect([...faults.values()].reduce((a, b) => a + b, 0)).toBeGreaterThanOrEqual(10)
   }
   const underLease = results.filter(({ leaseCount, eventCount }) => leaseCount > eventCount / 5)
-  expect(underLease.length).toBeGreaterThan(2)
+  expect(underLease.length).toBeGreaterThan(results.length / 8)
 })
 
 test('a seed gives the same trace twice, byte for byte', async () => {

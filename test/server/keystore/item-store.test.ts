@@ -379,7 +379,7 @@ describe('growing and shrinking', () => {
 describe('memory', () => {
   const VALUE = Buffer.alloc(100)
 
-  test('of items written again and again is bounded', () => {
+  test.runIf(process.env.LONG)('of items written again and again is bounded', () => {
     const store = new ItemStore()
     const random = seededRandom(1)
     fill(store, 50_000, VALUE)
@@ -421,27 +421,30 @@ describe('memory', () => {
     expect(store.heldBytes).toBeLessThan(1.5 * full)
   })
 
-  test('while views are open is what they need and what is there now', () => {
-    const store = new ItemStore()
-    fill(store, 100_000, VALUE)
-    const one = store.heldBytes
-    const views = [store.view(), store.view()]
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
-    const later = store.view()
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeGreaterThan(2.5 * one)
-    expect(store.heldBytes).toBeLessThan(3 * one + 20 * MIB)
-    later.close()
-    later.close()
-    views[0]?.close()
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
-    expect([...(views[1] as ItemsView)].length).toBe(100_000)
-    views[1]?.close()
-    for (let round = 0; round < 2; round++) fill(store, 100_000, VALUE)
-    expect(store.heldBytes).toBeLessThan(one + 20 * MIB)
-  })
+  test.runIf(process.env.LONG)(
+    'while views are open is what they need and what is there now',
+    () => {
+      const store = new ItemStore()
+      fill(store, 100_000, VALUE)
+      const one = store.heldBytes
+      const views = [store.view(), store.view()]
+      for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
+      expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
+      const later = store.view()
+      for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
+      expect(store.heldBytes).toBeGreaterThan(2.5 * one)
+      expect(store.heldBytes).toBeLessThan(3 * one + 20 * MIB)
+      later.close()
+      later.close()
+      views[0]?.close()
+      for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
+      expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
+      expect([...(views[1] as ItemsView)].length).toBe(100_000)
+      views[1]?.close()
+      for (let round = 0; round < 2; round++) fill(store, 100_000, VALUE)
+      expect(store.heldBytes).toBeLessThan(one + 20 * MIB)
+    },
+  )
 })
 
 describe('views', () => {

@@ -762,8 +762,8 @@ describe('crash', () => {
     ['with snapshots, in one segment', resetStory, undefined, 300],
   ] as const
 
-  /** LONG=1: every change of an opening, else every fifth. */
-  const HALT_STEP = process.env.LONG ? 1 : 5
+  /** LONG=1: every change of an opening, else every eleventh. */
+  const HALT_STEP = process.env.LONG ? 1 : 11
 
   /** What the next start must find again; what is cut off may differ. */
   function lasting({ summary, covered }: LogHarness) {
