@@ -49,3 +49,31 @@ test('a follower behind a thin link does so too, where that takes thrice what is
   const leaderIndex = cluster.leader?.node?.raft.log.lastIndex ?? 0
   expect(leaderIndex - (follower.node?.raft.log.lastIndex ?? 0)).toBeLessThan(5)
 })
+
+test('writes of long values wait for a follower that returns, but none until its time is over', async () => {
+  const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9 })
+  await cluster.settle()
+  const [follower, other] = cluster.servers.filter((server) => server !== cluster.leader)
+  if (!follower || !other) throw new Error('three expected')
+  const set = Buffer.from(`set k 0 0 500000\r\n${'x'.repeat(500_000)}\r\n`)
+  const outcomes: string[] = []
+  const write = (server = cluster.leader) =>
+    server?.node?.write(
+      set,
+      waiterOf(new ClientState(), ({ kind }) => outcomes.push(kind)),
+    )
+  follower.kill(10_000)
+  for (let count = 0; count < 50; count++) {
+    write()
+    await cluster.pass(200)
+  }
+  cluster.network.thinTo.set(follower.host.name, 1_000)
+  await cluster.pass(3_000)
+  for (let round = 0; round < 2; round++) {
+    for (let count = 0; count < 8; count++) write(count % 2 === 0 ? other : cluster.leader)
+    await cluster.pass(150)
+  }
+  expect(outcomes.length).toBeLessThan(66)
+  await cluster.pass(3_000)
+  expect(outcomes).toEqual(Array(66).fill('applied'))
+})

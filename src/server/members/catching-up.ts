@@ -7,8 +7,9 @@
  *
  * 1. from where on the log has to be kept: a follower still needs what comes after its snapshot;
  * 2. whether a snapshot is sent faster than is good for everybody else;
- * 3. whether writes wait, so that less is written than the follower takes in. A fifth of what was
- *    written before may always be written, and 1 MiB a second.
+ * 3. whether writes wait, so that less is written than the follower takes in. A tenth of what was
+ *    written before may always be written, and 1 MiB a second; and for a tenth of the time all
+ *    writes pass, so that none waits until its time is over.
  *
  * A follower that comes no closer even so is given up for a while: its disk or its link may be too
  * slow for this load, and it must not slow down the others forever.
@@ -50,14 +51,20 @@ const LOOKS_MIN = 3
  * may be written in any case.
  */
 const WRITTEN_RATIO = 0.5
-const LEAST_RATIO = 0.2
+const LEAST_RATIO = 0.1
 /**
- * This much may be written in any case, too. After a quiet time a fifth of what was written before
+ * This much may be written in any case, too. After a quiet time a tenth of what was written before
  * would be next to nothing, and hold back every write.
  */
 const LEAST_BYTES_PER_MS = (1024 * 1024) / 1_000
 /** After a pause, as much may be written at once as is allowed in this time. */
 const BURST_MS = 100
+/**
+ * So often all writes pass, for longer than those that wait take to be tried again. At the limit alone a
+ * few long values would hold up those behind them for seconds.
+ */
+const OPEN_EVERY_MS = 500
+const OPEN_MS = 50
 
 export interface Follower {
   readonly id: ServerId
@@ -108,6 +115,8 @@ export class CatchingUp {
   /** How many bytes may be written now; less than 0 if more than allowed were written. */
   #leftBytes = 0
   #leftMs = 0
+  /** When the last time ended, or ends, in which all writes pass. */
+  #openUntilMs = 0
 
   constructor(rules: ReturningRules = DEFAULT_RETURNING) {
     this.#rules = rules
@@ -137,11 +146,15 @@ export class CatchingUp {
   /** Whether writes are to wait now; they are tried again soon. */
   mustWait(nowMs: number): boolean {
     if (this.#bytesPerMs === null) return false
+    // What was written while all passed does not count.
+    if (this.#leftMs < this.#openUntilMs) this.#leftBytes = Math.max(0, this.#leftBytes)
     const mostBytes = this.#bytesPerMs * BURST_MS
     const addedBytes = this.#bytesPerMs * (nowMs - this.#leftMs)
     this.#leftBytes = Math.min(mostBytes, this.#leftBytes + addedBytes)
     this.#leftMs = nowMs
-    return this.#leftBytes <= 0
+    if (this.#leftBytes > 0) return false
+    if (nowMs + OPEN_MS >= this.#openUntilMs + OPEN_EVERY_MS) this.#openUntilMs = nowMs + OPEN_MS
+    return nowMs >= this.#openUntilMs
   }
 
   isDue(nowMs: number): boolean {
@@ -197,6 +210,7 @@ export class CatchingUp {
       if (isFree) return
       this.#leftBytes = 0
       this.#leftMs = nowMs
+      this.#openUntilMs = nowMs
     }
     // The limit stays until all followers are near. Otherwise writes would come in bursts.
     if (isFree && this.#ways.size > 0) return
