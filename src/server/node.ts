@@ -313,6 +313,7 @@ export class Node {
       clock: io.clock,
       rules: options.membership ?? DEFAULT_RULES,
       conditions: this.#conditions,
+      bytesBehind: (index) => this.#logDistance.behind(index),
       protocol,
       protocolOf,
       electionTimeoutMs: (timing ?? DEFAULT_TIMING).electionTimeoutMs,
@@ -1024,6 +1025,7 @@ export class Node {
     if (this.raft.role !== 'leader') return
     if (nowMs >= this.#membershipAtMs) {
       this.#membershipAtMs = nowMs + MEMBERSHIP_MS
+      this.#logDistance.mark(this.#writtenIndex)
       this.#members.change()
     }
     if (nowMs >= this.#tellAtMs) this.#tellFollowers(nowMs)

@@ -77,3 +77,27 @@ test('writes of long values wait for a follower that returns, but none until its
   await cluster.pass(3_000)
   expect(outcomes).toEqual(Array(66).fill('applied'))
 })
+
+test('a new server that lacks few entries, but long ones, gets no vote yet', async () => {
+  const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, evictAfterMs: 4_000 })
+  await cluster.settle()
+  const follower = cluster.servers.find((server) => server !== cluster.leader)
+  const node = cluster.leader?.node
+  if (!follower || !node) throw new Error('three expected')
+  const set = Buffer.from(`set k 0 0 1000000\r\n${'x'.repeat(1_000_000)}\r\n`)
+  for (let count = 0; count < 40; count++) {
+    node.write(
+      set,
+      waiterOf(new ClientState(), () => {}),
+    )
+    await cluster.pass(50)
+  }
+  const oldId = follower.id
+  follower.swapDisk(100)
+  cluster.network.thinTo.set(follower.host.name, 2_000)
+  const hasVote = () =>
+    node.raft.config.members.some(({ id, voter }) => voter && id === follower.id && id !== oldId)
+  await cluster.world.runUntil(cluster.world.nowMs + 40_000, hasVote)
+  expect(hasVote()).toBe(true)
+  expect(node.raft.log.lastIndex - (follower.node?.raft.log.lastIndex ?? 0)).toBeLessThan(20)
+})

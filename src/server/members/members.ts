@@ -22,8 +22,8 @@ import {
   SILENT_MS,
 } from './membership.ts'
 
-/** A learner has caught up if it lacks no more entries than this. */
-const CAUGHT_UP_ENTRIES = 1_000
+/** A learner has caught up if it lacks no more than this. Once it votes, writes may have to wait for it. */
+const CAUGHT_UP = { entries: 1_000, bytes: 16 * 1024 * 1024 } as const
 /** A request to remove a server is forgotten unless it is made again. */
 const LEAVING_MS = 2_500
 
@@ -38,6 +38,8 @@ export interface MembersOptions {
   /** The version that this server speaks. */
   readonly protocol: number
   readonly conditions: DiskConditions
+  /** About how many bytes of the log come after an entry. */
+  readonly bytesBehind: (index: number) => number
 }
 
 export class Members {
@@ -178,15 +180,16 @@ export class Members {
 
   #healthOf(id: ServerId): Health {
     const progress = this.#raft.progressOf(id)
-    const { protocol, protocolOf, electionTimeoutMs } = this.#options
+    const { protocol, protocolOf, electionTimeoutMs, bytesBehind } = this.#options
     // This server itself.
     if (!progress) return { silentMs: 0, isLive: true, lag: 0, isCaughtUp: true, protocol }
     const lag = this.#raft.log.lastIndex - progress.matchIndex
+    const isNear = lag <= CAUGHT_UP.entries && bytesBehind(progress.matchIndex) <= CAUGHT_UP.bytes
     return {
       silentMs: this.#nowMs - progress.contactMs,
       isLive: progress.isLive(this.#nowMs, electionTimeoutMs),
       lag,
-      isCaughtUp: progress.state === 'replicate' && lag <= CAUGHT_UP_ENTRIES,
+      isCaughtUp: progress.state === 'replicate' && isNear,
       protocol: protocolOf(id),
     }
   }
