@@ -90,6 +90,8 @@ const LOOK_MS = 5
 const FOUNDED_MS = 1_000
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
+/** A server that takes longer for a read is too far behind for its clients. */
+const QUICK_READ_MS = 500
 /** What other servers ask on behalf of their clients. */
 const FOR_CLIENTS = new Set<PeerMessage['type']>(['forward', 'reads', 'readIndex'])
 
@@ -250,14 +252,16 @@ export class Shards implements Companion {
     return shard === this.place.index && this.#hasData
   }
 
-  /** Once anything can be read here, all requests for this shard are answered here. */
+  /** Once a read here is quick, all requests for this shard are answered here. */
   #tryToRead(): void {
-    const { node } = this.#options
+    const { node, io } = this.#options
     if (this.#isTrying || !node.machine.config.shard) return
     this.#isTrying = true
+    const untilMs = io.clock.monotonicMs() + QUICK_READ_MS
     const tried = (failure: string | null) => {
       this.#isTrying = false
-      if (failure !== null || this.#hasData) return
+      const isBehind = io.clock.monotonicMs() > untilMs && node.raft.role !== 'leader'
+      if (failure !== null || isBehind || this.#hasData) return
       this.#hasData = true
       // What was passed on has to be answered before anything behind it is written here.
       this.#routes.allChanged()

@@ -1,5 +1,7 @@
 /** Somebody decides by hand which shard a server belongs to. */
 import { expect, test } from 'vitest'
+import { shardOfKey } from '../../../src/protocol/shards.ts'
+import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { leaderOf } from './dividing.ts'
 
@@ -27,3 +29,30 @@ test.runIf(process.env.LONG)(
     expect(await moveOne(cluster)).toMatch(/^refused shard 0 needs 2 servers/)
   },
 )
+
+test('a server that has come passes reads on for as long as it is seconds behind', async () => {
+  const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, requestTimeoutMs: 20_000 }, 1, 2)
+  await cluster.settle()
+  await cluster.pass(1_000)
+  const [long, short] = [...'abcdefgh'].filter((key) => shardOfKey(key, 2) === 1)
+  const writer = cluster.connect(leaderOf(cluster, 1) as ServerProcess)
+  const write = () => writer.send(`set ${long} 0 0 20000\r\n${'x'.repeat(20_000)}\r\n`)
+  for (let count = 0; count < 30; count++) write()
+  const leader = leaderOf(cluster, 0)
+  const moved = cluster.shards[0]?.find((server) => server !== leader) as ServerProcess
+  const reader = cluster.connect(moved)
+  expect(await moveOne(cluster)).toMatch(/^done/)
+  // A thin link keeps it behind until it has joined, and a slow disk from then on.
+  cluster.network.thinTo.set(moved.host.name, 200)
+  await cluster.pass(2_000)
+  moved.host.syncDelayMs = [1_500, 1_500]
+  cluster.network.thinTo.clear()
+  for (let count = 0; count < 100; count++) {
+    write()
+    reader.send(`get ${short}\r\n`)
+    await cluster.pass(100)
+  }
+  const applied = (server?: ServerProcess) => server?.node?.machine.appliedIndex ?? 0
+  expect(applied(leaderOf(cluster, 1)) - applied(moved)).toBeGreaterThan(10)
+  expect(reader.replies.split('END').length).toBeGreaterThan(95)
+})
