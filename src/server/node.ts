@@ -68,6 +68,7 @@ import {
   lackOutcome,
   MOVED_OUTCOME,
   WHY_OLDER,
+  WHY_UNSURE,
   whyNotLeader,
   whyNotOpen,
 } from './peers/refusals.ts'
@@ -1195,6 +1196,9 @@ export class Node {
       const isFlush = hash === null
       if (spoken < SINCE.shards && (hasMoved || isFlush))
         return { kind: 'notStored', why: WHY_OLDER }
+      // It would get a number that other shards may have had, and they would take it for done.
+      if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
+        return { kind: 'notStored', why: WHY_UNSURE }
       // Whoever sent it hears that from the log, as it may have sent it to another leader as well.
       if (hasMoved) return MOVED
     }

@@ -7,6 +7,9 @@ import type { Lack, WriteOutcome } from './peer-messages.ts'
 
 export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every server to this version`
 
+export const WHY_UNSURE =
+  'shard 0 was recovered, and has not heard from all other shards yet: store shards says which it waits for'
+
 /** Its key has left this shard: another one has to be asked. Clients hear that only if none answers in time. */
 export const MOVED_OUTCOME: WriteOutcome = {
   kind: 'notStored',

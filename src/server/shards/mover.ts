@@ -56,6 +56,7 @@ export interface MoverOptions {
   readonly others: () => readonly (KnownShard | null)[]
   /** Groups that are heard of, and have no place among these. */
   readonly surplus: () => readonly KnownShard[]
+  readonly ended: () => ShardState | null
   /** Of all shards. */
   readonly serverCount: () => number
   readonly membersOf: (group: string) => readonly ServerId[]
@@ -156,6 +157,7 @@ export class Mover {
       settings,
       others,
       surplus: this.#options.surplus(),
+      ended: this.#options.ended(),
       place,
       itemCount: items.count,
       itemBytes: items.bytes,

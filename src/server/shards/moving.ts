@@ -59,6 +59,8 @@ export interface MovingSituation {
   readonly others: readonly (KnownShard | null)[]
   /** Groups that are heard of, and have no place among these. */
   readonly surplus?: readonly KnownShard[]
+  /** What a group said last that has ended. It may be the only one to have logged that plan. */
+  readonly ended?: ShardState | null
   readonly itemCount: number
   readonly itemBytes: number
   /** The highest place that any command of this shard can have had. */
@@ -88,7 +90,7 @@ export function nextStep(told: MovingSituation): Step | null {
   const situation = { ...told, others: believed(told.own, told.others) }
   const { own, group, others } = situation
   const moves = movesOf(own)
-  const plan = newestPlan([own, ...others.map((other) => other?.state)])
+  const plan = newestPlan([own, ...others.map((other) => other?.state), situation.ended])
   if (plan && plan !== moves.plan) {
     // The first shard makes all plans. If it lacks one it was recovered, from a time when it was alone.
     return withPlan(own.index === 0 ? { ...moves, isUnsure: true } : moves, plan, own)

@@ -111,6 +111,8 @@ export class Shards implements Companion {
   /** What the plan says of this server's group. Without one, all groups came with their cluster. */
   #hasEnded = false
   #isNamed = true
+  /** See `MovingSituation.ended`: the table forgets a group once a plan says that it has ended. */
+  #ended: ShardState | null = null
   readonly #held: HeldWrites
   /** Reads of keys that are on their way to another shard. */
   #waitingReads: (() => void)[] = []
@@ -168,6 +170,7 @@ export class Shards implements Companion {
         this.#releases.onTheirWay + this.#sizes.reduce((sum, size) => sum + size, 0),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
+      ended: () => this.#ended,
       membersOf: (of) => {
         const view = this.#table.views.find((known) => known.group === of)
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
@@ -296,6 +299,8 @@ export class Shards implements Companion {
     const { states } = this
     const plan = newestPlan(states)
     if (plan) {
+      const beyond = states.slice(plan.groups.length)
+      this.#ended = beyond.find((state) => state?.moves?.plan === plan) ?? this.#ended
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
       const { group } = this.#options

@@ -241,3 +241,18 @@ test('a shard that is to end lends a server to one that was recovered with a sin
   await cluster.pass(10_000)
   expect(await divide(cluster, 1)).toBe('done')
 })
+
+test('the first shard numbers no flush_all before it knows which numbers the others have had', async () => {
+  const cluster = await clusterOf(2)
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  survivor.kill(1e8)
+  for (const server of cluster.servers) if (server.shard === 1) server.kill(100_000)
+  await recoverFirst(cluster, survivor)
+  expect(leaderOf(cluster, 0)?.node?.raft.config.shard?.moves?.isUnsure).toBe(true)
+  const talk = cluster.connect(survivor)
+  talk.send('flush_all\r\n')
+  await cluster.pass(3_000)
+  expect(talk.replies).toMatch(/^SERVER_ERROR not stored: shard 0 was recovered/)
+  await cluster.pass(15_000)
+  expect(await cluster.ask('flush_all\r\n', survivor)).toBe('OK\r\n')
+})
