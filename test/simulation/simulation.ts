@@ -57,8 +57,9 @@ const SHARDS = [2, 2, 3, 4]
 const KEY_EVERY = 3
 /** Within so long after the faults everything must work. */
 const HEAL_MS = 30_000
+const CONVERGE_MS = 5_000
 /** A move may first wait until a dead member is evicted, and then until servers count as too few. */
-const CONVERGE_MS = 15_000
+const MOVE_MS = 10_000
 /** No piece is on its way for longer then, with the starts and elections that it has to wait for. */
 const PIECE_MS = 15_000
 /** On bad hardware nobody else comes to lead for so long. */
@@ -416,7 +417,8 @@ class Simulation {
     if (moreRequestMs > 0) await this.#checkLeaderStays()
     // Where disks are slow there is always something on its way.
     for (const { host } of this.#servers) equip(host, this.#network, GOOD_HARDWARE)
-    await world.runUntil(deadlineMs + CONVERGE_MS, () => this.#isConverged())
+    await world.runUntil(deadlineMs + MOVE_MS, () => this.#ownership.isComplete)
+    await world.runUntil(Math.max(deadlineMs, world.nowMs) + CONVERGE_MS, () => this.#isConverged())
     this.#ownership.checkComplete()
     if (!this.#isConverged()) fail('replicas agree once faults are over', '')
     for (const each of this.#checkers) each.checkConverged()
