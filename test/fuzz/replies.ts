@@ -5,6 +5,7 @@
  * data together with the data; and whether each is one that memcached's text
  * protocol knows.
  */
+import { HEADER_BYTES } from '../../src/protocol/binary-replies.ts'
 
 export interface Reply {
   /** Without its end. */
@@ -78,19 +79,17 @@ export function findMalformed(text: string): string | null {
   return rest === '' ? null : `an unfinished reply: ${rest.slice(0, 200)}`
 }
 
-const PACKET_HEADER_BYTES = 24
-
 /** The same for the binary protocol: whole packets, each with room for its extras and key. */
 export function findMalformedPacket(text: string): string | null {
   let rest = Buffer.from(text, 'latin1')
   while (rest.length > 0) {
-    const start = rest.toString('hex', 0, PACKET_HEADER_BYTES)
+    const start = rest.toString('hex', 0, HEADER_BYTES)
     if (rest[0] !== 0x81) return `no packet of memcached's: ${start}`
-    if (rest.length < PACKET_HEADER_BYTES) return `an unfinished packet: ${start}`
+    if (rest.length < HEADER_BYTES) return `an unfinished packet: ${start}`
     const bodyBytes = rest.readUInt32BE(8)
     if (rest.readUInt16BE(2) + rest.readUInt8(4) > bodyBytes) return `too short a body: ${start}`
-    if (rest.length < PACKET_HEADER_BYTES + bodyBytes) return `an unfinished packet: ${start}`
-    rest = rest.subarray(PACKET_HEADER_BYTES + bodyBytes)
+    if (rest.length < HEADER_BYTES + bodyBytes) return `an unfinished packet: ${start}`
+    rest = rest.subarray(HEADER_BYTES + bodyBytes)
   }
   return null
 }

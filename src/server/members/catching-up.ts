@@ -60,8 +60,8 @@ const LEAST_BYTES_PER_MS = (1024 * 1024) / 1_000
 /** After a pause, as much may be written at once as is allowed in this time. */
 const BURST_MS = 100
 /**
- * So often all writes pass, for longer than those that wait take to be tried again. At the limit alone a
- * few long values would hold up those behind them for seconds.
+ * All writes pass this often, and for this long, which is longer than a waiting write takes to be tried again.
+ * Otherwise a few long values would hold up those behind them for seconds.
  */
 const OPEN_EVERY_MS = 500
 const OPEN_MS = 50
@@ -115,7 +115,7 @@ export class CatchingUp {
   /** How many bytes may be written now; less than 0 if more than allowed were written. */
   #leftBytes = 0
   #leftMs = 0
-  /** When the last time ended, or ends, in which all writes pass. */
+  /** All writes pass until this time. */
   #openUntilMs = 0
 
   constructor(rules: ReturningRules = DEFAULT_RETURNING) {

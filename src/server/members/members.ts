@@ -13,6 +13,7 @@ import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
+import { DEFAULT_RETURNING } from './catching-up.ts'
 import type { DiskConditions } from './disk-conditions.ts'
 import {
   type Decision,
@@ -23,7 +24,7 @@ import {
 } from './membership.ts'
 
 /** A learner has caught up if it lacks no more than this. Once it votes, writes may have to wait for it. */
-const CAUGHT_UP = { entries: 1_000, bytes: 16 * 1024 * 1024 } as const
+const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_RETURNING.nearBytes } as const
 /** A request to remove a server is forgotten unless it is made again. */
 const LEAVING_MS = 2_500
 
