@@ -1,4 +1,4 @@
-/** Answers requests about the server and its cluster, none of which has to wait for anything. */
+/** Answers requests about the server and its cluster. */
 import type { Request } from '../../protocol/requests.ts'
 import type { ClientStore } from './client-store.ts'
 
@@ -13,10 +13,27 @@ type Kind =
   | 'division'
   | 'moveServer'
 
-export function answerAtOnce(
-  request: Extract<Request, { readonly kind: Kind }>,
+type About = Extract<Request, { readonly kind: Kind }>
+
+/** What a leader says of a change of the cluster that has been made. */
+const IS_MADE = /^(done|removed) /
+
+/**
+ * A leader may have been deposed without knowing, and the next one may have changed the cluster again.
+ * So that a change is made is said only once the leader is confirmed.
+ * @returns the reply, or a function that hands it over later.
+ */
+export function answerAbout(
+  request: About,
   store: ClientStore,
-): string {
+): string | ((done: (reply: string) => void) => void) {
+  const reply = answerAtOnce(request, store)
+  if (!IS_MADE.test(reply)) return reply
+  return (done) =>
+    store.confirmTerm((why) => done(why === null ? reply : `waiting ${why}\r\nend\r\n`))
+}
+
+function answerAtOnce(request: About, store: ClientStore): string {
   switch (request.kind) {
     case 'verbosity':
       store.setVerbosity(request.level)

@@ -11,6 +11,7 @@ import { type Recent, recentReply } from '../../protocol/recent.ts'
 import { type ClusterStatus, READ_MODES, type ReadMode } from '../../protocol/status.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { Node } from '../node.ts'
+import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
@@ -363,6 +364,15 @@ export class ClientGateway implements ClientStore {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
     const { isDone, isRefused, why } = this.node.relieve(server)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  confirmTerm(done: (failure: string | null) => void): void {
+    const { node } = this
+    if (!node) return done(this.#options.whyNoNode())
+    const { raft } = node
+    const { term } = raft
+    const whyLate = () => (raft.term === term ? null : whyNotLeader(raft.leaderId))
+    node.barrier(readerOf((failure) => done(failure ?? whyLate())))
   }
 
   openBackup(): Promise<Backup> {

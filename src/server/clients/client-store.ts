@@ -111,6 +111,8 @@ export interface ClientStore {
    * @returns lines that say whether it is done, can't be, or goes on; the last one `end`.
    */
   changeShardCount(wanted: string): string
+  /** Calls back once it is certain that no later leader has been elected; or with the reason why it is not. */
+  confirmTerm(done: (failure: string | null) => void): void
   /** @throws Error with the reason, in one line. */
   openBackup(): Promise<Backup>
 }

@@ -37,7 +37,7 @@ import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { readerOf } from '../requests/reads.ts'
 import { ClientState, waiterOf } from '../requests/writes.ts'
 import { Access } from './access.ts'
-import { answerAtOnce } from './answers.ts'
+import { answerAbout } from './answers.ts'
 import { BackupReply } from './backup.ts'
 import type { ClientStore } from './client-store.ts'
 import { END_REPLY, isShort, PART_BYTES, PART_KEYS, Values } from './get-reply.ts'
@@ -494,8 +494,21 @@ export class Connection implements StreamHandler {
       case 'quit':
         this.#isEnded = true
         return this.#scheduleFlush()
-      default:
-        return this.#answer(answerAtOnce(request, this.#store))
+      default: {
+        const reply = answerAbout(request, this.#store)
+        return typeof reply === 'string' ? this.#answer(reply) : reply(this.#answerLater())
+      }
+    }
+  }
+
+  /** Keeps the place of a reply. @returns what is to be called with it. */
+  #answerLater(): (reply: Reply) => void {
+    const slot = new Slot(0)
+    this.#push(slot)
+    return (reply) => {
+      if (this.#isClosed) return
+      this.#setReply(slot, reply)
+      this.#scheduleFlush()
     }
   }
 

@@ -177,6 +177,10 @@ export class ReplicaStore implements ClientStore {
     return `waiting ${server}\r\nend\r\n`
   }
 
+  confirmTerm(done: (failure: string | null) => void): void {
+    this.barriers.push(done)
+  }
+
   changeItemSizeMax(bytes: number): string {
     return `item size ${bytes}\r\nend\r\n`
   }

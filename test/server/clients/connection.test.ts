@@ -619,6 +619,18 @@ describe("what is the server's", () => {
     ])
   })
 
+  test.each([
+    [null, 'removed a\r\nend\r\nOK\r\n'],
+    ['no leader', 'waiting no leader\r\nend\r\nOK\r\n'],
+  ])('a change is said to be made only by a confirmed leader: %s', (failure, replies) => {
+    const client = new Client()
+    client.store.remove = (server) => `removed ${server}\r\nend\r\n`
+    client.receive('remove-server a\r\nverbosity 1\r\n')
+    expect(client.replies()).toBe('')
+    client.store.confirm(failure)
+    expect(client.settle()).toBe(replies)
+  })
+
   test('stats wait for what came before them', () => {
     const client = clientWith(K)
     client.receive('set k 0 0 1\r\nx\r\nstats items x\r\n')
