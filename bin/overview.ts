@@ -193,7 +193,7 @@ function gatesOf({ told, balancers }: Observation): NamedGate[] {
 }
 
 function stateOf({ shard, observation, ranges }: Part): State {
-  const newest = newestLog(observation)
+  const newest = newestLog(observation) ?? leaderOfAsked(observation)
   const status = newest ? asServersTell(observation, newest) : observation.status
   const leaderStatus = leading(observation.told, status.leader)
   const lastIndex = leaderIndex(status, leaderStatus)
@@ -312,13 +312,18 @@ function newestLog({ status, told }: Observation): ClusterStatus | null {
   return newest?.own ?? null
 }
 
+/** A server that was asked may lack the newest configuration, for example while its disk is full. */
+function leaderOfAsked({ status, balancers, told }: Observation): ClusterStatus | null {
+  return balancers.length === 0 ? leading(told, status.leader) : null
+}
+
 function selfOf(own: ClusterStatus | undefined, id: string): MemberStatus | undefined {
   return own?.members.find((member) => member.id === id)
 }
 
 /**
- * Corrects the load balancer's status by a server's. Without a leader, load balancers may not know
- * who has a vote, and one of them alone may not hear a leader that exists.
+ * Corrects the status by that of a server that knows better. Without a leader, load balancers may
+ * not know who has a vote, and one of them alone may not hear a leader that exists.
  */
 function asServersTell({ status, told }: Observation, newest: ClusterStatus): ClusterStatus {
   const members = status.members.map((member) => {

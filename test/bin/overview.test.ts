@@ -59,6 +59,15 @@ test('what a server that was asked does not know of the others its leader tells'
   expect(overview.problems.map(({ kind }) => kind)).toEqual(['silent'])
 })
 
+test('who has a vote the leader tells: a server that was asked may lack the newest entries', () => {
+  const stale = status({ members: [1, 2, 3, 4, 5].map((at) => member(at)) })
+  const members = [member(1), member(2), member(3, { voter: false }), member(6)]
+  const told = toldBy(1, status({ members }))
+  const { members: all } = overviewOf(observation({ status: stale, balancers: [], told }))
+  const voters = all.filter(({ voter }) => voter).map(({ id }) => Number(id))
+  expect(voters).toEqual([1, 2, 6])
+})
+
 test('a server alone, as after a restore, takes no write: that is a problem, with what to do', () => {
   const given = observation({ status: status({ members: [member(1)] }) })
   expect(overviewOf(given).problems).toEqual([
