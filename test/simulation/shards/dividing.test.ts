@@ -49,7 +49,11 @@ test('all servers end while keys move, and those of the shard that takes them ar
 })
 
 /** All servers of the first shard are lost, but for one. */
-async function recoverFirst(cluster: SmallCluster, survivor: ServerProcess): Promise<void> {
+async function recoverFirst(
+  cluster: SmallCluster,
+  survivor: ServerProcess,
+  waitMs = 90_000,
+): Promise<void> {
   const others = cluster.servers.filter((server) => server !== survivor && server.shard === 0)
   for (const server of others) server.swapDisk(5_000)
   const recovering = recover(survivor.host.boot(), NOBODY, DATA, true)
@@ -57,7 +61,7 @@ async function recoverFirst(cluster: SmallCluster, survivor: ServerProcess): Pro
   await recovering
   survivor.host.kill()
   survivor.startAfter(0)
-  await cluster.pass(90_000)
+  await cluster.pass(waitMs)
 }
 
 test('the first shard is recovered while the second one is down', async () => {
@@ -255,4 +259,25 @@ test('the first shard numbers no flush_all before it knows which numbers the oth
   expect(talk.replies).toMatch(/^SERVER_ERROR not stored: shard 0 was recovered/)
   await cluster.pass(15_000)
   expect(await cluster.ask('flush_all\r\n', survivor)).toBe('OK\r\n')
+})
+
+test('only a shard that has ended has logged its end, and the first one is recovered', async () => {
+  const cluster = await clusterOf(3, 9)
+  const { world, servers } = cluster
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  const ending = leaderOf(cluster, 2) as ServerProcess
+  const untilLogged = (server: ServerProcess) =>
+    world.runUntil(world.nowMs + 30_000, () => {
+      return server.node?.raft.config.shard?.moves?.plan?.ended.length === 1
+    })
+  survivor.server?.gateway.divide(2)
+  await untilLogged(survivor)
+  const { host } = survivor
+  const olderDisk = host.disk.copied(host.diskOptions, false) // the entry is not written yet
+  for (const server of servers) if (server.shard === 1) server.kill(1_500)
+  await untilLogged(ending)
+  survivor.kill(1e8)
+  host.disk = olderDisk
+  await recoverFirst(cluster, survivor, 10_000)
+  expect(await divide(cluster, 2, 20)).toBe('done')
 })
