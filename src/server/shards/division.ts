@@ -79,6 +79,12 @@ export function divide(
   if (count !== shard.count && !situation.hasBalancer) {
     return { isDone: false, why: WHY_NO_BALANCER }
   }
+  // The first plan names the groups that came with the cluster, and load balancers take those for founded.
+  const unheard = plan ? -1 : shards.findIndex((known, index) => index > 0 && !known?.state)
+  if (unheard !== -1) {
+    const why = `shard ${unheard} has not been heard of: see whether its servers and the first load balancer run`
+    return { isDone: false, why }
+  }
   const next = planned(shard, firsts, group, node.machine.flushes.done)
   const isProposed = node.changeConfig({ ...raft.config, shard: next })
   return {

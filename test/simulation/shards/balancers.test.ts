@@ -40,3 +40,17 @@ lasting.each(['before', 'after'])(
     expect(await divide(cluster, 2)).toBe('done')
   },
 )
+
+test('fewer shards are asked for while the last one of a new cluster is not founded yet', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 3, 6, { balancerCount: 2 })
+  const { cuts } = cluster.network
+  // The servers of shard 2 register, and hear no answer.
+  for (const name of ['s3', 's6']) cuts.add(`lb>${name}`)
+  await cluster.pass(6_000)
+  expect(cluster.shards.map(({ length }) => length)).toEqual([2, 2, 0])
+  cluster.balancer.kill(10_000)
+  cuts.clear()
+  const why = await divide(cluster, 2, 8)
+  expect(await divide(cluster, 2, 30)).toBe('done')
+  expect(why).toContain('shard 2 has not been heard of')
+})
