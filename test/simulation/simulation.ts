@@ -458,6 +458,8 @@ class Simulation {
   #isLevel(live: readonly ServerProcess[]): boolean {
     const leader = live.find(({ node }) => node?.raft.role === 'leader')?.node
     if (!leader || live.some(({ node }) => !node)) return false
+    // A group that has ended without a leader keeps its last piece until it hears that it was taken.
+    if (leader.machine.config.shard?.moves?.gift) return false
     const { commitIndex, lastIndex } = leader.raft.log
     const isLevel = live.every(({ node }) => node?.machine.appliedIndex === commitIndex)
     return isLevel && commitIndex === lastIndex
