@@ -354,8 +354,10 @@ class Simulation {
     const { copy, id } = original
     this.#copiedIds.add(id)
     if (!copy?.node) return
-    this.#world.trace('!', () => `${copy.host.name} is the server from now on`)
     original.copy = null
+    // The original has joined a shard as another server, which that shard may need.
+    if (id !== copy.id && original.group !== null) return copy.retire()
+    this.#world.trace('!', () => `${copy.host.name} is the server from now on`)
     copy.isDamaged = true
     this.#servers[this.#servers.indexOf(original)] = copy
     // With another disk since then, it is another server, which nobody has seen yet.
