@@ -42,11 +42,14 @@ describe('ranges', () => {
     ['counted', 3],
     ['counted', 5],
     ['counted', 7],
-  ] as const)('100,000 %s keys are within 3 %% of equal shares of %i shards', (kind, count) => {
-    const shares = Array.from({ length: count }, () => 0)
-    for (const key of KEYS[kind]) (shares[shardOfKey(key, count)] as number)++
-    for (const share of shares) expect(Math.abs((share * count) / 100_000 - 1)).toBeLessThan(0.03)
-  })
+  ] as const)(
+    '100,000 %s keys are within 3 percent of equal shares of %i shards',
+    (kind, count) => {
+      const shares = Array.from({ length: count }, () => 0)
+      for (const key of KEYS[kind]) (shares[shardOfKey(key, count)] as number)++
+      for (const share of shares) expect(Math.abs((share * count) / 100_000 - 1)).toBeLessThan(0.03)
+    },
+  )
 })
 
 describe('ids of groups', () => {
