@@ -20,7 +20,7 @@ const IS_MADE = /^(done|removed) /
 
 /**
  * A leader may have been deposed without knowing, and the next one may have changed the cluster again.
- * So that a change is made is said only once the leader is confirmed.
+ * So it reports a change as made only after a majority has confirmed its term.
  * @returns the reply, or a function that hands it over later.
  */
 export function answerAbout(

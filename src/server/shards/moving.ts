@@ -59,7 +59,7 @@ export interface MovingSituation {
   readonly others: readonly (KnownShard | null)[]
   /** Groups that are heard of, and have no place among these. */
   readonly surplus?: readonly KnownShard[]
-  /** What a group said last that has ended. It may be the only one to have logged that plan. */
+  /** The last state of a group that has ended. It may be the only one to have logged the plan that ends it. */
   readonly ended?: ShardState | null
   readonly itemCount: number
   readonly itemBytes: number
