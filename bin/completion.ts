@@ -4,7 +4,7 @@
  * They are read from its commander program, so they always match what it accepts.
  * completion-scripts.ts makes scripts out of them.
  */
-import { type Argument, Command, type Option } from 'commander'
+import type { Argument, Command, Option } from 'commander'
 
 /** What a value can be: one of these words, a file, or something that can't be completed. */
 export type Value = readonly string[] | 'file' | 'anything'
@@ -85,27 +85,4 @@ function valueOfArgument(argument: Argument, commands: readonly string[]): Value
 
 function valueNamed(name: string): Value {
   return /^(file|path|dir|image)$/i.test(name.replace('...', '')) ? 'file' : 'anything'
-}
-
-/**
- * Loads an entry point without running its command, and returns its commander program. For that,
- * the methods that parse the command line are replaced while it loads.
- * @param load Imports the entry point, which must not have been imported in this process before.
- */
-export async function programOf(load: () => Promise<unknown>): Promise<Command> {
-  const { parse, parseAsync } = Command.prototype
-  const found: Command[] = []
-  const take = function (this: Command) {
-    found.push(this)
-    return this
-  }
-  Object.assign(Command.prototype, { parse: take, parseAsync: take })
-  try {
-    await load()
-  } finally {
-    Object.assign(Command.prototype, { parse, parseAsync })
-  }
-  const [program] = found
-  if (!program) throw new Error('this entry point parses no command line')
-  return program
 }

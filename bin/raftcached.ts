@@ -4,7 +4,8 @@
  * `client`.
  */
 import type { Command } from 'commander'
-import { programOf } from './completion.ts'
+import { ignoreUnwritten } from './output.ts'
+import { storeProgram } from './store/program.ts'
 
 /** The help of both programs, for one screen of 80 by 24 characters. */
 const OVERVIEW = `\
@@ -52,11 +53,12 @@ function renameTo(name: string, program: Command): void {
 const typed = process.argv.slice(2)
 const clientAt = typed[0] === 'help' ? 1 : 0
 if (typed[clientAt] === 'client') {
-  const program = await programOf(() => import('./client.ts'))
+  const program = (await import('./client/program.ts')).clientProgram()
   renameTo('raftcached client', program)
   await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
 } else {
-  const program = await programOf(() => import('./store.ts'))
+  ignoreUnwritten()
+  const program = await storeProgram(typed[0])
   renameTo('raftcached', program)
   program.helpInformation = () => OVERVIEW
   await program.parseAsync()

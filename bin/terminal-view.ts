@@ -5,12 +5,15 @@
  * The files are beside the members' data. Each event is one line with its time.
  */
 import type { ChildProcess } from 'node:child_process'
-import { createInterface } from 'node:readline'
+import split2 from 'split2'
 import type { Clock } from '../src/io/io.ts'
 import { printableMessage } from '../src/server/inspect/printable.ts'
 import { ClusterNews } from './cluster-news.ts'
 import { LogFile } from './log-file.ts'
 import { createReadable } from './readable-log.ts'
+
+/** A longer log line is dropped, so that a member cannot exhaust this process's memory. */
+const LINE_LIMIT = { maxLength: 1024 * 1024, skipOverflow: true }
 
 const readable = createReadable({
   colorize: false,
@@ -50,8 +53,8 @@ export class TerminalView {
     if (!child.pid || !child.stderr) return child
     const log = this.#logs.get(name) ?? new LogFile(`${this.#directory}/${name}.log`)
     this.#logs.set(name, log)
-    const lines = createInterface({ input: child.stderr })
-    lines.on('line', (line) => {
+    const lines = child.stderr.pipe(split2(LINE_LIMIT))
+    lines.on('data', (line: string) => {
       log.write(readable(line))
       this.news.hear(name, line)
     })

@@ -1,5 +1,6 @@
-/** Both commands as their modules define them, which can be had only once in a process. */
-import { programOf } from '../../bin/completion.ts'
+/** Both commands, as their modules define them. */
+import { clientProgram } from '../../bin/client/program.ts'
+import { storeProgram } from '../../bin/store/program.ts'
 
-export const store = await programOf(() => import('../../bin/store.ts'))
-export const client = await programOf(() => import('../../bin/client.ts'))
+export const store = await storeProgram()
+export const client = clientProgram()

@@ -61,6 +61,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'commander',
     'pino',
     'pino-pretty',
+    'split2',
   ],
   'bin/client': [
     'bin',
@@ -75,11 +76,13 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:stream',
     'node:string_decoder',
     'node:zlib',
+    'commander',
+    'split2',
   ],
 }
 
 /** Only an entry point may choose the real implementation of `Io`. */
-const MAY_IMPORT_REAL_IO = ['bin/client.ts', 'bin/store.ts', 'src/client/client.ts']
+const MAY_IMPORT_REAL_IO = ['bin/lib/io.ts', 'src/client/client.ts']
 
 /** Globals that reach clocks, dice and timers past `Io`; `io.process` is not one. */
 const FORBIDDEN_GLOBALS =

@@ -1,0 +1,4 @@
+/** The real clock, disk and network, for all commands. */
+import { createNodeIo } from '../../src/io/node-js.ts'
+
+export const io = createNodeIo()

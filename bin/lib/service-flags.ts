@@ -1,0 +1,64 @@
+import { type Command, Option } from 'commander'
+import { CONNECTIONS_MAX } from '../../src/server/server.ts'
+import type { GuardFlags } from '../guards.ts'
+import {
+  parseClientMemory,
+  parseCount,
+  parseHttpPort,
+  parseMode,
+  parseNames,
+  parseSeconds,
+  parseSocketPath,
+} from '../run.ts'
+
+/** The mode of a Unix socket, unless another one is given: as of memcached. */
+const SOCKET_MODE = 0o700
+
+/** Adds the flags that say who may connect to a server, and what clients may do. */
+export function addClientsFlags(command: Command, socketHelp: string): Command {
+  return command
+    .option(
+      '--max-connections <count>',
+      'of clients to a server, at the same time',
+      parseCount,
+      CONNECTIONS_MAX,
+    )
+    .option(
+      '--client-memory <size>',
+      'for requests and replies under way: past it the greediest wait (default: 256m)',
+      parseClientMemory,
+    )
+    .option(
+      '--idle-timeout <seconds>',
+      'close a connection over which nothing was asked for so long; 0 for never',
+      parseSeconds,
+      0,
+    )
+    .option('--socket <path>', socketHelp, parseSocketPath)
+    .addOption(
+      new Option('--socket-mode <mode>', 'of the Unix socket, in octal: who may write may connect')
+        .argParser(parseMode)
+        .default(SOCKET_MODE, SOCKET_MODE.toString(8)),
+    )
+    .option('--auth-file <path>', 'clients have to log in: lines user:password, or store passwd')
+    .option('--enable-shutdown', "a client's shutdown command stops the server it is sent to")
+    .option('--verbose', 'servers log more, such as why they give or refuse a vote')
+}
+
+export interface BalancerFlags extends GuardFlags {
+  readonly cip: string
+  readonly cport: number
+  readonly sip: string
+  readonly sport: number
+  readonly data?: string
+}
+
+export function addHttpFlags(command: Command, usual: string): Command {
+  return command
+    .option('--hport <port>', `port for HTTP; 0 for none (default: ${usual})`, parseHttpPort)
+    .option(
+      '--http-host <list>',
+      'names by which it is reached over HTTP, besides those that the cluster knows',
+      parseNames,
+    )
+}

@@ -1,0 +1,132 @@
+import type { Logger } from '../../src/io/logger.ts'
+import { machineMemoryBytes, openFilesMax } from '../../src/io/node-js.ts'
+import { explainData } from '../data-errors.ts'
+import type { HttpFlags } from '../http.ts'
+import { LossyOutput } from '../lossy-output.ts'
+import { explain, isEveryAddress, runCommand } from '../run.ts'
+import { exit, onStopSignal } from '../signals.ts'
+import { STARTED } from '../supervisor.ts'
+
+/**
+ * For commands that run for long: they report errors without waiting for a reader of standard
+ * error.
+ */
+const complain = (text: string) => new LossyOutput(2).write(text)
+export const runService = (name: string, run: () => Promise<void>) =>
+  runCommand(name, run, complain)
+
+/**
+ * How many files and sockets a server or a load balancer may have open besides its clients'
+ * connections: logs, peers, backups.
+ */
+const OWN_FILES_MAX = 250
+/** Where there are few for connections, this part of them is for HTTP. */
+const HTTP_PART = 1 / 8
+
+/**
+ * Half of the memory, shared by the servers. The other half is for the log's newest entries,
+ * connections and the system.
+ */
+export function defaultMemoryLimit(serverCount: number): number {
+  return Math.floor(machineMemoryBytes() / 2 / serverCount)
+}
+
+/**
+ * How many connections a process accepts, and how many at its port for HTTP. It takes fewer than
+ * wanted if the system allows too few open files: a process that can't open its own files would end,
+ * while one that refuses connections goes on.
+ */
+export async function connectionsFor(
+  log: Logger,
+  { maxConnections: wanted, hport }: HttpFlags & { readonly maxConnections: number },
+): Promise<{ readonly connectionsMax: number; readonly httpConnectionsMax: number }> {
+  const openMax = await openFilesMax()
+  if (openMax === null) return { connectionsMax: wanted, httpConnectionsMax: wanted }
+  const left = Math.max(2, openMax - OWN_FILES_MAX)
+  const httpMin = hport === 0 ? 0 : Math.max(1, Math.floor(left * HTTP_PART))
+  const httpConnectionsMax = Math.min(wanted, Math.max(left - wanted, httpMin))
+  const connectionsMax = Math.min(wanted, left - httpMin)
+  if (connectionsMax < wanted) {
+    const needed = OWN_FILES_MAX + Math.ceil(hport === 0 ? wanted : wanted / (1 - HTTP_PART))
+    log.warn(
+      {},
+      `--max-connections ${wanted} needs ${needed} open files, and this process may have ${openMax}: takes ${connectionsMax} connections; raise its limit (ulimit -n, LimitNOFILE=), or lower --max-connections`,
+    )
+  }
+  return { connectionsMax, httpConnectionsMax }
+}
+
+/**
+ * The address that others are told. One that means "all addresses of this machine" would not help
+ * them.
+ */
+export function advertised(flag: 'cip' | 'sip', bound: string, said: string | undefined): string {
+  if (said !== undefined) return said
+  if (!isEveryAddress(bound)) return bound
+  throw new Error(`--${flag} ${bound} can't be told to others: add --advertise-${flag} <host>`)
+}
+
+/**
+ * Creates a logger. The module is loaded only when it is needed, so that short commands start
+ * faster.
+ */
+export async function createLogger(name: string, isVerbose?: boolean): Promise<Logger> {
+  return (await import('../logger.ts')).createLogger(name, isVerbose)
+}
+
+/** Explains errors of a data directory, and throws them. */
+export function throwOf(directory: string): (error: unknown) => never {
+  return (error) => {
+    throw explainData(directory, error)
+  }
+}
+
+export function failWith(log: Logger, directory: string): (error: Error) => never {
+  return (error) => {
+    log.error({ directory }, `stopping: ${explain(explainData(directory, error))}`)
+    process.exit(1)
+  }
+}
+
+interface Stoppable {
+  stop(): Promise<void>
+}
+
+/**
+ * Starts a service, and stops it in order at a signal, or when its parent process (`store up`) is
+ * gone. A signal during the start ends the process at once: every start is safe after a crash.
+ */
+export async function runUntilStopped<T extends Stoppable>(
+  directory: string,
+  start: () => Promise<T>,
+): Promise<T> {
+  let running: T | null = null
+  let isStopping = false
+  const end = async () => {
+    if (isStopping) return
+    isStopping = true
+    try {
+      await running?.stop()
+      exit(0)
+    } catch (error) {
+      complain(`${explain(explainData(directory, error))}\n`)
+      process.exit(1)
+    }
+  }
+  onStopSignal(end)
+  if (process.send) {
+    process.on('disconnect', end)
+    if (!process.connected) process.exit(0)
+  }
+  try {
+    running = await start()
+    // If sending fails the parent process is gone; then `disconnect` stops the service.
+    if (process.connected) process.send?.(STARTED, undefined, undefined, () => {})
+    return running
+  } catch (error) {
+    isStopping = true
+    // otherwise the channel would keep this process alive
+    if (process.connected) process.disconnect()
+    throw explainData(directory, error)
+  }
+}

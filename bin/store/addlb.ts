@@ -1,0 +1,85 @@
+/** `store addlb`: its flags, help and action. */
+import { resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import { EventLog } from '../../src/http/events.ts'
+import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
+import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
+import { addGuardFlags, watchKeys, watchTls } from '../guards.ts'
+import { type HttpFlags, withBalancerHttp } from '../http.ts'
+import { io } from '../lib/io.ts'
+
+import {
+  connectionsFor,
+  createLogger,
+  failWith,
+  runService,
+  runUntilStopped,
+} from '../lib/service.ts'
+import { addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
+import { parseCount, parsePort, parseShards } from '../run.ts'
+
+interface NewClusterFlags {
+  readonly shards?: number
+  readonly singleCopy?: boolean
+}
+
+export function register(program: Command): void {
+  addHttpFlags(addGuardFlags(program.command('addlb')), '8000')
+    .description('start a load balancer, in the foreground')
+    .option('--cip <host>', 'address for clients (TCP)', '127.0.0.1')
+    .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
+    .option('--sip <host>', 'address for servers (UDP)', '127.0.0.1')
+    .option('--sport <port>', 'port for servers (UDP)', parsePort, 5001)
+    .option('--data <dir>', 'directory for its data (default: ./data/lb-<cport>)')
+    .option('--shards <count>', 'how many shards a new cluster gets (default: 1)', parseShards)
+    .option('--single-copy', 'a new cluster has each key on one server only: no failover')
+    .addOption(
+      new Option('--discover <policy>', 'which servers get-servers names')
+        .choices(DISCOVER_POLICIES)
+        .default('leader'),
+    )
+    .option(
+      '--max-connections <count>',
+      'of clients, at the same time',
+      parseCount,
+      BALANCER_CONNECTIONS_MAX,
+    )
+    .addHelpText('after', '\nExample:\n  store addlb --cip 0.0.0.0 --sip 0.0.0.0')
+    .action(
+      (
+        flags: BalancerFlags &
+          HttpFlags &
+          NewClusterFlags & { discover: DiscoverPolicy; maxConnections: number },
+      ) =>
+        runService('store addlb', async () => {
+          const { cip, cport, sip, sport } = flags
+          const directory = resolve(flags.data ?? `./data/lb-${cport}`)
+          const logger = new EventLog(await createLogger(`lb-${cport}`), io.clock)
+          const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+          const client = { host: cip, port: cport }
+          const keys = await watchKeys(io, logger, flags)
+          const secured = await watchTls(io, logger, flags)
+          const start = () =>
+            Balancer.start({
+              keys,
+              tls: secured.tls,
+              io,
+              logger,
+              client,
+              server: { host: sip, port: sport },
+              directory,
+              discover: flags.discover,
+              ...(flags.shards === undefined ? {} : { shards: flags.shards }),
+              isSingle: flags.singleCopy ?? false,
+              connectionsMax,
+              onFailure: failWith(logger, directory),
+            })
+          const parts = { ...secured, logger, events: logger, client, flags, httpConnectionsMax }
+          await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
+          logger.info(
+            { directory },
+            `load balancer for clients at ${cip}:${cport}, for servers at ${sip}:${sport}`,
+          )
+        }),
+    )
+}

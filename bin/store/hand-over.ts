@@ -1,0 +1,18 @@
+import type { Command } from 'commander'
+import { addClusterFlags, type ClusterFlags, clusterOf } from '../cluster.ts'
+import { handOver } from '../hand-over.ts'
+import { io } from '../lib/io.ts'
+import { parseCount, runCommand } from '../run.ts'
+
+export function register(program: Command): void {
+  addClusterFlags(program.command('hand-over'))
+    .argument('[id]', 'the server that leads now; needed where there are several shards')
+    .description('let another voter lead; the server that led stays, and follows')
+    .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
+    .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
+    .action((id: string | undefined, flags: ClusterFlags & { timeout: number }) =>
+      runCommand('store hand-over', async () => {
+        process.stdout.write(`${await handOver(await clusterOf(io, flags), id, flags.timeout)}\n`)
+      }),
+    )
+}

@@ -1,0 +1,83 @@
+/** `store node`: its flags, help and action. */
+import { resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import { EventLog } from '../../src/http/events.ts'
+import type { Address } from '../../src/io/io.ts'
+import { CONNECTIONS_MAX } from '../../src/server/server.ts'
+import { addKeyFlags, type KeyFlags, watchKeys } from '../guards.ts'
+import { io } from '../lib/io.ts'
+import {
+  connectionsFor,
+  createLogger,
+  defaultMemoryLimit,
+  failWith,
+  runService,
+  runUntilStopped,
+} from '../lib/service.ts'
+import { StoreNode } from '../node.ts'
+import { planOf } from '../node-places.ts'
+import { addressText } from '../overview.ts'
+import { parseAddress, parseShards, parseView } from '../run.ts'
+
+interface NodeFlags extends KeyFlags {
+  readonly socketAddress: Address
+  readonly view: readonly Address[]
+  readonly shardCount?: number
+  readonly data?: string
+}
+
+export function register(program: Command): void {
+  addKeyFlags(program.command('node'))
+    .description('run a node of a sharded store with JSON over HTTP, in the foreground')
+    .addOption(
+      new Option('--socket-address <host:port>', 'where this node answers HTTP')
+        .env('SOCKET_ADDRESS')
+        .argParser(parseAddress)
+        .makeOptionMandatory(),
+    )
+    .addOption(
+      new Option('--view <list>', 'the same address of every node, this one included')
+        .env('VIEW')
+        .argParser(parseView)
+        .makeOptionMandatory(),
+    )
+    .addOption(
+      new Option(
+        '--shard-count <count>',
+        'into how many shards a new cluster is divided; not for a node that is added to one',
+      )
+        .env('SHARD_COUNT')
+        .argParser(parseShards),
+    )
+    .option('--data <dir>', 'directory for its data (default: ./data/node-<host>-<port>)')
+    .addHelpText(
+      'after',
+      `
+Nothing else has to run: the first three nodes of the view have a load balancer each. The other
+ports of a node follow from the one that is typed: with 8080, memcached clients connect to 7080,
+nodes talk over 6080, and the load balancer has 5080 and 4080.
+
+Examples:
+  store node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1
+  SOCKET_ADDRESS=10.10.0.2:8080 VIEW=10.10.0.2:8080,10.10.0.3:8080 SHARD_COUNT=1 store node`,
+    )
+    .action((flags: NodeFlags) =>
+      runService('store node', async () => {
+        const plan = planOf(flags.socketAddress, flags.view, flags.shardCount)
+        const address = addressText(flags.socketAddress)
+        const name = `node-${address.replace(/[^\w.-]+/g, '-')}`
+        const directory = resolve(flags.data ?? `./data/${name}`)
+        const logger = new EventLog(await createLogger(name), io.clock)
+        const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
+        const keys = await watchKeys(io, logger, flags)
+        await runUntilStopped(directory, () =>
+          StoreNode.start({
+            ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },
+            memoryLimitBytes: defaultMemoryLimit(1),
+            onFailure: failWith(logger, directory),
+          }),
+        )
+        logger.info({ directory }, `node for HTTP at ${address}`)
+      }),
+    )
+}

@@ -1,0 +1,39 @@
+/** Builds the `store` program. Subcommands are loaded on demand, so that each starts quickly. */
+import type { Command } from 'commander'
+import { createProgram } from '../environment.ts'
+
+/** In the order of `store --help`. */
+const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
+  ['up', () => import('./up.ts')],
+  ['addlb', () => import('./addlb.ts')],
+  ['addsrv', () => import('./addsrv.ts')],
+  ['node', () => import('./node.ts')],
+  ['status', () => import('./status.ts')],
+  ['shards', () => import('./shards.ts')],
+  ['remove', () => import('./remove.ts')],
+  ['hand-over', () => import('./hand-over.ts')],
+  ['config', () => import('./config.ts')],
+  ['keygen', () => import('./keygen.ts')],
+  ['passwd', () => import('./passwd.ts')],
+  ['moved', () => import('./moved.ts')],
+  ['recover', () => import('./recover.ts')],
+  ['backup', () => import('./backup.ts')],
+  ['restore', () => import('./restore.ts')],
+  ['log', () => import('./log.ts')],
+  ['keystore', () => import('./keystore.ts')],
+  ['verify', () => import('./verify.ts')],
+  ['completion', () => import('./completion.ts')],
+])
+
+/** @param word The first command-line argument. Without it, the program has every subcommand. */
+export async function storeProgram(word = ''): Promise<Command> {
+  const program = createProgram('store')
+    .description('A durable, replicated key-value store that any memcached client can use.')
+    .showHelpAfterError()
+  if (word === '--version' || word === '-V') return program
+  // `completion` describes all the other subcommands.
+  const only = word === 'completion' ? undefined : SUBCOMMANDS.get(word)
+  const loaders = only ? [only] : [...SUBCOMMANDS.values()]
+  for (const { register } of await Promise.all(loaders.map((load) => load()))) register(program)
+  return program
+}
