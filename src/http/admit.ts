@@ -49,7 +49,7 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
 }
 
 function credentialsIn(authorization: string): Credentials | null {
-  const [, encoded = ''] = /^basic ([A-Za-z0-9+/=]+)$/i.exec(authorization) ?? []
+  const [, encoded = ''] = /^basic +([A-Za-z0-9+/=]+)$/i.exec(authorization) ?? []
   const text = Buffer.from(encoded, 'base64').toString('latin1')
   const colon = text.indexOf(':')
   return colon === -1 ? null : { user: text.slice(0, colon), password: text.slice(colon + 1) }

@@ -67,7 +67,8 @@ export class Call {
     this.#common = of.common
     this.#budgets = of.budgets
     this.#isLast = of.isLast
-    this.#isAwaitingContinue = request.headers.expect !== undefined
+    // HTTP/1.0 has no interim replies (RFC 9110, 10.1.1).
+    this.#isAwaitingContinue = request.headers.expect !== undefined && request.httpVersion === '1.1'
   }
 
   /** The credentials as the library takes them, to ask other servers in that user's name. */

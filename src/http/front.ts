@@ -11,6 +11,7 @@
 
 import {
   type BrokenHow,
+  closingHead,
   type HttpListener,
   type HttpRequest,
   type HttpResponse,
@@ -24,6 +25,8 @@ import { admit, type Login } from './admit.ts'
 import { Budget } from './budget.ts'
 import { type Budgets, Call, type Headers, hostOf } from './call.ts'
 import { type Failure, statusOf } from './failures.ts'
+import { splitTarget } from './key-paths.ts'
+import { checkHead } from './request-head.ts'
 import { decodePath, findRoute, methodsFor, type Route } from './routes.ts'
 
 /** So many pipelined requests may wait on a connection; then it is not read from. */
@@ -182,6 +185,7 @@ export class HttpFront {
   #accept(exchange: Exchange): void {
     const { socket } = exchange.request
     const lane = this.#laneOf(socket)
+    if (!socket.writable) return
     if (!lane.isOpen) return this.#begin(exchange, lane)
     lane.waiting.push(exchange)
   }
@@ -219,7 +223,8 @@ export class HttpFront {
 
   /** Begins the next pipelined request, as the one before it is answered. */
   #goOn(lane: Lane, socket: HttpSocket): void {
-    if (socket.destroyed) return void lane.waiting.splice(0)
+    // Requests behind a reply that closes the connection must not take effect (RFC 9112, 9.6).
+    if (!socket.writable) return void lane.waiting.splice(0)
     const next = lane.waiting.shift()
     if (lane.brokenBy && !next?.request.complete) {
       return answerBroken(socket, lane.brokenBy)
@@ -238,10 +243,9 @@ export class HttpFront {
   }
 
   #handle({ request, response }: Exchange, lane: Lane): void {
+    const refusal = checkHead(request)
     const { url = '/', method = 'GET' } = request
-    const queryStart = url.indexOf('?')
-    const path = queryStart === -1 ? url : url.slice(0, queryStart)
-    const query = queryStart === -1 ? '' : url.slice(queryStart + 1)
+    const { path, query } = splitTarget(url)
     const found = findRoute(this.#options.routes, method, path)
     const parameter = found ? decodePath(found.parameter) : ''
     const origin = this.#originOf(request)
@@ -249,17 +253,19 @@ export class HttpFront {
     const make = () =>
       new Call(request, response, {
         ...{ client: lane.client, parameter: parameter ?? '', query, common },
-        isLast: () => this.#isStopping && lane.waiting.length === 0,
+        isLast: () => refusal?.isLast === true || (this.#isStopping && lane.waiting.length === 0),
         budgets: this.#budgets,
       })
     const fail = (failure: Failure, why: string, headers?: Headers) =>
       make().fail(failure, why, headers)
 
+    if (refusal) return fail(refusal.failure, refusal.why, refusal.headers)
     if (!this.#isKnownHost(request.headers.host)) {
       return fail('host', 'this server is not known by that name: --http-host allows it')
     }
     if (origin === false) return fail('forbidden', 'pages of other origins may not ask here')
     if (method === 'OPTIONS') {
+      if (url === '*') return make().reply(204)
       const methods = methodsFor(this.#options.routes, path).join(', ')
       if (methods === '') return fail('notFound', NO_PATH)
       return make().reply(204, ['Allow', methods, 'Access-Control-Allow-Methods', methods])
@@ -327,13 +333,8 @@ function answerBroken(socket: HttpSocket, how: BrokenHow, response?: HttpRespons
   const isLate = response?.headersSent && !response.closed
   if (socket.writable && !isLate) {
     const body = `${JSON.stringify({ error: how, message: BROKEN[how] })}\n`
-    const head = [
-      `HTTP/1.1 ${statusOf(how)} ${how}`,
-      'Content-Type: application/json; charset=utf-8',
-      `Content-Length: ${body.length}`,
-      'Connection: close',
-    ]
-    socket.write(`${head.join('\r\n')}\r\n\r\n${body}`)
+    const type = 'Content-Type: application/json; charset=utf-8'
+    socket.write(closingHead(statusOf(how), [type, `Content-Length: ${body.length}`]) + body)
   }
   socket.destroySoon()
 }

@@ -12,8 +12,9 @@ import type { ItemLists } from '../server/clients/dump-reply.ts'
 import { readerOf } from '../server/requests/reads.ts'
 import type { ListedItem, ListedPart } from '../server/shards/lists.ts'
 import type { Call } from './call.ts'
+import { KEYS_PATH, keyReference } from './key-paths.ts'
 import { KEY_LIST_PATH } from './keys.ts'
-import { decodePath, encodePath, type Route } from './routes.ts'
+import { decodePath, type Route } from './routes.ts'
 
 const LIMIT = { usual: 100, max: 1_000 } as const
 /** So many items are looked at in one step. */
@@ -62,13 +63,27 @@ function list(call: Call, options: KeyListOptions): void {
   }
   const isLocal = call.query.get('read') === 'local'
   const begin = () => {
-    const isText = /^text\/plain\b/.test(call.header('accept') ?? '')
+    const isText = prefersText(call.header('accept') ?? '')
     const untilMs = clock.monotonicMs() + PAGE_MS
     goOn(call, { prefix, limit, isText, isLocal, untilMs, lines: [] }, after, options)
   }
   if (isLocal) return begin()
   const done = (why: string | null) => (why === null ? begin() : call.fail('notRead', why))
   store.barrier(readerOf(done, call.client))
+}
+
+/** Whether `Accept` gives text a higher weight than JSON, or the same weight and the first place. */
+function prefersText(accept: string): boolean {
+  const ranges = accept.toLowerCase().replace(/[ \t]/g, '').split(',')
+  const weightOf = (...bySpecificity: string[]): number => {
+    const [range] = bySpecificity.flatMap((type) =>
+      ranges.filter((each) => each.split(';')[0] === type),
+    )
+    return range === undefined ? 0 : Number(/;q=([\d.]+)/.exec(range)?.[1] ?? 1)
+  }
+  const text = weightOf('text/plain', 'text/*', '*/*')
+  const json = weightOf('application/json', 'application/*', '*/*')
+  return text > json || (text > 0 && text === json && /^text\/plain\b/.test(ranges[0] ?? ''))
 }
 
 /** Looks at some more items, behind the key `after`. */
@@ -98,7 +113,7 @@ function takePart(
     if (!key.startsWith(own)) continue
     lastOwn = key
     if (!key.startsWith(prefix)) continue
-    lines.push(page.isText ? encodePath(key) : describe(key, item, lists))
+    lines.push(page.isText ? keyReference(key) : describe(key, item, lists))
     if (lines.length === limit) return answer(call, page, key)
   }
   if (part.last === null) return answer(call, page, null)
@@ -124,7 +139,7 @@ function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists):
   const { value, flags, casUnique, expiresAtMs } = item
   return JSON.stringify({
     key: textOf(key),
-    path: `/v1/keys/${encodePath(key)}`,
+    path: KEYS_PATH + keyReference(key),
     size: value.length,
     flags,
     etag: `"${casUnique}"`,

@@ -16,6 +16,14 @@ import { replyLine } from '../server/clients/outcome-lines.ts'
 import type { WriteOutcome } from '../server/peers/peer-messages.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import type { Call, Headers } from './call.ts'
+import {
+  type Condition,
+  commandCondition,
+  failedPrecondition,
+  type Preconditions,
+  parseTags,
+} from './conditions.ts'
+import { hasDotSegment, KEYS_PATH, keyReference, splitTarget } from './key-paths.ts'
 import type { Route } from './routes.ts'
 
 const FLAGS_HEADER = 'Raftcached-Flags'
@@ -23,12 +31,16 @@ const TTL_S_MAX = 10_000_000_000
 const BYTES: Headers = ['Content-Type', 'application/octet-stream']
 const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
 const LINE_END = Buffer.from('\r\n')
-const KEY_PATH = '/v1/keys/{key}'
+const KEY_PATH = `${KEYS_PATH}{key}`
 export const KEY_LIST_PATH = '/v1/keys'
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE'] as const
 const CHANGES = ['incr', 'decr', 'append', 'prepend']
 const WHICH_CHANGE = 'say one of ?incr=1, ?decr=1, ?append and ?prepend'
 const NO_KEY = 'there is no such key'
+const OTHER_VERSION = 'the key has another version'
+const KEY_EXISTS = 'the key exists'
+/** How often a write with preconditions is tried while other clients keep changing its key. */
+const ATTEMPTS_MAX = 10
 
 export interface KeysOptions {
   readonly store: ClientStore
@@ -64,14 +76,22 @@ export function redirects(origin: (asked: string) => string | null): Route[] {
   const handle = (call: Call) => {
     const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no server is known that answers HTTP')
-    call.reply(307, ['Location', `${call.scheme}://${to}${call.request.url}`])
+    call.reply(307, ['Location', `${call.scheme}://${to}${redirectTarget(call)}`])
   }
   const routes = METHODS.map((method) => ({ method, path: KEY_PATH, handle }))
   return [...routes, { method: 'GET', path: KEY_LIST_PATH, handle }]
 }
 
-/** What a request says of the version that it is about. */
-type Condition = { readonly kind: 'none' | 'exists' | 'absent' } | { readonly unique: string }
+/** Clients resolve dot segments in `Location`, even those that sent the path as it is. */
+function redirectTarget({ request: { url = '/' }, parameter: key }: Call): string {
+  if (!hasDotSegment(key)) return url
+  const path = KEYS_PATH + keyReference(key)
+  const { query } = splitTarget(url)
+  return query === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${query}`
+}
+
+/** Builds the command of a write, which takes effect only if the condition holds. */
+type CommandFor = (condition: Condition) => Buffer
 
 class Keys {
   readonly #store: ClientStore
@@ -109,64 +129,65 @@ class Keys {
     store.stats.read(call.parameter, item !== undefined)
     if (!item) return call.fail('notFound', NO_KEY)
     const tag = `"${item.casUnique}"`
-    const known = call.header('if-none-match')
-    if (known !== undefined && isAmong(tag, known)) return call.reply(304, ['ETag', tag])
-    const headers = [...BYTES, 'ETag', tag, FLAGS_HEADER, String(item.flags)]
+    const failed = failedPrecondition(preconditionsOf(call), tag)
+    if (failed === 'match') return call.fail('condition', OTHER_VERSION)
+    const headers = ['ETag', tag]
     if (item.expiresAtMs > 0) {
       const leftS = store.preview(item, NO_OPTIONS).reply?.ttlS ?? 0
       headers.push('Expires', httpDate(this.#unixMs() + 1000 * leftS))
     }
-    call.reply(200, headers, item.value)
+    if (failed === 'noneMatch') return call.reply(304, headers)
+    call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], item.value)
   }
 
   put(call: Call): void {
-    const condition = conditionOf(call)
-    if (condition === null) return
     const exptime = this.#exptimeOf(call)
     if (exptime === null) return
     const flags = canonicalFlags(call.header(FLAGS_HEADER.toLowerCase()) ?? '0')
     if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} is a number of 32 bits`)
-    const unique = 'unique' in condition ? condition.unique : '0'
     call.body(this.#store.itemSizeMax, (body) => {
       const [word, ...mark] = keyWord(call.parameter)
       const options = mark.map((option) => ` ${option}`).join('')
-      const verb = verbFor(condition)
-      const line = canonicalStore(verb, word, flags, exptime, body.length, unique, options)
-      this.#write(call, Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END]), condition)
+      this.#writeIf(call, (condition) => {
+        const unique = 'unique' in condition ? condition.unique : '0'
+        const verb = verbFor(condition)
+        const line = canonicalStore(verb, word, flags, exptime, body.length, unique, options)
+        return Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END])
+      })
     })
   }
 
   delete(call: Call): void {
-    const condition = conditionOf(call)
-    if (condition) this.#line(call, condition, 'delete')
+    this.#line(call, 'delete')
   }
 
   /** `?incr=`, `?decr=`, `?append` or `?prepend`. */
   change(call: Call): void {
-    const condition = conditionOf(call)
-    if (!condition) return
     if (call.query.size !== 1) return call.fail('invalid', WHICH_CHANGE)
     for (const verb of ['incr', 'decr'] as const) {
       const delta = call.query.get(verb)
       if (delta === null) continue
       const number = canonicalUint64(delta)
-      if (number !== null) return this.#line(call, condition, verb, number)
+      if (number !== null) return this.#line(call, verb, number)
       return call.fail('invalid', `${verb}= takes a whole number from 0 on, below 2^64`)
     }
     const verb = (['append', 'prepend'] as const).find((name) => call.query.has(name))
     if (!verb) return call.fail('invalid', WHICH_CHANGE)
     call.body(this.#store.itemSizeMax, (body) => {
       const [word, ...mark] = keyWord(call.parameter)
-      const options = [...comparing(condition), ...mark].map((option) => ` ${option}`).join('')
-      const line = canonicalStore(verb, word, '0', '0', body.length, '0', options)
-      this.#write(call, Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END]), condition)
+      this.#writeIf(call, (condition) => {
+        const options = [...comparing(condition), ...mark].map((option) => ` ${option}`).join('')
+        const line = canonicalStore(verb, word, '0', '0', body.length, '0', options)
+        return Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END])
+      })
     })
   }
 
-  #line(call: Call, condition: Condition, verb: string, ...operands: string[]): void {
+  #line(call: Call, verb: string, ...operands: string[]): void {
     const [word, ...mark] = keyWord(call.parameter)
-    const command = canonicalLine(verb, word, ...operands, ...comparing(condition), ...mark)
-    this.#write(call, command, condition)
+    this.#writeIf(call, (condition) =>
+      canonicalLine(verb, word, ...operands, ...comparing(condition), ...mark),
+    )
   }
 
   /** @returns null if what was asked for is no time; then that is answered. */
@@ -182,7 +203,37 @@ class Keys {
     return String(Math.ceil(this.#unixMs() / 1000) + seconds)
   }
 
-  #write(call: Call, command: Buffer, condition: Condition): void {
+  /**
+   * Writes if the request's preconditions hold. Where no command can check them, it reads the key,
+   * checks them here, and writes on condition that the key has not changed since.
+   */
+  #writeIf(call: Call, commandFor: CommandFor, attemptsLeft = ATTEMPTS_MAX): void {
+    const store = this.#store
+    const preconditions = preconditionsOf(call)
+    if (preconditions.noneMatch?.length === 0) {
+      return call.fail('invalid', 'If-None-Match takes *, or ETags with their quotes')
+    }
+    const canCreate = call.request.method === 'PUT'
+    const direct = commandCondition(preconditions, canCreate)
+    if (direct) return this.#write(call, commandFor(direct), direct)
+    if (attemptsLeft === 0) {
+      return call.fail('notStored', 'not stored: other clients keep changing the key; try again')
+    }
+    whenReadable(store, call.parameter, call.client, (why) => {
+      if (why !== null) return call.fail('notStored', `not stored: ${why}`)
+      const item = store.get(call.parameter)
+      const failed = failedPrecondition(preconditions, item ? `"${item.casUnique}"` : null)
+      if (failed === 'match') return call.fail('condition', item ? OTHER_VERSION : NO_KEY)
+      if (failed === 'noneMatch') return call.fail('condition', KEY_EXISTS)
+      if (!item && !canCreate) return call.fail('notFound', NO_KEY)
+      const unchanged: Condition = item ? { unique: String(item.casUnique) } : { kind: 'absent' }
+      const retry = () => this.#writeIf(call, commandFor, attemptsLeft - 1)
+      this.#write(call, commandFor(unchanged), unchanged, retry)
+    })
+  }
+
+  /** @param onConflict Called instead of answering if the condition does not hold. */
+  #write(call: Call, command: Buffer, condition: Condition, onConflict?: () => void): void {
     const { stats } = this.#store
     const kind = stats.kindOf(command)
     stats.requestCount++
@@ -191,7 +242,9 @@ class Keys {
       if (outcome.kind !== 'applied') return failWith(call, line)
       stats.wrote(kind, line)
       const unique = outcome.item?.casUnique ?? outcome.index
-      const answer = () => answerApplied(call, line, `"${unique}"`, condition)
+      const isConflict = line === 'EXISTS' || line === 'NOT_FOUND' || line === 'NOT_STORED'
+      const answer =
+        (isConflict && onConflict) || (() => answerApplied(call, line, `"${unique}"`, condition))
       const isJoin = call.request.method === 'POST'
       if (line === 'NOT_STORED' && isJoin) this.#answerNotJoined(call, answer)
       else answer()
@@ -222,13 +275,13 @@ function answerApplied(call: Call, line: string, tag: string, condition: Conditi
     case 'DELETED':
       return call.reply(204)
     case 'EXISTS':
-      return call.fail('condition', 'the key has another version')
+      return call.fail('condition', OTHER_VERSION)
     case 'NOT_FOUND':
       return isBare ? call.fail('notFound', NO_KEY) : call.fail('condition', NO_KEY)
     case 'NOT_STORED':
       if (isBare) return call.fail('notFound', NO_KEY)
       return 'kind' in condition && condition.kind === 'absent'
-        ? call.fail('condition', 'the key exists')
+        ? call.fail('condition', KEY_EXISTS)
         : call.fail('condition', NO_KEY)
   }
   if (/^\d+$/.test(line)) return call.reply(200, [...TEXT, 'ETag', tag], line)
@@ -256,26 +309,9 @@ function comparing(condition: Condition): string[] {
   return 'unique' in condition ? [`compare=${condition.unique}`] : []
 }
 
-/** @returns null if it can't be understood; then that is answered. */
-function conditionOf(call: Call): Condition | null {
-  const match = call.header('if-match')
-  const noneMatch = call.header('if-none-match')
-  if (noneMatch !== undefined) {
-    if (noneMatch.trim() === '*' && match === undefined && call.request.method === 'PUT') {
-      return { kind: 'absent' }
-    }
-    call.fail('invalid', 'If-None-Match takes only *, in a PUT, and no If-Match beside it')
-    return null
+function preconditionsOf(call: Call): Preconditions {
+  return {
+    match: parseTags(call.header('if-match')),
+    noneMatch: parseTags(call.header('if-none-match')),
   }
-  if (match === undefined) return { kind: 'none' }
-  if (match.trim() === '*') return { kind: 'exists' }
-  const unique = canonicalUint64(/^"(\d+)"$/.exec(match.trim())?.[1] ?? '')
-  if (unique !== null) return { unique }
-  call.fail('condition', 'If-Match takes one ETag that a reply had, or *')
-  return null
-}
-
-/** Whether a list of tags, as `If-None-Match` has it, names this one. */
-function isAmong(tag: string, list: string): boolean {
-  return list.split(',').some((each) => ['*', tag, `W/${tag}`].includes(each.trim()))
 }

@@ -65,6 +65,7 @@ export async function listenHttp(
     headersTimeout: HEADERS_MS,
     requestTimeout: 0, // a large body over a thin link may take long; one that stops does not
     noDelay: true,
+    requireHostHeader: false, // the handler checks it, and says what is wrong
   })
   server.timeout = STALLED_MS
   server.maxConnections = connectionsMax
@@ -196,9 +197,15 @@ export function isFreePort({ host, port }: Address): Promise<boolean> {
   }).catch(() => false) // a number that is no port
 }
 
-/** A time as HTTP's headers have it. */
+/** A time as HTTP's headers have it; their years have four digits. */
 export function httpDate(ms: number): string {
-  return new Date(ms).toUTCString()
+  return new Date(Math.min(ms, Date.UTC(9999, 11, 31, 23, 59, 59))).toUTCString()
+}
+
+/** The head of a reply that is written directly to a socket, which is then closed. */
+export function closingHead(status: number, fields: readonly string[]): string {
+  const first = [`HTTP/1.1 ${status} ${http.STATUS_CODES[status]}`, `Date: ${httpDate(Date.now())}`]
+  return `${[...first, ...fields, 'Connection: close'].join('\r\n')}\r\n\r\n`
 }
 
 /** Whether a host is an IPv4 or IPv6 address, and no name. */

@@ -25,11 +25,21 @@ export interface Saved {
   readonly now?: Item
 }
 
+/** Browsers resolve `.` and `..` in a path, so slashes are encoded and those keys go in the query. */
+export function keyPath(encodedKey: string): string {
+  const name = encodedKey.replaceAll('/', '%2F')
+  return KEYS_PATH + (/^\.\.?$/.test(name) ? `?key=${name}` : name)
+}
+
+function withParameter(path: string, parameter: string): string {
+  return `${path}${path.includes('?') ? '&' : '?'}${parameter}`
+}
+
 /** Without a leader it takes what the server has. */
 export async function read(asker: Asker, path: string): Promise<Reply & { isLocal: boolean }> {
   const reply = await asker.request(path)
   if (reply.status === 503) {
-    const local = await asker.request(`${path}${path.includes('?') ? '&' : '?'}read=local`)
+    const local = await asker.request(withParameter(path, 'read=local'))
     if (local.status === 200) return { ...local, isLocal: true }
   }
   return { ...reply, isLocal: false }
@@ -37,10 +47,8 @@ export async function read(asker: Asker, path: string): Promise<Reply & { isLoca
 
 /** @param listed The key's path in a list. @returns a text for people where it can't be read. */
 export async function readItem(asker: Asker, listed: string): Promise<Item | string> {
-  // Browsers take dots between slashes for steps to another folder.
-  const name = listed.slice(KEYS_PATH.length).replaceAll('/', '%2F')
-  if (/^\.\.?$/.test(name)) return 'A browser can’t ask for this key; the client command can.'
-  const path = KEYS_PATH + name
+  // Servers of earlier versions list paths with dot segments.
+  const path = keyPath(listed.slice(KEYS_PATH.length))
   return itemOf(path, await read(asker, path))
 }
 
@@ -74,10 +82,10 @@ export async function saveItem(
   if (before.etag !== etag) return compared(before, value)
   const { expiresAtMs } = before
   const { nowMs } = clock
-  const ttl =
-    expiresAtMs === null ? '' : `?ttl=${Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000))}`
+  const ttl = expiresAtMs === null ? null : Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000))
+  const target = ttl === null ? path : withParameter(path, `ttl=${ttl}`)
   const headers = { 'if-match': etag, 'raftcached-flags': flags }
-  const reply = await asker.request(path + ttl, { method: 'PUT', headers, body: value })
+  const reply = await asker.request(target, { method: 'PUT', headers, body: value })
   const outcome = outcomeOf(reply)
   if (outcome === 'done') {
     const now = { ...before, value, etag: reply.headers.get('etag') ?? '' }

@@ -1,6 +1,6 @@
 /** Finds keys by their beginning, a page at a time. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { expiryIn, type Item, KEYS_PATH, LOCAL_NOTE, read } from './items.ts'
+import { expiryIn, type Item, KEYS_PATH, keyPath, LOCAL_NOTE, read } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
@@ -22,7 +22,7 @@ interface Listed {
 }
 
 async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
-  const path = KEYS_PATH + encodeURIComponent(key)
+  const path = keyPath(encodeURIComponent(key))
   const { status, headers } = await sources.request(path, { method: 'HEAD' })
   const etag = headers.get('etag')
   if (status !== 200 || etag === null) return null

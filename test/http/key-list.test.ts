@@ -1,5 +1,5 @@
 /** Lists of keys over HTTP. */
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Served } from './served.ts'
 
 const COUNT = 500
@@ -86,3 +86,47 @@ test.each(['limit=0', 'limit=1001', 'limit=x', 'limit=1.5', 'prefix=%zz', 'perfi
     expect((await served.ask('GET', `/v1/keys?${query}`)).status).toBe(400)
   },
 )
+
+test.each([
+  ['text/plain, */*', 'text/plain'],
+  ['TEXT/*', 'text/plain'],
+  ['application/json;q=0.5, text/plain', 'text/plain'],
+  ['text/plain; q=0, */*', 'application/json'],
+  ['text/plain;q=0.5, application/json', 'application/json'],
+  ['application/json, text/plain, */*', 'application/json'],
+  ['text/html, */*;q=0.8', 'application/json'],
+])('Accept: %s gets %s', async (accept, type) => {
+  const { headers } = await served.ask('GET', '/v1/keys?limit=1', { headers: { accept } })
+  expect(headers['content-type']).toBe(`${type}; charset=utf-8`)
+})
+
+test('each listed path names its own key in a client that resolves dot segments', async () => {
+  const own = await Served.start()
+  onTestFinished(() => own.stop())
+  const keys = [
+    '.',
+    '..',
+    '...',
+    './a',
+    'a',
+    'a/',
+    'a/.',
+    'a/..',
+    'b/../a',
+    '../../livez',
+    '%2e',
+    '?key=a',
+  ]
+  for (const key of keys) own.store.apply(`set ${key} 0 0 ${key.length}\r\n${key}\r\n`)
+  const ask = async (path: string, init?: RequestInit) =>
+    (await fetch(`http://127.0.0.1:${own.port}${path}`, init)).text()
+  const listed: Listed = JSON.parse(await ask('/v1/keys'))
+  const lines = await ask('/v1/keys', { headers: { Accept: 'text/plain' } })
+  expect(listed.keys.map(({ path }) => `${path.slice('/v1/keys/'.length)}\n`).join('')).toBe(lines)
+  expect(listed.keys).toHaveLength(keys.length)
+  for (const { key, path } of listed.keys) {
+    expect(await ask(path)).toBe(key)
+    await ask(path, { method: 'DELETE' })
+    expect(own.store.get(key ?? '')).toBeUndefined()
+  }
+})

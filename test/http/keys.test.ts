@@ -196,14 +196,73 @@ describe('conditions', () => {
   })
 
   test.each([
-    ['DELETE', '', { 'If-None-Match': '*' }, 400],
-    ['POST', '?incr=1', { 'If-None-Match': '*' }, 400],
-    ['PUT', '', { 'If-None-Match': '"1"' }, 400],
-    ['PUT', '', { 'If-None-Match': '*', 'If-Match': '*' }, 400],
+    ['DELETE', '', { 'If-None-Match': '*' }, 404],
+    ['POST', '?incr=1', { 'If-None-Match': '*' }, 404],
+    ['PUT', '', { 'If-None-Match': '"1"' }, 204],
+    ['PUT', '', { 'If-None-Match': '1' }, 400],
+    ['PUT', '', { 'If-None-Match': '*', 'If-Match': '*' }, 412],
+    ['PUT', '', { 'If-Match': '"1", "2"' }, 412],
+    ['GET', '', { 'If-Match': '"1"' }, 404],
     ['PUT', '', { 'If-Match': 'W/"1"' }, 412],
     ['PUT', '', { 'If-Match': '"abc"' }, 412],
   ])('%s%s with %j', async (method, query, headers, status) => {
     expect((await ask(method, path + query, { headers })).status).toBe(status)
+  })
+
+  describe.each([
+    ['GET', '', 200],
+    ['PUT', '', 204],
+    ['DELETE', '', 204],
+    ['POST', '?incr=1', 200],
+    ['POST', '?append', 204],
+  ])('%s%s of a key whose version is N', (method, query, success) => {
+    const known = method === 'GET' ? 304 : 412
+    test.each([
+      [{ 'If-Match': '"0", "N"' }, success],
+      [{ 'If-Match': ', "a,b" ,"N",' }, success],
+      [{ 'If-Match': ['"0"', '"N"'] }, success],
+      [{ 'If-Match': '"N"', 'If-None-Match': '"0"' }, success],
+      [{ 'If-None-Match': '"0", "x"' }, success],
+      [{ 'If-Match': '"0"' }, 412],
+      [{ 'If-Match': '"0", W/"N"' }, 412],
+      [{ 'If-Match': '"0N"' }, 412],
+      [{ 'If-Match': 'N' }, 412],
+      [{ 'If-Match': '"0"', 'If-None-Match': '"N"' }, 412],
+      [{ 'If-None-Match': '"0", W/"N"' }, known],
+      [{ 'If-Match': '*', 'If-None-Match': '*' }, known],
+    ])('%j: %i', async (fields, status) => {
+      const { etag = '' } = (await ask('PUT', path, { body: '1' })).headers
+      const headers = JSON.parse(JSON.stringify(fields).replace(/N(?!one)/g, etag.slice(1, -1)))
+      expect((await ask(method, path + query, { headers, body: '2' })).status).toBe(status)
+      const isUnchanged = (await ask('GET', path)).headers.etag === etag
+      expect(isUnchanged).toBe(method === 'GET' || status !== success)
+    })
+  })
+
+  test.each([
+    ['If-Match', 1, 412, 'theirs'],
+    ['If-None-Match', 1, 204, 'mine'],
+    ['If-None-Match', 10, 503, 'theirs'],
+  ])('%s when the key changes %i times before the write', async (name, count, status, value) => {
+    const { store } = served
+    const { etag } = (await ask('PUT', path, { body: 'old' })).headers
+    const write = store.write.bind(store)
+    let left = count
+    const spy = vi.spyOn(store, 'write').mockImplementation((...args) => {
+      if (left-- > 0) store.apply(`set ${key} 0 0 6\r\ntheirs\r\n`)
+      write(...args)
+    })
+    const headers = { [name]: name === 'If-Match' ? `"0", ${etag}` : '"0"' }
+    const answer = await ask('PUT', path, { headers, body: 'mine' })
+    spy.mockRestore()
+    expect([answer.status, (await ask('GET', path)).body]).toEqual([status, value])
+  })
+
+  test('a 304 has the Expires of the 200', async () => {
+    await ask('PUT', `${path}?ttl=600`, { body: 'x' })
+    const { etag, expires } = (await ask('GET', path)).headers
+    const { status, headers } = await ask('GET', path, { headers: { 'If-None-Match': etag } })
+    expect([status, headers.expires]).toEqual([304, expires])
   })
 })
 
