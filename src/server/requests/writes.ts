@@ -27,7 +27,7 @@ import type {
   WriteOutcome,
 } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME, refusalText } from '../peers/refusals.ts'
-import { configProtocol } from '../raft/config.ts'
+import { configProtocol, voterCount } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
@@ -48,6 +48,7 @@ const FRAME_BYTES_MAX = 4 * 1024 * 1024
 const GET_VALUES_BYTES_MAX = 64 * 1024 * 1024
 /** How long a lack of disk space is taken to last. */
 const DISK_LACK_MS = 1_000
+const TOO_FEW_VOTERS = refusalText('tooFewVoters')
 const LOWER_G = 103
 const NO_BYTES = Buffer.alloc(0)
 
@@ -227,6 +228,8 @@ export class Writes {
   readonly #forwards = new Map<ServerId, Write[]>()
   /** Writes that the leader has, or will have with the next message, by their id. */
   readonly #forwarded = new Map<number, Write>()
+  /** Whether a leader's answer to a forwarded write has shown that it has enough voters. */
+  #hasSeenEnoughVoters = false
   /** What this server proposed, by the index of the entry. */
   readonly #proposals = new IndexRing<Proposed>()
   /** How many commands these are. */
@@ -296,8 +299,17 @@ export class Writes {
   mustFollow({ waitingCount, forwardedCount, numberedCount, term }: ClientState): boolean {
     if (waitingCount > 0) return true
     if (forwardedCount > 0 && (term !== this.#raft.term || this.#hasSessions)) return true
+    if (forwardedCount > 0 && this.#mayBeForming) return true
     // the next leader may know no sessions, if the cluster is being upgraded
     return numberedCount > 0 && (this.#raft.role === 'leader' || !this.#hasSessions)
+  }
+
+  /**
+   * Whether the leader may still be waiting for its second voter. Each connection then forwards one
+   * write at a time, so that a refused write can be retried without being overtaken.
+   */
+  get #mayBeForming(): boolean {
+    return !this.#hasSeenEnoughVoters && voterCount(this.#raft.config) < 2
   }
 
   /** Whether all members know sessions. */
@@ -622,6 +634,9 @@ export class Writes {
     const write = this.#forwarded.get(id)
     if (!write || write.sentTo === null) return
     if (outcome.kind === 'refused') return this.#wait(write, outcome.why)
+    if (outcome.kind !== 'notStored' || outcome.why !== TOO_FEW_VOTERS) {
+      this.#hasSeenEnoughVoters = true
+    } else if (write.waiter.client.forwardedCount === 1) return this.#wait(write, outcome.why)
     // Outcomes come in the order of the log, so no get before this one needs its value any more.
     if (outcome.kind === 'applied') this.#values.forgetBefore(outcome.index)
     if (outcome.kind !== 'applied' || !outcome.item || !write.isGet) {
