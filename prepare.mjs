@@ -1,15 +1,34 @@
 // @ts-check
 /**
- * Builds, after an installation or before the package is packed. Where what that takes was left
- * out it comes for as long as that lasts: by `NODE_ENV=production npm ci`, by `npm ci
- * --omit=optional` (the compiler differs by system, which makes it optional), or in a fresh clone.
+ * Installs and builds what is missing, so that each of these works alone in a fresh clone:
+ *
+ * - `node prepare.mjs start` and `node prepare.mjs test`, before `npm start` and `npm test`;
+ * - `node prepare.mjs`, which npm runs after an installation and before it packs the package.
  */
 import { execSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+
+const { dependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+const [purpose] = process.argv.slice(2)
 
 /** @param {string} command */
-const run = (command) => execSync(command, { stdio: 'inherit' })
+function run(command) {
+  try {
+    execSync(command, { stdio: 'inherit' })
+  } catch {
+    console.error(`raftcached: \`${command}\` failed; fix the error above and try again`)
+    process.exit(1)
+  }
+}
 
+/** @param {Record<string, string>} packages */
+function areInstalled(packages) {
+  return Object.keys(packages).every((name) => existsSync(`node_modules/${name}/package.json`))
+}
+
+/** The compiler's binary is an optional dependency, so `--omit=optional` leaves it out. */
 function canBuild() {
+  if (!areInstalled({ ...dependencies, ...devDependencies })) return false
   try {
     execSync('node node_modules/typescript/bin/tsc --version', { stdio: 'ignore' })
     return true
@@ -18,10 +37,17 @@ function canBuild() {
   }
 }
 
+if (purpose !== undefined && process.platform === 'win32') {
+  console.error('raftcached does not run on Windows: use WSL (wsl --install), and run it there')
+  process.exit(1)
+}
+
 if (canBuild()) {
-  run('npm run build')
-} else {
-  run('npm ci --ignore-scripts --include=dev --include=optional')
-  run('npm run build')
-  run('npm prune --ignore-scripts') // all that this installation was told to leave out
+  run('npm run build --silent')
+} else if (purpose !== 'start' || !areInstalled(dependencies) || !existsSync('dist/bin/store.js')) {
+  console.error('raftcached: installing dependencies and building')
+  run('npm ci --ignore-scripts --include=dev --include=optional --no-audit --no-fund')
+  run('npm run build --silent')
+  // Removes what the running installation was told to omit, such as by NODE_ENV=production.
+  if (purpose === undefined) run('npm prune --ignore-scripts')
 }

@@ -12,8 +12,13 @@ import { STARTED } from '../supervisor.ts'
  * error.
  */
 const complain = (text: string) => new LossyOutput(2).write(text)
-export const runService = (name: string, run: () => Promise<void>) =>
-  runCommand(name, run, complain)
+
+/** Runs a long-running command. Windows cannot sync a directory, which durability depends on. */
+export function runService(name: string, run: () => Promise<void>): Promise<void> {
+  const refuse = () =>
+    Promise.reject(new Error('Windows is not supported: use WSL (wsl --install), and run it there'))
+  return runCommand(name, process.platform === 'win32' ? refuse : run, complain)
+}
 
 /**
  * How many files and sockets a server or a load balancer may have open besides its clients'

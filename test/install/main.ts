@@ -86,6 +86,22 @@ async function use(folder: string, port: number): Promise<string> {
   }
 }
 
+/** TypeScript 5 resolves packages for `module: commonjs` without reading their `exports`. */
+async function useFromCommonJs(folder: string): Promise<string> {
+  await run('npm', ['install', '--no-audit', '--no-fund', 'typescript@5', '@types/node@20'], {
+    cwd: folder,
+  })
+  const source = `import { type Client, connect } from 'raftcached'
+const open: (cluster: string) => Promise<Client> = connect
+console.log(typeof open)`
+  writeFileSync(join(folder, 'program.ts'), source)
+  const flags = ['--strict', '--module', 'commonjs', '--target', 'es2022']
+  await run(join(folder, 'node_modules', '.bin', 'tsc'), [...flags, 'program.ts'], { cwd: folder })
+  const output = await textOf(process.execPath, ['program.js'], folder)
+  if (output !== 'function') throw new Error(`a CommonJS program printed ${output}, not function`)
+  return 'a CommonJS program in TypeScript compiles and runs'
+}
+
 /** Its members end with it, however it ends. */
 async function stop(cluster: ChildProcess): Promise<void> {
   if (cluster.exitCode !== null || cluster.signalCode !== null) return
@@ -109,6 +125,7 @@ try {
     const folder = join(directory, name)
     const took = await install(folder, spec)
     say(`${name}: installed in ${took}: ${await use(folder, port + at * PORTS)}`)
+    if (name === 'tarball') say(`${name}: ${await useFromCommonJs(folder)}`)
   })
   // Nothing of one may run on when the other has failed.
   const failed = (await Promise.allSettled(all)).flatMap((result) =>
