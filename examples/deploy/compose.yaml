@@ -3,14 +3,14 @@
 #     docker compose up --detach --build
 #     docker compose exec lb store status
 #
-# Programs in this network reach the servers as srv1:7001, srv2:7001 and srv3:7001, and the load
-# balancer as lb:5002. On the machine itself, memcached clients use the ports 7001 to 7003.
+# The load balancer has the ports 5002 and 8000 (HTTP), the servers 7001 to 7003 and 8001 to 8003
+# (HTTP). The machine itself reaches them at 127.0.0.1, other containers of this network at
+# `raftcached`. Both work because the processes share one network namespace and advertise 0.0.0.0,
+# which clients replace by the host that they asked. The ports between servers are on the
+# namespace's loopback interface, which nobody else can reach.
 
-x-process: &process
+x-container: &container
   image: raftcached
-  build:
-    context: ../..
-    dockerfile: examples/deploy/Dockerfile
   # Also after the machine has started again. To take a server out, stop its container first, and
   # then use `store remove`: otherwise it joins again.
   restart: unless-stopped
@@ -19,6 +19,11 @@ x-process: &process
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   read_only: true
+
+x-process: &process
+  <<: *container
+  pull_policy: never # the service `raftcached` builds the image
+  network_mode: service:raftcached
   ulimits:
     nofile: 65536
 
@@ -26,21 +31,30 @@ x-server: &server
   <<: *process
   # Items may take half of it.
   mem_limit: 2g
-  healthcheck: &health
-    test:
-      - CMD
-      - node
-      - --eval
-      - "fetch('http://127.0.0.1:8001/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"
-    interval: 10s
-    timeout: 5s
-    retries: 3
-    start_period: 1m
+
+x-health: &health
+  interval: 10s
+  timeout: 5s
+  retries: 3
+  start_period: 1m
 
 services:
+  # Only holds the network namespace, so that each of the others can restart alone.
+  raftcached:
+    <<: *container
+    build:
+      context: ../..
+      dockerfile: examples/deploy/Dockerfile
+    entrypoint: [sleep, infinity]
+    init: true
+    ports:
+      - '127.0.0.1:5002:5002'
+      - '127.0.0.1:7001-7003:7001-7003'
+      - '127.0.0.1:8000-8003:8000-8003'
+
   lb:
     <<: *process
-    command: addlb --cip 0.0.0.0 --sip 0.0.0.0 --data /data --http-host lb
+    command: addlb --cip 0.0.0.0 --data /data --http-host raftcached
     healthcheck:
       <<: *health
       test:
@@ -48,31 +62,48 @@ services:
         - node
         - --eval
         - "fetch('http://127.0.0.1:8000/livez').then(({ ok }) => process.exit(ok ? 0 : 1))"
-    ports: ['127.0.0.1:5002:5002', '127.0.0.1:8000:8000']
     volumes: ['lb:/data']
 
   srv1:
     <<: *server
     command: >-
-      addsrv --cip 0.0.0.0 --sip 0.0.0.0 --lbip lb --data /data
-      --advertise-cip srv1 --advertise-sip srv1
-    ports: ['127.0.0.1:7001:7001', '127.0.0.1:8001:8001']
+      addsrv --cip 0.0.0.0 --advertise-cip 0.0.0.0 --cport 7001 --sport 6001
+      --data /data --http-host raftcached
+    healthcheck:
+      <<: *health
+      test:
+        - CMD
+        - node
+        - --eval
+        - "fetch('http://127.0.0.1:8001/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"
     volumes: ['srv1:/data']
 
   srv2:
     <<: *server
     command: >-
-      addsrv --cip 0.0.0.0 --sip 0.0.0.0 --lbip lb --data /data
-      --advertise-cip srv2 --advertise-sip srv2
-    ports: ['127.0.0.1:7002:7001', '127.0.0.1:8002:8001']
+      addsrv --cip 0.0.0.0 --advertise-cip 0.0.0.0 --cport 7002 --sport 6002
+      --data /data --http-host raftcached
+    healthcheck:
+      <<: *health
+      test:
+        - CMD
+        - node
+        - --eval
+        - "fetch('http://127.0.0.1:8002/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"
     volumes: ['srv2:/data']
 
   srv3:
     <<: *server
     command: >-
-      addsrv --cip 0.0.0.0 --sip 0.0.0.0 --lbip lb --data /data
-      --advertise-cip srv3 --advertise-sip srv3
-    ports: ['127.0.0.1:7003:7001', '127.0.0.1:8003:8001']
+      addsrv --cip 0.0.0.0 --advertise-cip 0.0.0.0 --cport 7003 --sport 6003
+      --data /data --http-host raftcached
+    healthcheck:
+      <<: *health
+      test:
+        - CMD
+        - node
+        - --eval
+        - "fetch('http://127.0.0.1:8003/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"
     volumes: ['srv3:/data']
 
 volumes:

@@ -2,6 +2,13 @@
 # and the sizes are yours to set. Memcached clients connect to the service raftcached, at
 # port 7001, which leads to any server that is ready. The client library finds the leader through
 # raftcached-lb:5002.
+#
+# The pods wait for the Secret with the cluster key:
+#
+#     store keygen cluster.key
+#     kubectl create secret generic raftcached-cluster-key --from-file=cluster.key
+#
+# If your cluster's DNS domain is not cluster.local, replace it in both --http-host flags.
 
 # ---------------------------------------------------------------- servers
 apiVersion: v1
@@ -93,7 +100,9 @@ spec:
             - --advertise-cip=$(POD_NAME).raftcached-servers.$(NAMESPACE).svc
             - --advertise-sip=$(POD_NAME).raftcached-servers.$(NAMESPACE).svc
             - --lb=raftcached-lb:5001
-            - --http-host=raftcached,raftcached.$(NAMESPACE),raftcached.$(NAMESPACE).svc
+            - --cluster-key=/etc/raftcached/cluster.key
+            # Every DNS name of the two services and of this pod. Add the host of an Ingress here.
+            - --http-host=raftcached,raftcached.$(NAMESPACE),raftcached.$(NAMESPACE).svc,raftcached.$(NAMESPACE).svc.cluster.local,raftcached-servers,raftcached-servers.$(NAMESPACE),raftcached-servers.$(NAMESPACE).svc,raftcached-servers.$(NAMESPACE).svc.cluster.local,$(POD_NAME),$(POD_NAME).raftcached-servers,$(POD_NAME).raftcached-servers.$(NAMESPACE),$(POD_NAME).raftcached-servers.$(NAMESPACE).svc,$(POD_NAME).raftcached-servers.$(NAMESPACE).svc.cluster.local
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -128,6 +137,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: cluster-key, mountPath: /etc/raftcached, readOnly: true }
+      volumes:
+        - name: cluster-key
+          secret: { secretName: raftcached-cluster-key, defaultMode: 288 } # 0440
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -197,7 +210,13 @@ spec:
             - --data=/data/lb
             - --cip=0.0.0.0
             - --sip=0.0.0.0
-            - --http-host=raftcached-lb
+            - --cluster-key=/etc/raftcached/cluster.key
+            - --http-host=raftcached-lb,raftcached-lb.$(NAMESPACE),raftcached-lb.$(NAMESPACE).svc,raftcached-lb.$(NAMESPACE).svc.cluster.local,$(POD_NAME),$(POD_NAME).raftcached-lb,$(POD_NAME).raftcached-lb.$(NAMESPACE),$(POD_NAME).raftcached-lb.$(NAMESPACE).svc,$(POD_NAME).raftcached-lb.$(NAMESPACE).svc.cluster.local
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
           ports:
             - { name: clients, containerPort: 5002 }
             - { name: http, containerPort: 8000 }
@@ -215,6 +234,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: cluster-key, mountPath: /etc/raftcached, readOnly: true }
+      volumes:
+        - name: cluster-key
+          secret: { secretName: raftcached-cluster-key, defaultMode: 288 } # 0440
   # The id of the cluster: without it, empty servers that start before the others would form a new
   # one.
   volumeClaimTemplates:
@@ -226,7 +249,7 @@ spec:
           requests: { storage: 100Mi }
 ---
 # ---------------------------------------------------------------- who may connect
-# Without --cluster-key the ports between servers ask nobody: only servers and load balancers reach them.
+# In addition to the cluster key: only servers and load balancers reach the ports between them.
 # This works where the network of the cluster enforces such policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -4,7 +4,7 @@
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, describe, expect, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
@@ -39,7 +39,10 @@ interface KubernetesObject {
     readonly ports?: readonly { readonly port: number }[]
     readonly template?: {
       readonly metadata: { readonly labels: Labels }
-      readonly spec: { readonly containers: readonly Container[] }
+      readonly spec: {
+        readonly containers: readonly Container[]
+        readonly volumes?: readonly { readonly name: string; readonly secret?: object }[]
+      }
     }
   }
 }
@@ -47,11 +50,24 @@ type Labels = Readonly<Record<string, unknown>>
 interface Container {
   readonly args: readonly string[]
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[]
+  readonly env?: readonly { readonly name: string }[]
+  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
+}
+interface ComposeService {
+  readonly build?: object
+  readonly command?: string
+  readonly network_mode?: string
+  readonly ports?: readonly string[]
 }
 
 const objects: KubernetesObject[] = parseAllDocuments(read('kubernetes.yaml')).map((one) =>
   one.toJS(),
 )
+const kubernetesServices = objects.filter(({ kind }) => kind === 'Service')
+const composeServices: Readonly<Record<string, ComposeService>> = parseAllDocuments(
+  read('compose.yaml'),
+  { merge: true },
+)[0]?.toJS().services
 const dashboard = JSON.parse(read('dashboard.json'))
 
 describe('types', () => {
@@ -117,14 +133,13 @@ describe('types', () => {
 test('Kubernetes objects find each other', () => {
   const sets = objects.filter(({ kind }) => kind === 'StatefulSet')
   expect(sets.map(({ metadata }) => metadata.name)).toEqual(['raftcached', 'raftcached-lb'])
-  const services = objects.filter(({ kind }) => kind === 'Service')
   for (const { spec } of sets) {
     const labels = spec.template?.metadata.labels
     expect(spec.selector?.matchLabels).toEqual(labels)
-    const own = services.find(({ metadata }) => metadata.name === spec.serviceName)
+    const own = kubernetesServices.find(({ metadata }) => metadata.name === spec.serviceName)
     expect(own?.spec.selector).toEqual(labels)
   }
-  for (const { spec } of services) {
+  for (const { spec } of kubernetesServices) {
     const set = sets.find((one) => isSame(one.spec.template?.metadata.labels, spec.selector))
     const open = set?.spec.template?.spec.containers.flatMap(({ ports }) => ports) ?? []
     const numbers = open.map(({ containerPort }) => containerPort)
@@ -134,10 +149,66 @@ test('Kubernetes objects find each other', () => {
 
 const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
 
+describe.each(['raftcached', 'raftcached-lb'])('the pods of %s', (name) => {
+  const set = objects.find((one) => one.kind === 'StatefulSet' && one.metadata.name === name)
+  const { metadata, spec } = set?.spec.template ?? {}
+  const container = spec?.containers[0]
+  const flag = (wanted: string): string =>
+    container?.args.find((arg) => arg.startsWith(`${wanted}=`))?.slice(wanted.length + 1) ?? ''
+
+  test('answer HTTP under every DNS name of their services and of their own', () => {
+    const pod = `${name}-0`
+    const values: Record<string, string> = { POD_NAME: pod, NAMESPACE: 'cache' }
+    let allowed = flag('--http-host')
+    for (const { name } of container?.env ?? []) {
+      allowed = allowed.replaceAll(`$(${name})`, values[name] ?? '')
+    }
+    const own = kubernetesServices.filter(({ spec }) => isSame(spec.selector, metadata?.labels))
+    const names = [...own.map((one) => one.metadata.name), `${pod}.${set?.spec.serviceName}`]
+    const domains = ['', '.cache', '.cache.svc', '.cache.svc.cluster.local']
+    const wanted = [pod, ...names.flatMap((each) => domains.map((domain) => each + domain))]
+    expect(allowed.split(',').sort()).toEqual(wanted.sort())
+  })
+
+  test('have the cluster key from a Secret', () => {
+    const folder = dirname(flag('--cluster-key'))
+    const mount = container?.volumeMounts.find(({ mountPath }) => mountPath === folder)
+    expect(spec?.volumes?.find((volume) => volume.name === mount?.name)?.secret).toEqual({
+      secretName: 'raftcached-cluster-key',
+      defaultMode: 0o440,
+    })
+  })
+})
+
+test('Compose builds the image once', () => {
+  expect(Object.values(composeServices).filter(({ build }) => build)).toHaveLength(1)
+})
+
+test('each server of Compose is published at the address that clients are told', () => {
+  const published = (composeServices.raftcached?.ports ?? []).flatMap((mapping) => {
+    const [, outside, inside = ''] = mapping.split(':')
+    expect(outside).toBe(inside)
+    const [first = 0, last = first] = inside.split('-').map(Number)
+    return Array.from({ length: last - first + 1 }, (_, at) => first + at)
+  })
+  const servers = Object.values(composeServices).filter(({ command }) =>
+    command?.includes('addsrv'),
+  )
+  expect(servers).toHaveLength(3)
+  for (const { command = '', network_mode } of [...servers, composeServices.lb ?? {}]) {
+    expect(network_mode).toBe('service:raftcached')
+    expect(command).toContain('--cip 0.0.0.0')
+  }
+  for (const { command = '' } of servers) {
+    expect(command).toContain('--advertise-cip 0.0.0.0')
+    const port = Number(/--cport (\d+)/.exec(command)?.[1])
+    expect(published).toEqual(expect.arrayContaining([port, port + 1_000]))
+  }
+})
+
 test('each flag and variable exists', async () => {
-  const compose = parseAllDocuments(read('compose.yaml'), { merge: true })[0]?.toJS()
   const commands = [
-    ...Object.values<{ command: string }>(compose.services).map(({ command }) => command),
+    ...Object.values(composeServices).flatMap(({ command }) => command ?? []),
     ...objects.flatMap(({ spec }) =>
       (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
     ),
