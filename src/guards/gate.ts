@@ -9,15 +9,18 @@ import type { ClusterKeys } from './cluster-keys.ts'
 import { Dropped } from './dropped.ts'
 import { headOf, KINDS } from './seal.ts'
 import { Sealer } from './sealer.ts'
+import { logSendErrors } from './send-errors.ts'
 
 export class Gate {
   readonly dropped: Dropped
   readonly #io: Io
+  readonly #logger: Logger
   readonly #keys: ClusterKeys | undefined
   #sealer: Sealer | undefined
 
   constructor(io: Io, logger: Logger, keys?: ClusterKeys) {
     this.#io = io
+    this.#logger = logger
     this.#keys = keys
     this.dropped = new Dropped(io.clock, logger)
   }
@@ -36,10 +39,12 @@ export class Gate {
     const transmit = (bytes: Uint8Array, to: Address) => socket?.send(bytes, to)
     const sealer = keys && new Sealer({ io, keys, dropped, transmit })
     this.#sealer = sealer
-    socket = await io.network.bindDatagrams(local, (bytes, from) => {
+    const receive = (bytes: Buffer, from: Address): void => {
       const content = sealer ? sealer.open(bytes, from) : this.#ifPlain(bytes, from)
       if (content) onDatagram(content, from)
-    })
+    }
+    const onSendError = logSendErrors(io.clock, this.#logger, local)
+    socket = await io.network.bindDatagrams(local, receive, onSendError)
     if (!sealer) return socket
     return { send: (bytes, to) => sealer.send(bytes, to), close: async () => socket?.close() }
   }

@@ -162,9 +162,14 @@ export interface Address {
   readonly port: number
 }
 
+/** `host:port`, with an IPv6 address in brackets. */
+export function addressText({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
 /** Names the other side of a connection: `10.0.0.8:41234`, or `unix:/run/store.sock`. */
-export function describeRemote({ host, port }: Address): string {
-  return host.startsWith('unix:') ? host : `${host}:${port}`
+export function describeRemote(remote: Address): string {
+  return remote.host.startsWith('unix:') ? remote.host : addressText(remote)
 }
 
 /** A Unix socket to listen at. */
@@ -229,11 +234,15 @@ export class TlsError extends Error {
 /** What a client is told that speaks no TLS where that is needed. */
 export const TLS_WANTED = 'CLIENT_ERROR this port speaks TLS'
 
+/** A datagram could not be sent, for example because its host has no address or no route. */
+export type OnSendError = (error: Error & { readonly code?: string }, to: Address) => void
+
 export interface Network {
   /** @throws Error with `code` `EADDRINUSE`, `EADDRNOTAVAIL`, `ENOTFOUND`, ... */
   bindDatagrams(
     local: Address,
     onDatagram: (bytes: Buffer, from: Address) => void,
+    onSendError?: OnSendError,
   ): Promise<DatagramSocket>
   /**
    * Accepts streams. Each must be given a handler before `onStream` returns.

@@ -8,8 +8,6 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import dgram from 'node:dgram'
-import { lookup } from 'node:dns'
 import fs from 'node:fs'
 import {
   chmod,
@@ -29,18 +27,9 @@ import { performance } from 'node:perf_hooks'
 import { promisify } from 'node:util'
 import v8 from 'node:v8'
 import vm from 'node:vm'
-import { HostAddresses } from './host-addresses.ts'
-import type {
-  Address,
-  DatagramSocket,
-  Disk,
-  DiskFile,
-  Io,
-  Listener,
-  ListenTls,
-  Network,
-  Stream,
-} from './io.ts'
+import { listenOnEachFamily, lookUpAll } from './addresses.ts'
+import { NodeDatagramSocket } from './datagrams.ts'
+import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
 import { createPassingTime } from './passing-time.ts'
@@ -287,43 +276,24 @@ function dropBytes(chunks: readonly Uint8Array[], count: number): Uint8Array[] {
 }
 
 const nodeNetwork: Network = {
-  async bindDatagrams(local, onDatagram) {
-    const type = net.isIPv6(await resolveHost(local.host)) ? 'udp6' : 'udp4'
-    const socket = dgram.createSocket({ type, lookup: lookUpHost as typeof lookup })
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject)
-      socket.bind(local.port, local.host, () => {
-        socket.off('error', reject)
-        resolve()
-      })
-    })
-    socket.on('error', () => {}) // if the receiver can't be reached the datagram is lost
-    socket.on('message', (bytes, from) =>
-      onDatagram(bytes, { host: from.address, port: from.port }),
-    )
-    return nodeDatagramSocket(socket)
-  },
+  bindDatagrams: NodeDatagramSocket.bind,
 
-  async listen(local, onStream, hasSharedReads = false, tls = undefined) {
-    const server = createListener(onStream, hasSharedReads, tls, (socket) => ({
-      host: socket.remoteAddress ?? '?',
-      port: socket.remotePort ?? 0,
-    }))
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen({ host: local.host, port: local.port, backlog: 1024 }, () => {
-        server.off('error', reject)
-        resolve()
-      })
-    })
-    return listenerOf(server)
+  async listen({ host, port }, onStream, hasSharedReads = false, tls = undefined) {
+    const servers = await listenOnEachFamily({ host, port, backlog: 1024 }, () =>
+      createListener(onStream, hasSharedReads, tls, (socket) => ({
+        host: socket.remoteAddress ?? '?',
+        port: socket.remotePort ?? 0,
+      })),
+    )
+    return listenerOf(servers)
   },
 
   async listenAtFile(local, onStream, hasSharedReads = false) {
     const remote = { host: `unix:${local.path}`, port: 0 }
     const server = createListener(onStream, hasSharedReads, undefined, () => remote)
     await listenAtFile(server, local)
-    return listenerOf(server)
+    server.on('error', () => {}) // a client that left before it was accepted
+    return listenerOf([server])
   },
 
   connect(remote, handler, tls) {
@@ -332,7 +302,14 @@ const nodeNetwork: Network = {
       port: remote.port,
       allowHalfOpen: true,
       noDelay: true,
-      lookup: lookUpHost,
+      autoSelectFamily: true,
+      lookup: lookUpAll,
+    })
+    socket.once('error', (error) => {
+      // If every address of a name fails, Node's error has no message.
+      if (error instanceof AggregateError) {
+        error.message ||= error.errors.map(({ message }) => message).join(', ')
+      }
     })
     const stream = tls
       ? new TlsStream(socket, remote, false)
@@ -374,68 +351,13 @@ function createListener(
   })
 }
 
-function listenerOf(server: net.Server): Listener {
-  server.on('error', () => {}) // a client that left before it was accepted
-  // Not awaited, because Node's `close` waits for the open streams too.
-  return { close: async () => void server.close() }
-}
-
-function nodeDatagramSocket(socket: dgram.Socket): DatagramSocket {
-  let closed = false
+function listenerOf(servers: readonly net.Server[]): Listener {
   return {
-    send(bytes, to) {
-      if (closed) return
-      try {
-        socket.send(bytes, to.port, to.host, () => {}) // the callback swallows errors
-      } catch {
-        // an invalid address: the datagram is lost like any other
-      }
-    },
-    close() {
-      closed = true
-      return new Promise((resolve) => socket.close(() => resolve()))
+    // Not awaited, because Node's `close` waits for the open streams too.
+    async close() {
+      for (const server of servers) server.close()
     },
   }
-}
-
-const hostAddresses = new HostAddresses({
-  monotonicMs: () => performance.now(),
-  after(delayMs, fn) {
-    const timer = setTimeout(fn, delayMs)
-    return { cancel: () => clearTimeout(timer) }
-  },
-  // The system's own look-up knows /etc/hosts, search domains, and whatever else the machine is
-  // configured with.
-  lookUp: (host, onFound) => lookup(host, { all: true }, (error, found) => onFound(error, found)),
-})
-
-/** Sockets call this instead of dns.lookup, so that all of them share `hostAddresses`. */
-const lookUpHost: net.LookupFunction = (host, options, callback) => {
-  const family = Number(options.family ?? 0)
-  const literal = net.isIP(host)
-  if (literal !== 0) {
-    return options.all
-      ? callback(null, [{ address: host, family: literal }])
-      : callback(null, host, literal)
-  }
-  hostAddresses.find(host, (error, all) => {
-    const found = all.filter((one) => family === 0 || one.family === family)
-    const [first] = found
-    if (!first) callback(error ?? notFound(host), options.all ? [] : '', family)
-    else if (options.all) callback(null, found)
-    else callback(null, first.address, first.family)
-  })
-}
-
-function notFound(host: string): Error {
-  const error = new Error(`${host} has no address of the kind that is needed`)
-  return Object.assign(error, { code: 'ENOTFOUND' })
-}
-
-function resolveHost(host: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    lookUpHost(host, {}, (error, address) => (error ? reject(error) : resolve(String(address))))
-  })
 }
 
 /** The memory of the machine, or of the container that this process runs in. */
