@@ -64,7 +64,7 @@ export interface ReadOptions extends CallOptions {
   readonly read?: 'linearizable' | 'local'
 }
 
-/** Options of calls that store a value. */
+/** Options of calls that store a value. A number in their place means `expiresInS`. */
 export interface WriteOptions extends CallOptions {
   /** A number from 0 to 2^32 - 1 that is stored with the value. */
   readonly flags?: number
@@ -73,6 +73,8 @@ export interface WriteOptions extends CallOptions {
    * expire. For more than thirty days the time is computed with this machine's clock.
    */
   readonly expiresInS?: number
+  /** Another name for `expiresInS`, in seconds too. */
+  readonly ttl?: number
   /** Expires the item at this time, rounded up to a second. Use it instead of `expiresInS`. */
   readonly expiresAt?: Date
 }
@@ -122,17 +124,17 @@ export interface Client {
   gets(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Item>>
 
   /** Stores a value, whether or not the key has one already. */
-  set(key: string, value: Value, options?: WriteOptions): Promise<void>
+  set(key: string, value: Value, options?: WriteOptions | number): Promise<void>
   /**
    * Stores a value only if the key has none yet.
    * @returns whether it was stored.
    */
-  add(key: string, value: Value, options?: WriteOptions): Promise<boolean>
+  add(key: string, value: Value, options?: WriteOptions | number): Promise<boolean>
   /**
    * Stores a value only if the key has one already.
    * @returns whether it was stored.
    */
-  replace(key: string, value: Value, options?: WriteOptions): Promise<boolean>
+  replace(key: string, value: Value, options?: WriteOptions | number): Promise<boolean>
   /**
    * Adds bytes to the end of a key's value.
    * @returns whether they were added. They are not if the key has no value, or if the result would
@@ -153,7 +155,7 @@ export interface Client {
     key: string,
     value: Value,
     casUnique: bigint,
-    options?: WriteOptions,
+    options?: WriteOptions | number,
   ): Promise<'stored' | 'exists' | 'notFound'>
   /**
    * Deletes the item of a key.
@@ -192,7 +194,7 @@ export interface Client {
   update(
     key: string,
     change: (value: Buffer | null) => Value | null | undefined,
-    options?: WriteOptions,
+    options?: WriteOptions | number,
   ): Promise<Buffer | null>
   /** Removes all items, at once or after `delayS` seconds. */
   flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void>
@@ -208,7 +210,7 @@ export interface Client {
   close(): Promise<void>
 
   /** Does the same as `set`. Stores that have a manager and storage nodes often name it so. */
-  put(key: string, value: Value, options?: WriteOptions): Promise<void>
+  put(key: string, value: Value, options?: WriteOptions | number): Promise<void>
   /** Does the same as `close`, under the name that such stores have for it. */
   finalize(): Promise<void>
 }

@@ -41,6 +41,7 @@ import { Shards } from './shards.ts'
 import { withTls } from './tls.ts'
 import { Updater } from './updater.ts'
 import { parseCluster } from './where.ts'
+import { writeOptionsOf } from './write-options.ts'
 
 export type {
   Address,
@@ -148,15 +149,15 @@ class ShardsClient implements Client {
     })
   }
 
-  set(key: string, value: Value, options?: WriteOptions): Promise<void> {
+  set(key: string, value: Value, options?: WriteOptions | number): Promise<void> {
     return this.#store('set', key, value, options)
   }
 
-  add(key: string, value: Value, options?: WriteOptions): Promise<boolean> {
+  add(key: string, value: Value, options?: WriteOptions | number): Promise<boolean> {
     return this.#store('add', key, value, options)
   }
 
-  replace(key: string, value: Value, options?: WriteOptions): Promise<boolean> {
+  replace(key: string, value: Value, options?: WriteOptions | number): Promise<boolean> {
     return this.#store('replace', key, value, options)
   }
 
@@ -172,7 +173,7 @@ class ShardsClient implements Client {
     key: string,
     value: Value,
     casUnique: bigint,
-    options?: WriteOptions,
+    options?: WriteOptions | number,
   ): Promise<'stored' | 'exists' | 'notFound'> {
     return this.#store('cas', key, value, options, casUnique)
   }
@@ -181,11 +182,11 @@ class ShardsClient implements Client {
     verb: StoreVerb,
     key: string,
     value: Value,
-    options: WriteOptions | undefined,
+    options: WriteOptions | number | undefined,
     casUnique?: bigint,
   ): Promise<T> {
-    return this.#call(verb, options, () =>
-      storeRequest(verb, key, value, options, this.#wallMs, casUnique),
+    return this.#call(verb, typeof options === 'number' ? undefined : options, () =>
+      storeRequest(verb, key, value, writeOptionsOf(verb, options), this.#wallMs, casUnique),
     )
   }
 
@@ -206,7 +207,9 @@ class ShardsClient implements Client {
   }
 
   flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void> {
-    return this.#call('flushAll', options, () => flushRequest(options?.delayS ?? 0, this.#wallMs))
+    // Plain JavaScript may pass the delay itself; ignoring it would flush at once.
+    const delayS = typeof options === 'number' ? options : (options?.delayS ?? 0)
+    return this.#call('flushAll', options, () => flushRequest(delayS, this.#wallMs))
   }
 
   stats(about = '', options?: CallOptions): Promise<Map<string, string>> {
@@ -216,9 +219,10 @@ class ShardsClient implements Client {
   async update(
     key: string,
     change: (value: Buffer | null) => Value | null | undefined,
-    options: WriteOptions = {},
+    given?: WriteOptions | number,
   ): Promise<Buffer | null> {
     if (this.#closing) throw closedError('update')
+    const options = writeOptionsOf('update', given) ?? {}
     const timeoutMs = checkedTimeout('update', options.timeoutMs, this.#timeoutMs)
     const { signal } = options
     return this.#updater.update(key, change, timeoutMs, signal, {
@@ -252,7 +256,7 @@ class ShardsClient implements Client {
     await this.#shards.close()
   }
 
-  put(key: string, value: Value, options?: WriteOptions): Promise<void> {
+  put(key: string, value: Value, options?: WriteOptions | number): Promise<void> {
     return this.set(key, value, options)
   }
 

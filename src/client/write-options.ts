@@ -1,0 +1,39 @@
+/**
+ * Normalizes the ways to give an expiry. Plain JavaScript has no compiler to point out one that this
+ * library does not know, and ignoring it would store the item forever. Pure.
+ */
+import type { WriteOptions } from './api.ts'
+import { StoreError } from './errors.ts'
+
+/** Names that other libraries use for an expiry, in differing units. */
+const EXPIRY_NAME = /^(ttl|exp$|expir|exptime|[ep]x(at)?$|lifetime|max_?age)/i
+
+/**
+ * @returns the options, with a number or `ttl` as `expiresInS`.
+ * @throws StoreError `invalid` if they have an expiry in another form.
+ */
+export function writeOptionsOf(
+  verb: string,
+  given: WriteOptions | number | undefined,
+): WriteOptions | undefined {
+  if (given === undefined) return undefined
+  if (typeof given === 'number') return { expiresInS: given }
+  const refuse = (what: string): never => {
+    const advice = 'give the expiry once, as { expiresInS: seconds } or { expiresAt: date }'
+    throw new StoreError('invalid', `${verb}: ${what}: ${advice}`)
+  }
+  if (typeof given === 'string' || typeof given === 'bigint' || given instanceof Date) {
+    refuse('the options are neither an object of options nor a number')
+  }
+  const { ttl, expiresInS, expiresAt } = given
+  const hasExpiry = expiresInS !== undefined || expiresAt !== undefined
+  if (ttl !== undefined && ttl !== null) {
+    if (!hasExpiry) return { ...given, expiresInS: ttl }
+    if (ttl !== expiresInS) refuse('ttl conflicts with another expiry')
+  }
+  if (hasExpiry) return given
+  for (const [name, value] of Object.entries(given)) {
+    if (value && EXPIRY_NAME.test(name)) refuse(`there is no option ${name}`)
+  }
+  return given
+}
