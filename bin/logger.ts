@@ -20,7 +20,7 @@ export function createLogger(name: string, isVerbose = false): Logger {
     log.warn({ lost }, `log lines that nobody took are lost: ${lost}`)
   })
   const readable = process.stderr.isTTY
-    ? createReadable({ translateTime: 'HH:MM:ss.l', ignore: 'pid,hostname' })
+    ? createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })
     : (line: string) => line
   const log = pino(options, { write: (line: string) => output.write(readable(line)) })
   return log
