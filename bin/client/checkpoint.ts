@@ -20,7 +20,7 @@ export interface Checkpoint {
   /** How many of these lines were left out because their item had expired. */
   readonly expired: number
   /**
-   * Only if the file is one array: how many line ends these bytes have. `lines` then counts the
+   * Only if the file is read by objects and not by lines: how many line ends these bytes have. `lines` then counts the
    * objects.
    */
   readonly lineEnds?: number

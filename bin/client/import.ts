@@ -1,8 +1,9 @@
 /**
  * `client import`: stores the items of a file, one for each line, many at a time.
  *
- * In: a file of lines as item-line.ts describes them, or one array of such objects; then what is
- * said here of lines is true of its objects. Out: how many were stored. Two lines with the same key
+ * In: a file of lines as item-line.ts describes them, or such objects on several lines or in one
+ * array; then what is said here of lines is true of its objects.
+ * Out: how many were stored. Two lines with the same key
  * take effect in their order. While the cluster has no leader a set is repeated for
  * RETRY_MS, which does no harm by itself: setting an item twice has the same result. But if the
  * outcome of the first attempt is not known, it may still take effect at any later time. So a later
@@ -20,7 +21,14 @@ import type { DiskFile, Io, Timer } from '../../src/io/io.ts'
 import { explain } from '../run.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
 import { parseItemLine, type TransferItem } from './item-line.ts'
-import { type FileLine, isArray, LineError, readArray, readLines } from './line-reader.ts'
+import {
+  type FileLine,
+  type Layout,
+  LineError,
+  layoutOf,
+  readLines,
+  readObjects,
+} from './line-reader.ts'
 import { FileError, InterruptedError } from './outcome.ts'
 import { textOf } from './reply.ts'
 import { asUtf8 } from './utf16-file.ts'
@@ -53,6 +61,7 @@ export interface ImportTask {
   readonly signal: AbortSignal
   readonly onBegin: (from: Checkpoint, totalBytes: number) => void
   readonly onBytes: (byteCount: number) => void
+  readonly onWarning: (message: string) => void
 }
 
 export interface Imported extends Checkpoint {
@@ -83,16 +92,17 @@ export async function importFile(task: ImportTask): Promise<Imported> {
   try {
     // This fails before anything is written if the path is a directory.
     const file = await asUtf8(readable)
-    const hasArray = await isArray(file)
+    const layout = await layoutOf(file)
+    const hasObjects = layout !== 'lines'
     const checkpointFile = new CheckpointFile(io.disk, path)
     const found = await checkpointFile.read(task.cluster, file)
-    // Earlier versions read an array as lines, and left a checkpoint when they refused it.
-    const isFitting = found !== null && hasArray === (found.lineEnds !== undefined)
+    // Earlier versions read such files as lines, and left a checkpoint when they refused them.
+    const isFitting = found !== null && hasObjects === (found.lineEnds !== undefined)
     const begin = { cluster: task.cluster, lines: 0, bytes: 0, crc: 0, expired: 0 }
-    const from = isFitting ? found : { ...begin, ...(hasArray ? { lineEnds: 0 } : {}) }
+    const from = isFitting ? found : { ...begin, ...(hasObjects ? { lineEnds: 0 } : {}) }
     await checkpointFile.write(from) // if this fails, nothing is stored yet
     task.onBegin(from, await file.size())
-    return await new Import(task, checkpointFile, from).run(file)
+    return await new Import(task, checkpointFile, from).run(file, layout)
   } finally {
     await opened.close()
   }
@@ -127,6 +137,7 @@ class Import {
    */
   readonly #doubtful = new Map<string, string>()
   #bytesInFlight = 0
+  #hasWarnedOfZone = false
   #failure: Error | null = null
   /** Aborted when the import waits for no more answers. */
   readonly #patience = new AbortController()
@@ -141,7 +152,7 @@ class Import {
     this.#savedMs = task.io.clock.monotonicMs()
   }
 
-  async run(file: ReadFile): Promise<Imported> {
+  async run(file: ReadFile, layout: Layout): Promise<Imported> {
     const { signal, io } = this.#task
     const timers: Timer[] = []
     const interrupt = () => {
@@ -150,7 +161,7 @@ class Import {
     }
     signal.addEventListener('abort', interrupt)
     try {
-      await this.#sendAll(file)
+      await this.#sendAll(file, layout)
     } catch (error) {
       if (!(error instanceof InterruptedError)) this.#fail(error)
     }
@@ -165,14 +176,14 @@ class Import {
     return { ...this.#durable, isWhole }
   }
 
-  async #sendAll(file: ReadFile): Promise<void> {
+  async #sendAll(file: ReadFile, layout: Layout): Promise<void> {
     const { bytes: offset, lines, lineEnds } = this.#durable
     let { crc } = this.#durable
     let number = lines
     const read =
-      lineEnds === undefined
+      layout === 'lines'
         ? readLines(file, { offset, lines })
-        : readArray(file, { offset, lines: lineEnds })
+        : readObjects(file, { offset, lines: lineEnds ?? 0 }, layout)
     for await (const line of this.#named(read)) {
       number++
       crc = crc32(line.raw, crc)
@@ -205,7 +216,7 @@ class Import {
       if (text === undefined) {
         throw new Error('it is not UTF-8, nor UTF-16 with its mark; a value may be in base64')
       }
-      item = text === '' ? null : parseItemLine(text)
+      item = text === '' ? null : parseItemLine(text, () => this.#warnOfZone(where))
     } catch (error) {
       throw new FileError(`${path}: ${where}: ${explain(error)}`)
     }
@@ -214,6 +225,13 @@ class Import {
     if (isExpired) item = null
     const { endOffset, endLines } = line
     return { where, endOffset, endLines, crc, item, isExpired, isDone: false }
+  }
+
+  #warnOfZone(where: string): void {
+    if (this.#hasWarnedOfZone) return
+    this.#hasWarnedOfZone = true
+    const rule = 'all such times are read as UTC; add an offset such as +01:00 for another zone'
+    this.#task.onWarning(`${this.#task.path}: ${where}: expiresAt has no time zone: ${rule}`)
   }
 
   #hasRoomFor({ item }: Begun): boolean {

@@ -5,7 +5,8 @@
  *
  * A value that is not UTF-8 is written in `base64` instead of `value`. A key that is not UTF-8, or
  * has control characters, is written in `keyBase64` instead of `key`. `flags` may be missing if it
- * is 0, and `expiresAt` if the item does not expire.
+ * is 0, and `expiresAt` if the item does not expire. On import a field that is null counts as
+ * missing, a key may be an integer, and a time without a zone is UTC.
  *
  * What a line says is stored exactly, or the line is refused.
  */
@@ -43,27 +44,29 @@ export function itemLine({ key, value, flags, expiresAtMs }: TransferItem): stri
 }
 
 /**
+ * @param onNoZone Called if `expiresAt` names no time zone.
  * @returns the item, with its key as plain text.
  * @throws Error that says what is wrong with the line.
  */
-export function parseItemLine(line: string): TransferItem {
+export function parseItemLine(line: string, onNoZone = (): void => {}): TransferItem {
   const fields = parseObject(line)
-  const { key, value, base64, flags = 0, expiresAt } = fields
+  const { value, base64, expiresAt } = fields
+  const flags = fields.flags ?? 0
   if ('keyBase64' in fields) {
     throw new Error('its key is not text, which a client of this kind can not store')
   }
   const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name))
-  if (unknown !== undefined) throw new Error(`no such field: ${unknown}`)
-  if (typeof key !== 'string') throw new Error('it has no key')
-  assertText('key', key)
+  if (unknown !== undefined)
+    throw new Error(`no such field: ${unknown}; the fields are ${FIELDS.join(', ')}`)
+  const key = parseKey(fields.key ?? undefined)
   if (!Number.isInteger(flags) || (flags as number) < 0 || (flags as number) > FLAGS_MAX) {
     throw new Error(`flags is a number from 0 to ${FLAGS_MAX}`)
   }
   const item = {
     key,
-    value: parseValue(value, base64),
+    value: parseValue(value ?? undefined, base64 ?? undefined),
     flags: flags as number,
-    expiresAtMs: expiresAt === undefined ? 0 : parseTime(expiresAt),
+    expiresAtMs: expiresAt === undefined || expiresAt === null ? 0 : parseTime(expiresAt, onNoZone),
   }
   if (nameCount(line) > Object.keys(fields).length) throw new Error('it has a field twice')
   return item
@@ -74,12 +77,24 @@ function parseObject(line: string): Record<string, unknown> {
   try {
     parsed = JSON.parse(line)
   } catch {
-    throw new Error('it is not JSON')
+    const hint = line.includes('\0') ? ': it has NUL bytes; if it is UTF-16, save it as UTF-8' : ''
+    throw new Error(`it is not JSON${hint}`)
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new Error('it is not an object')
   }
   return parsed as Record<string, unknown>
+}
+
+function parseKey(key: unknown): string {
+  if (key === undefined) throw new Error('it has no key')
+  // Other numbers may have lost digits when they were parsed.
+  if (Number.isSafeInteger(key)) return String(key)
+  if (typeof key !== 'string') {
+    throw new Error('its key is neither a string nor an integer below 2^53: put it in quotes')
+  }
+  assertText('key', key)
+  return key
 }
 
 function parseValue(value: unknown, base64: unknown): Buffer {
@@ -129,25 +144,31 @@ function endOfString(line: string, start: number): number {
 }
 
 const ISO_TIME =
-  /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)([T ]\d\d:\d\d(:\d\d([.,]\d+)?)?( ?(Z|[+-]\d\d:?\d\d))?)?$/i
+  /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?)?$/i
 
-function parseTime(text: unknown): number {
-  const timeMs = typeof text === 'string' && isTime(text) ? Date.parse(text) : Number.NaN
-  if (Number.isNaN(timeMs)) throw new Error('expiresAt is a time like 2026-12-31T23:59:59Z')
+function parseTime(text: unknown, onNoZone: () => void): number {
+  const timeMs = typeof text === 'string' ? timeOf(text, onNoZone) : Number.NaN
+  if (Number.isNaN(timeMs)) {
+    const given = JSON.stringify(text).slice(0, 60)
+    throw new Error(`expiresAt is a time like "2026-12-31T23:59:59Z", not ${given}`)
+  }
   return Math.max(1, timeMs)
 }
 
 /**
- * Date.parse alone finds a time in almost any text with a number, and takes February 30 for March
- * 2. It is given what is written as in ISO 8601, and what a Date itself prints.
+ * Accepts ISO 8601 as databases write it, and what a Date itself prints. Date.parse alone finds a
+ * time in almost any text with a number, and takes February 30 for March 2.
+ * @returns NaN if the text is not such a time.
  */
-function isTime(text: string): boolean {
-  const [, year, month, day] = ISO_TIME.exec(text) ?? []
-  if (year !== undefined) {
-    const date = new Date(0)
-    date.setUTCFullYear(Number(year), Number(month) - 1, Number(day))
-    return date.getUTCMonth() === Number(month) - 1 && date.getUTCDate() === Number(day)
+function timeOf(text: string, onNoZone: () => void): number {
+  const [, year, month, day, time = '00:00', zone] = ISO_TIME.exec(text) ?? []
+  if (year === undefined) {
+    const date = new Date(text)
+    return text === date.toUTCString() || text === date.toString() ? date.getTime() : Number.NaN
   }
-  const time = new Date(text)
-  return text === time.toUTCString() || text === time.toString()
+  const date = `${year}-${month}-${day}`
+  if (new Date(`${date}T00:00Z`).getUTCDate() !== Number(day)) return Number.NaN
+  if (zone === undefined) onNoZone()
+  const [, hours = '+00', minutes = '00'] = /^([+-]\d\d):?(\d\d)?$/.exec(zone ?? '') ?? []
+  return Date.parse(`${date}T${time.replace(',', '.')}${hours}:${minutes}`)
 }

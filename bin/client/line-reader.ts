@@ -1,6 +1,6 @@
 /**
  * Splits a file in UTF-8 into the texts of its items, with no more than one of them in memory at a
- * time. The file has an item a line, or is one JSON array of objects.
+ * time. The file has an item a line, or JSON objects of several lines each, or one array of objects.
  *
  * Pieces of a long item are joined only once, so the time grows with the file's length alone.
  */
@@ -19,7 +19,7 @@ const [ARRAY, ARRAY_END, OBJECT, OBJECT_END] = [91, 93, 123, 125]
 const BLANKS: readonly (number | undefined)[] = [32, 9, 13, LF]
 
 export interface FileLine {
-  /** The line without its line end, or an object of the array. */
+  /** The line without its line end, or an object. */
   readonly bytes: Buffer
   /** The number of the line at which it begins. */
   readonly number: number
@@ -47,11 +47,16 @@ export class LineError extends Error {
   }
 }
 
-export async function isArray(file: ReadFile): Promise<boolean> {
+export type Layout = 'lines' | 'objects' | 'array'
+
+/** Decides by the first line that is not blank. */
+export async function layoutOf(file: ReadFile): Promise<Layout> {
   const start = await file.read(0, PIECE_BYTES)
   let at = markLength(start)
   while (BLANKS.includes(start[at])) at++
-  return start[at] === ARRAY
+  if (start[at] === ARRAY) return 'array'
+  const firstLine = start.toString('latin1', at, Math.max(at, start.indexOf(LF, at))).trimEnd()
+  return firstLine.startsWith('{') && !firstLine.endsWith('}') ? 'objects' : 'lines'
 }
 
 function markLength(start: Buffer): number {
@@ -98,10 +103,14 @@ export async function* readLines(file: ReadFile, place: Place): AsyncGenerator<F
 
 /**
  * Reads the objects of an array. Each ends with the comma after it, and the last one with the file.
- * What is in them is not checked here.
+ * Without an array, each ends where the next begins. What is in them is not checked here.
  * @throws LineError if something else is between them, or the end is missing.
  */
-export async function* readArray(file: ReadFile, place: Place): AsyncGenerator<FileLine> {
+export async function* readObjects(
+  file: ReadFile,
+  place: Place,
+  layout: Exclude<Layout, 'lines'>,
+): AsyncGenerator<FileLine> {
   let { offset: at, lines } = place
   let begun: Buffer[] = []
   let begunBytes = 0
@@ -112,7 +121,8 @@ export async function* readArray(file: ReadFile, place: Place): AsyncGenerator<F
   let isEscaped = false
   let next: 'an array' | 'an object or the end' | 'an object' | 'a comma or the end' | 'nothing' =
     'an array'
-  if (at > 0) {
+  if (layout === 'objects') next = 'an object'
+  else if (at > 0) {
     const isLast = (await file.read(at - 1, 1))[0] !== COMMA
     next = isLast ? 'nothing' : 'an object'
   }
@@ -139,11 +149,16 @@ export async function* readArray(file: ReadFile, place: Place): AsyncGenerator<F
         else if (byte === OBJECT || byte === ARRAY) depth++
         else if ((byte === OBJECT_END || byte === ARRAY_END) && --depth === 0) {
           to = begunBytes + k + 1 - start
-          next = 'a comma or the end'
+          if (layout === 'array') next = 'a comma or the end'
         }
       } else if (BLANKS.includes(byte)) {
         // Between objects blanks and line ends mean nothing.
       } else if (byte === OBJECT && next.startsWith('an object')) {
+        if (layout === 'objects' && to > 0) {
+          const last = piece.subarray(start, k)
+          start = k
+          yield end(last)
+        }
         from = begunBytes + k - start
         number = lines + 1
         depth = 1
@@ -154,13 +169,20 @@ export async function* readArray(file: ReadFile, place: Place): AsyncGenerator<F
         yield end(last)
       } else if (byte === ARRAY && next === 'an array') next = 'an object or the end'
       else if (byte === ARRAY_END && next.endsWith('or the end')) next = 'nothing'
-      else throw new LineError(lines + 1, `in the array there should be ${next} here`)
+      else
+        throw new LineError(
+          lines + 1,
+          `${layout === 'array' ? 'in the array ' : ''}there should be ${next} here`,
+        )
     }
     readTo += piece.length
     begun.push(piece.subarray(start))
     begunBytes += piece.length - start
     if (begunBytes > LINE_BYTES_MAX) throw tooLong(depth > 0 ? number : lines + 1)
   }
-  if (next !== 'nothing') throw new LineError(lines + 1, 'the file ends before its array does')
+  if (layout === 'objects' && depth > 0)
+    throw new LineError(number, 'the object that begins here has no end')
+  if (layout === 'array' && next !== 'nothing')
+    throw new LineError(lines + 1, 'the file ends before its array does')
   if (to > 0 && begunBytes > 0) yield end(Buffer.alloc(0))
 }

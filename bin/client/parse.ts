@@ -6,6 +6,7 @@
  *
  * Options come after the command's name, as on a command line. A word is an argument and not an
  * option if it is in quotes, if the command has no such option, or if it comes after `--`.
+ * `--name=value` is an option only where the command would otherwise have too many arguments.
  */
 import { type Command, OPTIONS, type OptionName, type Options } from './commands.ts'
 import { UsageError } from './outcome.ts'
@@ -53,7 +54,9 @@ export function parseLine<C extends Command>(
   if (!command) throw new UsageError(`no such command: ${name}; help lists them`)
   if (command.takesRest) return parseRest(line, command)
   const [, ...words] = splitWords(line)
-  const { args, options } = takeOptions(words, command)
+  let { args, options } = takeOptions(words, command, false)
+  if (args.length > paramsOf(command).length)
+    ({ args, options } = takeOptions(words, command, true))
   assertFits(command, args.length)
   return { command, args: args.map(({ bytes }) => bytes), options }
 }
@@ -100,7 +103,11 @@ function unquotedRest(rest: string): Buffer {
   return Buffer.from(rest)
 }
 
-function takeOptions(words: readonly Word[], command: Command): { args: Word[]; options: Options } {
+function takeOptions(
+  words: readonly Word[],
+  command: Command,
+  takesEquals: boolean,
+): { args: Word[]; options: Options } {
   const args: Word[] = []
   const options: Partial<Record<OptionName, string>> = {}
   for (let at = 0; at < words.length; at++) {
@@ -109,6 +116,11 @@ function takeOptions(words: readonly Word[], command: Command): { args: Word[]; 
     if (text === '--' && !word.isQuoted) {
       args.push(...words.slice(at + 1))
       break
+    }
+    const joined = command.options.find((option) => text.startsWith(`--${option}=`))
+    if (takesEquals && joined && OPTIONS[joined].value !== null && !word.isQuoted) {
+      options[joined] = text.slice(`--${joined}=`.length)
+      continue
     }
     const name = command.options.find((option) => text === `--${option}` && !word.isQuoted)
     if (name === undefined) {

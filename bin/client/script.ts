@@ -3,21 +3,24 @@
  *
  * Each command has its reply on standard output, in order: one line, or several for a list. For one
  * that fails that is `error: line N: why`, and the next commands still run. Only if no server can
- * be reached does the script stop. At the end standard error says how many failed, and the exit
+ * be reached, or a line is too long, does the script stop. At the end standard error says how many failed, and the exit
  * status is that of the gravest failure.
  */
-import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { printableJson } from '../../src/server/inspect/printable.ts'
 import { explain } from '../run.ts'
+import { invisibleWarning } from './invisible.ts'
 import { EXIT, errorJson, exitStatusOf, graver, UsageError } from './outcome.ts'
 import { textOf } from './reply.ts'
+import { scriptLines } from './script-lines.ts'
 import type { Session } from './session.ts'
+
+const WARNINGS_MAX = 10
 
 export interface Streams {
   readonly input: Readable
   readonly output: Writable
-  /** For the summary at the end. */
+  /** For warnings, and the summary at the end. */
   readonly errors: Writable
 }
 
@@ -30,6 +33,7 @@ export async function runScript(
   let status: number = EXIT.done
   let number = 0
   let failures = 0
+  let warnings = 0
   let firstFailure = ''
   let isStopped = false
   const isTerminal = 'isTTY' in output && output.isTTY === true
@@ -40,15 +44,18 @@ export async function runScript(
   const say = (text: string, json: object) =>
     write(output, isJson ? printableJson({ line: number, ...json }) : text)
 
-  // Read as latin1, one character for each byte, so that `decode` notices what is not UTF-8, and no
-  // character such as U+2028 is taken for a line end.
-  input.setEncoding('latin1')
-  for await (const bytes of createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })) {
+  for await (const bytes of scriptLines(input)) {
     number++
     try {
-      const line = decode(bytes)
+      if (bytes instanceof UsageError) throw bytes
       // Some editors write a byte order mark at the beginning.
-      const replies = await session.run(number === 1 ? line.replace(/^\ufeff/, '') : line)
+      const line = number === 1 ? decode(bytes).replace(/^\ufeff/, '') : decode(bytes)
+      const warning = warnings < WARNINGS_MAX && invisibleWarning(line)
+      if (warning) {
+        const end = ++warnings === WARNINGS_MAX ? '; further such lines are not reported' : ''
+        errors.write(`client: line ${number}: ${warning}${end}\n`)
+      }
+      const replies = await session.run(line)
       if (replies === null) break
       for (const { isDone, text, line = text, json } of replies) {
         if (!isDone) failed(EXIT.no, text)
@@ -59,7 +66,7 @@ export async function runScript(
       const failureStatus = exitStatusOf(error)
       failed(failureStatus, message)
       await say(`error: line ${number}: ${message}`, errorJson(error, message))
-      isStopped = failureStatus === EXIT.unreachable
+      isStopped = failureStatus === EXIT.unreachable || error === bytes
       if (isStopped) break
     }
   }

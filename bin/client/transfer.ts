@@ -37,6 +37,10 @@ export async function runImport(
       progress.begin(totalBytes - from.bytes)
     },
     onBytes: (byteCount) => progress.add(byteCount),
+    onWarning: (message) => {
+      progress.clear()
+      note(message)
+    },
   }).finally(() => progress.clear())
   const { lines, expired, isWhole, lineEnds } = imported
   const counted = count(lines, lineEnds === undefined ? 'line' : 'item')

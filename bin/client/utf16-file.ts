@@ -1,5 +1,5 @@
 /**
- * Reads a file in UTF-16 as if it were in UTF-8. Windows writes such files, and marks them by their
+ * Reads a file or a stream in UTF-16 as if it were in UTF-8. Windows writes such files, and marks them by their
  * first two bytes.
  *
  * Offsets are those of the text in UTF-8, so reading is fast only from the beginning to the end.
@@ -17,23 +17,73 @@ const INVALID = Buffer.from([0xff])
 
 /** @returns the same file if it does not begin with a mark of UTF-16. */
 export async function asUtf8(file: ReadFile): Promise<ReadFile> {
-  const mark = (await file.read(0, MARK_BYTES)).toString('hex')
-  return mark === 'fffe' || mark === 'feff' ? new Utf16File(file, mark === 'feff') : file
+  const mark = await file.read(0, MARK_BYTES)
+  return isMark(mark) ? new Utf16File(file, mark) : file
+}
+
+/** Passes the chunks on unchanged if they do not begin with a mark of UTF-16. */
+export async function* streamAsUtf8(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  /** The first bytes, until it is known whether they are a mark. */
+  let start: Buffer | null = Buffer.alloc(0)
+  let decoder: Utf16Decoder | null = null
+  for await (let chunk of input) {
+    if (start) {
+      chunk = Buffer.concat([start, chunk])
+      start = chunk.length < MARK_BYTES ? chunk : null
+      if (start) continue
+      if (isMark(chunk)) {
+        decoder = new Utf16Decoder(chunk)
+        chunk = chunk.subarray(MARK_BYTES)
+      }
+    }
+    yield decoder ? decoder.decode(chunk, false) : chunk
+  }
+  if (decoder) yield decoder.decode(Buffer.alloc(0), true)
+  else if (start) yield start
+}
+
+function isMark(start: Buffer): boolean {
+  return ['fffe', 'feff'].includes(start.toString('hex', 0, MARK_BYTES))
+}
+
+class Utf16Decoder {
+  readonly #isBigEndian: boolean
+  readonly #decoder = new StringDecoder('utf16le')
+  /** The first byte of a code unit whose second byte has not come yet. */
+  #odd: Buffer = Buffer.alloc(0)
+
+  constructor(mark: Buffer) {
+    this.#isBigEndian = mark[0] === 0xfe
+  }
+
+  /** @returns the text in UTF-8. */
+  decode(piece: Buffer, isLast: boolean): Buffer {
+    const bytes = Buffer.concat([this.#odd, piece])
+    const units = bytes.subarray(0, bytes.length - (bytes.length % 2))
+    this.#odd = bytes.subarray(units.length)
+    const text = this.#decoder.write(this.#isBigEndian ? units.swap16() : units)
+    if (!isLast) return encode(text)
+    return Buffer.concat([
+      encode(text + this.#decoder.end()),
+      ...(this.#odd.length > 0 ? [INVALID] : []),
+    ])
+  }
 }
 
 class Utf16File implements ReadFile {
   readonly #file: ReadFile
-  readonly #isBigEndian: boolean
-  #decoder = new StringDecoder('utf16le')
+  readonly #mark: Buffer
+  #decoder: Utf16Decoder
   #readTo = MARK_BYTES
   /** Text in UTF-8 that was decoded, and its offset. */
   #text: Buffer = Buffer.alloc(0)
   #offset = 0
   #isAtEnd = false
 
-  constructor(file: ReadFile, isBigEndian: boolean) {
+  constructor(file: ReadFile, mark: Buffer) {
     this.#file = file
-    this.#isBigEndian = isBigEndian
+    this.#mark = mark
+    this.#decoder = new Utf16Decoder(mark)
   }
 
   async read(offset: number, length: number): Promise<Buffer> {
@@ -57,7 +107,7 @@ class Utf16File implements ReadFile {
   }
 
   #rewind(): void {
-    this.#decoder = new StringDecoder('utf16le')
+    this.#decoder = new Utf16Decoder(this.#mark)
     this.#readTo = MARK_BYTES
     this.#text = Buffer.alloc(0)
     this.#offset = 0
@@ -68,11 +118,7 @@ class Utf16File implements ReadFile {
     const piece = await this.#file.read(this.#readTo, PIECE_BYTES)
     this.#readTo += piece.length
     this.#isAtEnd = piece.length < PIECE_BYTES
-    const isCut = piece.length % 2 === 1 // only at the end of a file that is cut short
-    const units = isCut ? piece.subarray(0, -1) : piece
-    const text = this.#decoder.write(this.#isBigEndian ? Buffer.from(units).swap16() : units)
-    const last = this.#isAtEnd ? this.#decoder.end() : ''
-    return Buffer.concat([encode(text + last), ...(isCut ? [INVALID] : [])])
+    return this.#decoder.decode(piece, this.#isAtEnd)
   }
 }
 

@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Imported, importFile } from '../../../bin/client/import.ts'
 import { itemLine, parseItemLine } from '../../../bin/client/item-line.ts'
 import { FileError } from '../../../bin/client/outcome.ts'
@@ -48,6 +48,7 @@ async function importIt(setting: Setting = {}): Promise<Imported> {
     onBytes: (count) => {
       byteCount += count
     },
+    onWarning: (message) => notes.push(message),
     ...setting,
   })
   if (imported.isWhole) expect(byteCount).toBe(expectedBytes)
@@ -100,6 +101,9 @@ describe('a line', () => {
     ['[]', 'it is not an object'],
     ['null', 'it is not an object'],
     ['{"value":"v"}', 'it has no key'],
+    ['{"key":9007199254740993,"value":"v"}', 'put it in quotes'],
+    ['{"key":1.5,"value":"v"}', 'put it in quotes'],
+    ['{"key":"k","value":null}', 'it needs either value or base64'],
     ['{"key":"k"}', 'it needs either value or base64'],
     ['{"key":"k","value":"v","base64":"dg=="}', 'it needs either value or base64'],
     ['{"key":"k","value":5}', 'its value is not a string'],
@@ -127,6 +131,53 @@ test.each([
 ])('expiresAt may be %s', (expiresAt) => {
   const line = JSON.stringify({ key: 'k', value: 'v":"', expiresAt })
   expect(parseItemLine(line).expiresAtMs).toBe(Date.parse(expiresAt))
+})
+
+test.each([
+  ['2030-03-04 10:30:00+00', '10:30:00.000'],
+  ['2030-03-04 10:30:00.25-05', '15:30:00.250'],
+  ['2030-03-04T10:30:00,5+0530', '05:00:00.500'],
+  ['2030-03-04 10:30:00 UTC', '10:30:00.000'],
+])('expiresAt %s is %s in UTC', (expiresAt, time) => {
+  const line = JSON.stringify({ key: 'k', value: 'v', expiresAt })
+  const { expiresAtMs } = parseItemLine(line, () => expect.unreachable())
+  expect(expiresAtMs).toBe(Date.parse(`2030-03-04T${time}Z`))
+})
+
+test('times without a zone are UTC in any local zone, with one warning', async () => {
+  vi.stubEnv('TZ', 'Asia/Tokyo')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const times = ['2130-03-04T00:00Z', '2130-03-04 00:00:00', '2130-03-04', '2130-03-04T00:00']
+  writeItems(...times.map((expiresAt, key) => ({ key: `${key}`, value: 'v', expiresAt })))
+  await importIt()
+  const stored = [...client.items.values()].map(({ expiresAt }) => expiresAt?.toISOString())
+  expect(stored).toEqual(times.map(() => '2130-03-04T00:00:00.000Z'))
+  expect(notes.slice(1)).toEqual([expect.stringMatching(/line 2: expiresAt has no time zone.*UTC/)])
+})
+
+test('null counts as missing, and an integer is a key', () => {
+  const line = '{"key":17,"value":"v","base64":null,"flags":null,"expiresAt":null}'
+  expect(parseItemLine(line)).toEqual({
+    key: '17',
+    value: Buffer.from('v'),
+    flags: 0,
+    expiresAtMs: 0,
+  })
+})
+
+test('pretty-printed objects are imported, and the import resumes after an error', async () => {
+  const items = [...numbered(2), { key: 'bad' }, { key: 'last', value: '}\n{' }]
+  const text = items.map((item) => `${JSON.stringify(item, null, 2)}\r\n`).join('')
+  writeFileSync(path, text)
+  await expect(importIt()).rejects.toThrow('line 9, item 3: it needs either value or base64')
+  const repaired = text.replace('"bad"', '"good", "value": ""')
+  writeFileSync(path, repaired.slice(0, -3))
+  await expect(importIt()).rejects.toThrow('line 12: the object that begins here has no end')
+  writeFileSync(path, repaired)
+  expect(await importIt()).toMatchObject({ lines: 4, isWhole: true })
+  expect(notes).toEqual(['behind line 0', 'behind line 2', 'behind line 3'])
+  expect([...client.items.keys()]).toEqual(['k1', 'k2', 'good', 'last'])
+  expect(storedValue('last')).toBe('}\n{')
 })
 
 test('stores what the lines say, and leaves out what has expired', async () => {

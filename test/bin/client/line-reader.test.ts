@@ -2,10 +2,11 @@ import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import {
   type FileLine,
-  isArray,
   LINE_BYTES_MAX,
-  readArray,
+  layoutOf,
+  type Place,
   readLines,
+  readObjects,
 } from '../../../bin/client/line-reader.ts'
 import { asUtf8 } from '../../../bin/client/utf16-file.ts'
 import type { DiskFile } from '../../../src/io/io.ts'
@@ -57,6 +58,7 @@ async function all(lines: AsyncGenerator<FileLine>): Promise<FileLine[]> {
 }
 
 const START = { offset: 0, lines: 0 }
+const readArray = (file: DiskFile, place: Place) => readObjects(file, place, 'array')
 
 test('a line that comes in many pieces is joined once', async () => {
   const pieces = 2_000
@@ -116,7 +118,7 @@ test.each([
   ['[{},\n{"key":"', 2, 'the file ends before its array does'],
 ])('%j is no array of objects', async (text, number, why) => {
   const file = fileOf(text, 100)
-  expect(await isArray(file)).toBe(true)
+  expect(await layoutOf(file)).toBe('array')
   const read = all(readArray(file, START))
   await expect(read).rejects.toMatchObject({ number, message: expect.stringContaining(why) })
 })

@@ -1,6 +1,6 @@
 /** What a typed line does, says, and may become; the script around it. */
 import { join } from 'node:path'
-import { PassThrough } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { EXIT } from '../../../bin/client/outcome.ts'
@@ -129,6 +129,17 @@ test('a value that looks like an option is a value', async () => {
     ['append k --flags', 'STORED'],
     ['read k', '--flags--flags'],
   )
+})
+
+test('an option may have its value after =', async () => {
+  await conversation(
+    ['set k --expires=60 --flags=7 --flags 8 v', 'STORED'],
+    ['gets k', 'k 1 8 v'],
+    ['set j --flags=7', 'STORED'],
+    ['read j', '--flags=7'],
+  )
+  expect(client.items.get('k')?.expiresInS).toBe(60)
+  expect(await say('set k v "--expires=60"')).toContain('too many words')
 })
 
 test('what would harm a terminal, or look like two lines, is shown escaped', async () => {
@@ -299,6 +310,46 @@ describe('a script', () => {
       stdout: 'STORED\n\ufeffv\n',
     })
     expect((await script('\ufeff# a comment\n')).status).toBe(EXIT.done)
+  })
+
+  test('UTF-16 with a byte order mark', async () => {
+    const lines = Buffer.from('\ufeffset a grüße\r\nget a\r\n', 'utf16le')
+    expect(await script(lines)).toEqual({ status: 0, stdout: 'STORED\na grüße\n', stderr: '' })
+  })
+
+  test('an invisible character is named in a key or a wrong line, and not in a value', async () => {
+    const lines = [
+      'set b\u00a0 x',
+      'get a \u200bb',
+      'set\u00a0k v',
+      'set k a\u00a0b',
+      'set 👩\u200d💻 v',
+    ]
+    const { stderr } = await script(lines.join('\n'))
+    expect(stderr.match(/line \d+: .* U\+\w+/g)).toEqual([
+      'line 1: a key contains the invisible character U+00A0',
+      'line 2: a key contains the invisible character U+200B',
+      'line 3: the line contains the invisible character U+00A0',
+    ])
+    expect(client.items.has('b\u00a0')).toBe(true)
+    expect((await script('set b\u00a0 x\n'.repeat(50))).stderr.match(/U\+/g)).toHaveLength(10)
+  })
+
+  test('a line over the limit stops it, after the lines before', async () => {
+    const chunk = Buffer.alloc(1024 * 1024, 'x')
+    function* endless() {
+      yield Buffer.from('set k v\n'.repeat(40))
+      for (;;) yield chunk
+    }
+    const [output, errors] = [new PassThrough(), new PassThrough()]
+    const status = await runScript(
+      session,
+      { input: Readable.from(endless()), output, errors },
+      false,
+    )
+    expect(status).toBe(EXIT.usage)
+    expect(String(output.read())).toMatch(/^(STORED\n){40}error: line 41: the line is longer than/)
+    expect(String(errors.read())).toContain('what follows was not run')
   })
 
   test('errors name their line, the others are run, the gravest counts', async () => {

@@ -1,0 +1,35 @@
+/** Splits a script into lines. It is UTF-8, or UTF-16 with a byte order mark. */
+import split2 from 'split2'
+import { LINE_BYTES_MAX } from './line-reader.ts'
+import { UsageError } from './outcome.ts'
+import { streamAsUtf8 } from './utf16-file.ts'
+
+/** A CR at the end of the input so far may still be followed by its LF. */
+const LINE_END = /\r?\n|\r(?!$)/
+
+/**
+ * Yields lines as latin1 text, one character for each byte, so that invalid UTF-8 stays detectable.
+ * A line over the limit is yielded as an error, and ends the script.
+ */
+export async function* scriptLines(
+  input: AsyncIterable<Buffer>,
+  bytesMax = LINE_BYTES_MAX,
+): AsyncGenerator<string | UsageError> {
+  // It is fed by hand: in a pipeline its error would discard the complete lines that it buffers.
+  const splitter = split2(LINE_END, { maxLength: bytesMax }).on('error', () => {})
+  let pending = ''
+  for await (const chunk of streamAsUtf8(input)) {
+    const text = chunk.toString('latin1')
+    pending += text
+    // split2 rescans an unfinished line at every write, which takes quadratic time for a long one.
+    if (!/[\r\n]/.test(text) && pending.length <= bytesMax) continue
+    splitter.write(pending)
+    pending = ''
+    for (let line = splitter.read(); line !== null; line = splitter.read()) yield line
+    if (splitter.errored) {
+      const advice = 'check that the input is a script with one command per line'
+      return yield new UsageError(`the line is longer than ${bytesMax} bytes: ${advice}`)
+    }
+  }
+  for await (const line of splitter.end(pending)) yield line.replace(/\r$/, '')
+}
