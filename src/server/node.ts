@@ -68,6 +68,7 @@ import {
   lackOutcome,
   MOVED_OUTCOME,
   WHY_OLDER,
+  WHY_UNAWARE,
   WHY_UNSURE,
   whyNotLeader,
   whyNotOpen,
@@ -1199,6 +1200,9 @@ export class Node {
       // It would get a number that other shards may have had, and they would take it for done.
       if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
         return { kind: 'notStored', why: WHY_UNSURE }
+      // The sender may take this shard for the whole cluster, and would answer OK for all keys.
+      if (isFlush && shard.index === 0 && epoch === 0 && shard.moves?.epoch)
+        return { kind: 'notStored', why: WHY_UNAWARE }
       // Whoever sent it hears that from the log, as it may have sent it to another leader as well.
       if (hasMoved) return MOVED
     }

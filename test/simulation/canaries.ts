@@ -40,10 +40,18 @@ export const CANARIES: readonly Canary[] = [
     name: 'shard-half-flushed',
     what: 'a flush_all clears the shard of the server that takes it, and no other',
     edits: [
+      ['server/shards/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
+      ['server/shards/flush-all.js', 'shard < known.length', 'false'],
+    ],
+  },
+  {
+    name: 'move-unconfirmed-flush',
+    what: 'a flush_all is answered OK without a report from the shard that is importing keys',
+    edits: [
       [
-        'server/shards/shards.js',
-        'this.#flushOthers(withFlushNumber(kept, outcome.index), outcome, waiterOf(client, done))',
-        'done(outcome)',
+        'server/shards/flush-all.js',
+        'rangesOf(view.state)',
+        '[...rangesOf(view.state), ...(view.state.moves?.gift ? [view.state.moves.gift.range] : [])]',
       ],
     ],
   },

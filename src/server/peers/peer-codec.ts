@@ -104,6 +104,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
         state: isShardStateOrNull,
         stateIndex: isCount,
         flush: isCount,
+        nextFlush: optional(isCount),
       }),
       SHARDS_MAX,
     ),

@@ -260,6 +260,8 @@ export interface ShardView {
   readonly stateIndex: number
   /** The number of the newest `flush_all` that it has carried out. */
   readonly flush: number
+  /** The number of a later, delayed one that it has logged, or 0. Earlier versions neither send nor keep it. */
+  readonly nextFlush?: number
 }
 
 export interface ShardMember extends ServerAddress {

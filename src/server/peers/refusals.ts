@@ -10,6 +10,10 @@ export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every se
 export const WHY_UNSURE =
   'shard 0 was recovered, and has not heard from all other shards yet: store shards says which it waits for'
 
+/** The sender compares this text to decide whether to retry. */
+export const WHY_UNAWARE =
+  'this server does not know yet that keys have moved between shards: try again, or ask another server'
+
 /** Its key has left this shard: another one has to be asked. Clients hear that only if none answers in time. */
 export const MOVED_OUTCOME: WriteOutcome = {
   kind: 'notStored',

@@ -16,6 +16,17 @@ import type { PeerMessage } from './peer-messages.ts'
  */
 export const TERMS_AHEAD = 2 ** 20
 
+/** Limits how far a reported term may be ahead of a known one. */
+export class TermBound {
+  #refused = { term: 0, count: 0 }
+
+  isTooFar(term: number, known: number): boolean {
+    if (term <= known + TERMS_AHEAD) return false
+    if (this.#refused.term !== known) this.#refused = { term: known, count: 0 }
+    return term > known + TERMS_AHEAD * ++this.#refused.count
+  }
+}
+
 type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round'>
 
 /** Not `snap`: a piece that was being read when its sender was deposed leaves with the new term. */
@@ -28,7 +39,7 @@ export interface Refusal {
 }
 
 export class Sense {
-  #refused = { term: 0, count: 0 }
+  readonly #termBound = new TermBound()
   /** The last one that this server knew: one that is removed hears from it no more. */
   #leader: { readonly id: ServerId; readonly term: number } | null = null
 
@@ -50,7 +61,7 @@ export class Sense {
   #whyNot(message: PeerMessage, raft: Core): string | null {
     const term = 'term' in message ? message.term : undefined
     if (term === undefined) return null
-    if (term > raft.term + TERMS_AHEAD && this.#isTooFar(term, raft)) {
+    if (this.#termBound.isTooFar(term, raft.term)) {
       return `term ${term} after ${raft.term}`
     }
     const leads = term === raft.term && raft.role === 'leader'
@@ -90,11 +101,6 @@ export class Sense {
     if (raft.role === 'leader') return term <= raft.term
     if (message.from === this.#leader?.id) return false
     return term < raft.term || term <= (this.#leader?.term ?? 0)
-  }
-
-  #isTooFar(term: number, { term: own }: Core): boolean {
-    if (this.#refused.term !== own) this.#refused = { term: own, count: 0 }
-    return term > own + TERMS_AHEAD * ++this.#refused.count
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * The first shard's leader writes down what is wanted (`Plan`). Whoever asks repeats it until it is done.
  */
-import { HASHES, widthOf, without } from '../../protocol/hash-ranges.ts'
+import { ALL_HASHES, difference, HASHES, widthOf, without } from '../../protocol/hash-ranges.ts'
 import {
   equalFirsts,
   type Plan,
@@ -147,6 +147,9 @@ function whyNotDivided(plan: Plan | null, shards: Known): string | null {
   // Until then it may go on with the plan before.
   const untold = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
   if (untold !== undefined) return told(`shard ${untold} has not confirmed the plan yet`)
+  // The states are of different times: a piece may have left one shard after it was absent from another.
+  const owned = there.flatMap((shard) => movesIn(shard)?.ranges ?? [])
+  if (difference([ALL_HASHES], owned).length > 0) return told('the last piece is on its way')
   const isEnding = !isHeld && groups.length > firsts.length
   return isEnding ? told(`the servers of shard ${groups.length - 1} join others`) : null
 }

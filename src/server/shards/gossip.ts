@@ -70,21 +70,22 @@ export class Gossip {
   get views(): (ShardView | null)[] {
     const { place, table } = this.#options
     return Array.from({ length: place.count }, (_, shard) => {
-      return shard === place.index ? this.#ownView : table.view(shard)
+      return shard === place.index ? this.ownView : table.view(shard)
     })
   }
 
-  get #ownView(): ShardView {
+  /** The state of this server's own shard, as applied here. */
+  get ownView(): ShardView {
     const { group, node } = this.#options
     const { term, leaderId: leader, config, log } = node.raft
     const members = config.members.map(({ id, cip, cport, sip, sport, voter }) => {
       return { id, cip, cport, sip, sport, voter }
     })
     const { config: applied, configIndex: stateIndex, flushes } = node.machine
-    const { done: flush } = flushes
+    const { done: flush, next: nextFlush } = flushes
     const configIndex = log.config?.index ?? 0
     const state = applied.shard ?? null
-    return { group, term, leader, configIndex, members, state, stateIndex, flush }
+    return { group, term, leader, configIndex, members, state, stateIndex, flush, nextFlush }
   }
 
   // ---------------------------------------------------------------- hearing
@@ -160,6 +161,14 @@ export class Gossip {
     }
   }
 
+  /** Asks for the newest state of a shard. For this server's own shard the leader has it. */
+  askState(shard: number): void {
+    const { place, node, self } = this.#options
+    const { leaderId } = node.raft
+    if (shard !== place.index || leaderId === null) this.tellAll(shard, true)
+    else if (leaderId !== self) this.#send(leaderId, true)
+  }
+
   /** @param asks Whether they are to tell what they know. */
   tellAll(shard: number, asks: boolean): void {
     const { table, place, self } = this.#options
@@ -170,6 +179,6 @@ export class Gossip {
   /** @param others What it tells of other shards than this one. */
   #send(to: ServerId, asks: boolean, others = this.#options.table.views): void {
     const { self, send } = this.#options
-    send({ type: 'shards', from: self, to, asks, views: [this.#ownView, ...others] })
+    send({ type: 'shards', from: self, to, asks, views: [this.ownView, ...others] })
   }
 }

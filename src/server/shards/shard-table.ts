@@ -10,6 +10,7 @@ import type { Neighbour } from '../../protocol/balancer.ts'
 import { isSuccessor, originOf } from '../../protocol/cluster-id.ts'
 import { type Plan, SHARDS_MAX, shardOfGroup } from '../../protocol/shards.ts'
 import type { ShardView } from '../peers/peer-messages.ts'
+import { TermBound } from '../peers/sense.ts'
 import type { ServerId } from '../raft/types.ts'
 
 export class ShardTable {
@@ -22,6 +23,8 @@ export class ShardTable {
    * until it says itself that it leads: others may go on naming it for ever.
    */
   readonly #goneTerms: number[] = []
+  /** For each shard. A corrupt term would otherwise outrank all of its later leaders. */
+  readonly #termBounds = Array.from({ length: SHARDS_MAX }, () => new TermBound())
 
   #plan: Pick<Plan, 'groups' | 'ended'> = { groups: [], ended: [] }
   /** What others say of the server's own shard. It needs that only until it is a member that has the data. */
@@ -99,11 +102,12 @@ export class ShardTable {
   learn(view: ShardView, teller: ServerId | null = null): boolean {
     const shard = shardOfGroup(view.group)
     if (shard >= SHARDS_MAX || !this.#isPlanned(shard, view)) return false
+    const known = shard === this.#own ? this.#toldOfOwn : this.view(shard)
+    if (this.#termBounds[shard]?.isTooFar(view.term, known?.term ?? 0)) return false
     if (shard === this.#own) {
       this.#learnOfOwn(view)
       return false
     }
-    const known = this.view(shard)
     // The terms of a recovered group may be lower than those before it.
     if (known && isSuccessor(view.group, known.group)) delete this.#goneTerms[shard]
     const isOver = view.leader !== teller && view.term >= (known?.term ?? 0)

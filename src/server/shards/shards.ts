@@ -34,6 +34,7 @@ import { type ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
 import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
 import type { Divided } from './division.ts'
 import { Ending } from './ending.ts'
+import { FlushAll } from './flush-all.ts'
 import { Gossip } from './gossip.ts'
 import { HeldWrites } from './held-writes.ts'
 import { InOrder } from './in-order.ts'
@@ -86,8 +87,6 @@ interface PassedOn extends Waiter {
 
 /** While keys are on their way to another shard, those who wait for them look again after so long. */
 const LOOK_MS = 5
-/** So long a `flush_all` waits for news of a shard that is being founded. */
-const FOUNDED_MS = 1_000
 /** How often a leader looks whether keys or servers are to go to another shard. */
 const TICK_MS = 100
 /** A server that takes longer for a read is too far behind for its clients. */
@@ -114,6 +113,7 @@ export class Shards implements Companion {
   /** See `MovingSituation.ended`: the table forgets a group once a plan says that it has ended. */
   #ended: ShardState | null = null
   readonly #held: HeldWrites
+  readonly #flushes: FlushAll
   /** Reads of keys that are on their way to another shard. */
   #waitingReads: (() => void)[] = []
   #lookTimer: Timer | null = null
@@ -147,7 +147,7 @@ export class Shards implements Companion {
     this.place = place
     this.#readsForOthers = new ReadsForOthers(node)
     this.#table = new ShardTable(place.index)
-    for (const view of options.views) this.#table.learn({ ...view, leader: null })
+    for (const view of options.views) this.#table.learn({ ...view, term: 0, leader: null })
     this.#hasData = node.raft.log.lastIndex > 0
     this.gossip = new Gossip({
       ...{ io, self: self.id, place, node, send, table: this.#table },
@@ -162,6 +162,17 @@ export class Shards implements Companion {
       bytesMax: options.heldBytesMax,
       send: (command, waiter, deadlineMs) => this.#route(command, waiter, deadlineMs),
       refuse: (waiter, why) => waiter.done({ kind: 'notStored', why }),
+    })
+    this.#flushes = new FlushAll({
+      io,
+      requestTimeoutMs,
+      ownView: () => this.gossip.ownView,
+      groups: () => this.gossip.views.map((view) => view?.group ?? null),
+      hasKeys: (shard) => this.#hasKeys(shard),
+      write: (shard, command, waiter, deadlineMs) =>
+        this.#writeTo(shard, command, waiter, deadlineMs),
+      askState: (shard) => this.gossip.askState(shard),
+      onPolled: () => this.#goOn(),
     })
     const { group } = options
     this.#mover = new Mover({
@@ -353,7 +364,7 @@ export class Shards implements Companion {
   /** Whether all requests of this server's clients have their answers. */
   get isIdle(): boolean {
     const areIdle = this.#remotes.every((remote) => remote?.isIdle ?? true)
-    return areIdle && !this.#held.isAny && this.#waitingReads.length === 0
+    return areIdle && this.#flushes.isIdle && !this.#held.isAny && this.#waitingReads.length === 0
   }
 
   /** Lets a member of this shard join another one, as the leader. */
@@ -384,6 +395,7 @@ export class Shards implements Companion {
     this.#isStopped = true
     this.gossip.stop()
     this.#mover.stop()
+    this.#flushes.stop()
     this.#tickTimer?.cancel()
     this.#lookTimer?.cancel()
     this.#options.node.companion = null
@@ -480,7 +492,7 @@ export class Shards implements Companion {
     if (this.#held.has(client) || mustWait || mayOvertake || isOnItsWay || isBehind) {
       this.#held.hold(command, waiter, deadlineMs, Number.POSITIVE_INFINITY)
       this.#lookSoon()
-    } else if (shard === null) this.#flushAll(command, waiter)
+    } else if (shard === null) this.#flushAll(command, waiter, deadlineMs)
     else if (shard >= this.place.count) {
       waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // it went with its shard
     } else {
@@ -573,24 +585,15 @@ export class Shards implements Companion {
     return true
   }
 
-  /**
-   * A `flush_all` gets its number from the first shard, and then each other one carries it out once. So it
-   * also counts for keys that move meanwhile.
-   */
-  #flushAll(command: Buffer, waiter: Waiter): void {
+  #flushAll(command: Buffer, waiter: Waiter, deadlineMs: number): void {
     const { client } = waiter
     if (this.#hasOlder) return waiter.done({ kind: 'notStored', why: WHY_OLDER })
-    const kept = Buffer.from(command)
     const done = (outcome: WriteOutcome) => {
       client.isFlushing = false
       waiter.done(outcome)
     }
-    const doneFirst = (outcome: WriteOutcome) => {
-      if (outcome.kind !== 'applied' || outcome.reply !== 'OK') return done(outcome)
-      this.#flushOthers(withFlushNumber(kept, outcome.index), outcome, waiterOf(client, done))
-    }
     client.isFlushing = true
-    this.#writeTo(0, command, waiterOf(client, doneFirst))
+    this.#flushes.start(Buffer.from(command), waiterOf(client, done), deadlineMs)
   }
 
   /** False for one that is only being founded, or is gone. */
@@ -600,23 +603,6 @@ export class Shards implements Companion {
     const plan = newestPlan(states)
     if (plan && !plan.groups[shard]) return false
     return !state || rangesOf(state).length > 0 || state.moves?.isUnsure === true
-  }
-
-  #flushOthers(command: Buffer, outcome: WriteOutcome, waiter: Waiter): void {
-    const outcomes = [outcome]
-    const { count } = this.place
-    if (count === 1) return waiter.done(outcome)
-    const soonMs = this.#options.io.clock.monotonicMs() + FOUNDED_MS
-    for (let shard = 1; shard < count; shard++) {
-      const done = (answered: WriteOutcome) => {
-        // After all this time it still has no keys. Those that come will bring the flush with them.
-        const counts = answered.kind === 'applied' || this.#hasKeys(shard)
-        outcomes.push(counts ? answered : outcome)
-        if (outcomes.length === count) waiter.done(outcomeOfAll(outcomes))
-      }
-      const deadlineMs = this.#hasKeys(shard) ? undefined : soonMs
-      this.#writeTo(shard, command, waiterOf(waiter.client, done), deadlineMs)
-    }
   }
 
   /**
@@ -672,6 +658,10 @@ export class Shards implements Companion {
     switch (message.type) {
       case 'shards':
         this.gossip.hear(message)
+        if (!this.#flushes.isIdle) {
+          this.#flushes.observe(message.views)
+          this.#options.onSettled()
+        }
         return true
       case 'reads':
         this.#readsForOthers.answer(message, (answer) => {
@@ -740,19 +730,4 @@ export class Shards implements Companion {
 /** @param timeMs This shard's log time, by which the item's lifetime is told to the client. */
 function storedItem({ leftMs, ...item }: SentItem, timeMs: number): StoredItem {
   return { ...item, expiresAtMs: leftMs === 0 ? 0 : timeMs + leftMs }
-}
-
-/** @param command A `flush_all`, maybe with a client's number, which belongs to the first shard. */
-function withFlushNumber(command: Buffer, number: number): Buffer {
-  const line = withoutNumber(command)
-  return Buffer.concat([line.subarray(0, line.length - 2), Buffer.from(` ${number}\r\n`)])
-}
-
-/** What came of a command that all shards were given. */
-function outcomeOfAll(outcomes: readonly WriteOutcome[]): WriteOutcome {
-  const failed = outcomes.find(({ kind }) => kind !== 'applied')
-  if (!failed || failed.kind === 'applied') return outcomes[0] as WriteOutcome
-  const isNowhere = outcomes.every(({ kind }) => kind === 'notStored' || kind === 'refused')
-  if (isNowhere) return failed
-  return { kind: 'unknown', why: `not all shards have done it: ${failed.why}` }
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { ShardView } from '../../../src/server/peers/peer-messages.ts'
+import { TERMS_AHEAD } from '../../../src/server/peers/sense.ts'
 import { ShardTable } from '../../../src/server/shards/shard-table.ts'
 
 const member = (id: string, sport = 6001) => {
@@ -51,6 +52,24 @@ describe('who leads', () => {
   test('may be of an earlier term, if none was known', () => {
     const table = tableWith(view({ term: 9, leader: null }), view({ term: 2, leader: 'a' }))
     expect(table.view(1)?.leader).toBe('a')
+  })
+})
+
+describe.each([
+  ['another shard', 'c-1', (table: ShardTable) => table.view(1)],
+  ["the server's own shard", 'c', (table: ShardTable) => table.toldOfOwn],
+])('a term of %s that is far ahead', (_, group, known) => {
+  test('does not hide later leaders', () => {
+    const corrupt = view({ group, term: 2 ** 50 })
+    const next = view({ group, term: 3, leader: 'b' })
+    expect(known(tableWith(view({ group }), corrupt, next))).toMatchObject({ term: 3, leader: 'b' })
+    expect(known(tableWith(corrupt, next))).toMatchObject({ term: 3, leader: 'b' })
+  })
+
+  test('is accepted once it has been reported often enough', () => {
+    const far = view({ group, term: 3 * TERMS_AHEAD, leader: 'b' })
+    expect(known(tableWith(view({ group }), far, far))?.leader).toBe('a')
+    expect(known(tableWith(view({ group }), far, far, far))?.leader).toBe('b')
   })
 })
 
