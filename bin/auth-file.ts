@@ -6,6 +6,8 @@
  *     anna  admin  *           $scrypt$ln=15,r=8,p=1$...
  *     shop  write  sessions/*  a password
  *
+ * Both forms ignore blank lines and lines that begin with `#`. A password runs to the end of its line.
+ *
  * A file with any invalid line is refused as a whole. A server that ignored such a line would lock
  * that user out, and a server that found no line at all would let everybody in.
  */
@@ -20,32 +22,72 @@ import { linesOf, readSecretFile, saysNothing } from './secret-file.ts'
 
 export const HEADER = 'users 2'
 
+type Warn = (warning: string) => void
+
+/** Valid passwords that are probably not what their author meant. Only the first match is reported. */
+const SUSPECT_PASSWORDS: readonly (readonly [pattern: RegExp, warning: string])[] = [
+  [/\s(#|\/\/\s)/, 'includes what looks like a comment: move a comment to a line of its own'],
+  [/^\S*\*,?\s+\S|^\S+[/:]\*$/, 'begins with what looks like a key prefix: a user has only one'],
+  [/\s$/, 'ends with a blank, which clients must send too: remove it unless it is intended'],
+  [/^\s/, 'begins with a blank, which clients must send too: remove it unless it is intended'],
+  [/[^\S ]|\p{C}/u, 'contains a tab or an invisible character: type it again'],
+  [/^["'“‘].*["'”’]$/, 'includes its quotation marks: remove them unless they are intended'],
+  [
+    /^\$[\w-]+\$|^\{S?SHA\}/,
+    'looks like a hash, but is used as plain text: to store a hash, use store passwd',
+  ],
+]
+
 /** @throws Error with a message of one line, which never has a password in it. */
-export async function readAuthFile(disk: Disk, path: string): Promise<Account[]> {
-  return parseAuthFile(await readSecretFile(disk, path, '--auth-file'), path)
+export async function readAuthFile(disk: Disk, path: string, warn?: Warn): Promise<Account[]> {
+  return parseAuthFile(await readSecretFile(disk, path, '--auth-file'), path, warn)
 }
 
-/** @returns the users as servers compare them: latin1 text, one character for each byte. */
-export function parseAuthFile(bytes: Buffer, path: string): Account[] {
+/**
+ * @param warn Called for each suspect line, and only if the whole file is valid.
+ * @returns the users as servers compare them: latin1 text, one character for each byte.
+ */
+export function parseAuthFile(bytes: Buffer, path: string, warn: Warn = () => {}): Account[] {
   const lines = linesOf(bytes, path)
-  const isNew = hasHeader(lines)
+  const header = findHeader(lines)
   const names = new Set<string>()
+  const warnings: string[] = []
   const accounts = lines.flatMap((line, at) => {
-    if (isNew && (at === 0 || saysNothing(line))) return []
+    if (at === header || saysNothing(line)) return []
     const where = `${path}: line ${at + 1}`
-    const account = isNew ? parseAccount(line, where) : parseLogin(line, where)
+    const account = header === -1 ? parseLogin(line, where) : parseAccount(line, where)
     const { name } = account
     if (names.has(name)) throw new Error(`${where} names user ${textOf(name)} again`)
     names.add(name)
+    const warning = describeSuspect(account)
+    if (warning !== null) warnings.push(`${where}: ${warning}`)
     return account
   })
+  for (const warning of warnings) warn(warning)
   if (accounts.length > 0) return accounts
-  if (isNew) throw new Error(`${path} has no user: store passwd adds one`)
-  throw new Error(`${path} is empty: it needs a line user:password`)
+  if (header !== -1) throw new Error(`${path} has no user: store passwd adds one`)
+  throw new Error(`${path} has no user: it needs a line user:password`)
 }
 
-export function hasHeader([first = '']: readonly string[]): boolean {
-  return first.trim().replace(/\s+/, ' ') === HEADER
+/** @returns the index of the header, which only comments and blank lines may precede; -1 if there is none. */
+export function findHeader(lines: readonly string[]): number {
+  const first = lines.findIndex((line) => !saysNothing(line))
+  return lines[first]?.trim().replace(/\s+/, ' ') === HEADER ? first : -1
+}
+
+/** @returns what is probably a mistake in a valid account, without quoting its password. */
+function describeSuspect(account: Account): string | null {
+  const [name, secret] = [textOf(account.name), textOf(account.secret)]
+  if (/^(;|\/\/|--)/.test(name)) return 'this line defines a user: only # begins a comment'
+  if (/^user(name)?:pass(word)?$/i.test(`${name}:${secret}`)) {
+    return 'this looks like a heading, but defines a user: put # before it'
+  }
+  if (/[\s\p{C}]|^["'“‘]/u.test(name) || /\p{C}/u.test(textOf(account.prefix))) {
+    return 'the name or prefix contains a quotation mark or an invisible character: type it again'
+  }
+  if (account.isHashed) return null
+  const found = SUSPECT_PASSWORDS.find(([pattern]) => pattern.test(secret))
+  return found ? `the password ${found[1]}` : null
 }
 
 function parseLogin(line: string, where: string): Account {
@@ -81,6 +123,9 @@ export function parseAccount(line: string, where: string): Account {
   }
   // That of another program must not become a password that everybody knows who has seen it.
   const isHashed = /^\$[\w-]+\$/.test(secret)
+  if (isHashed && /\s/.test(secret)) {
+    throw new Error(`${where} has text after the hash: move a comment to a line of its own`)
+  }
   if (isHashed && !isHash(secret)) {
     throw new Error(`${where} has no whole ${HASH_START} hash: store passwd makes one`)
   }

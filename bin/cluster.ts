@@ -5,10 +5,9 @@ import type { Whom } from '../src/client/balancer-client.ts'
 import { type Login, withLogin } from '../src/client/login.ts'
 import { withTls } from '../src/client/tls.ts'
 import type { Address, ClientTls, Disk, Io } from '../src/io/io.ts'
-import { printableMessage } from '../src/server/inspect/printable.ts'
 import { firstLogin, readAuthFile } from './auth-file.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './run.ts'
-import { warningAbout } from './secret-file.ts'
+import { printWarning, warningAbout } from './secret-file.ts'
 import { readClientTls, type TlsFlags } from './tls-files.ts'
 
 export interface Cluster {
@@ -52,11 +51,11 @@ export function addLoginFlag(command: Command): Command {
 /** Says on standard error if others can read a file of passwords or keys. */
 export function warnAbout(path: string | undefined, what?: string): void {
   const warning = path === undefined ? null : warningAbout(path, what)
-  if (warning !== null) process.stderr.write(`warning: ${printableMessage(warning)}\n`)
+  if (warning !== null) printWarning(warning)
 }
 
 export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<Cluster> {
-  return clusterWith(plain, flags, await readWayIn(plain.disk, flags))
+  return clusterWith(plain, flags, await readWayIn(plain.disk, flags, printWarning))
 }
 
 /** What a command needs to be let in. */
@@ -65,9 +64,13 @@ export interface WayIn {
   readonly tls: ClientTls | null
 }
 
-export async function readWayIn(disk: Disk, flags: ClusterFlags): Promise<WayIn> {
+export async function readWayIn(
+  disk: Disk,
+  flags: ClusterFlags,
+  warn?: (warning: string) => void,
+): Promise<WayIn> {
   const { authFile: path } = flags
-  const login = path === undefined ? null : firstLogin(await readAuthFile(disk, path), path)
+  const login = path === undefined ? null : firstLogin(await readAuthFile(disk, path, warn), path)
   return { login, tls: await readClientTls(disk, flags) }
 }
 

@@ -5,8 +5,8 @@ import { hashPassword, SALT_BYTES } from '../src/guards/passwords.ts'
 import type { Right } from '../src/guards/rights.ts'
 import type { Io } from '../src/io/io.ts'
 import { bytesOf, textOf } from '../src/protocol/latin1.ts'
-import { HEADER, hasHeader, parseAccount, parseAuthFile } from './auth-file.ts'
-import { changeSecretFile, saysNothing } from './secret-file.ts'
+import { findHeader, HEADER, parseAccount, parseAuthFile } from './auth-file.ts'
+import { changeSecretFile, printWarning, saysNothing } from './secret-file.ts'
 
 /** A login has to fit into a short request. */
 const PASSWORD_BYTES_MAX = 256
@@ -41,8 +41,9 @@ export async function passwd(
   }
   if (path === undefined) return lineFor()
   const accounts = await changeSecretFile(io.disk, path, parseAuthFile, async (found) => {
-    const lines = hasHeader(found) ? found : [HEADER, ...(await inNewForm(io, found, path))]
-    const at = lines.findIndex((line, at) => at > 0 && line.trim().split(/\s/)[0] === name)
+    const lines = findHeader(found) === -1 ? [HEADER, ...(await inNewForm(io, found, path))] : found
+    const header = findHeader(lines)
+    const at = lines.findIndex((line, at) => at > header && line.trim().split(/\s/)[0] === name)
     return at === -1 ? [...lines, lineFor()] : lines.with(at, lineFor(lines[at]))
   })
   const { right, prefix = '' } = accounts.find((each) => each.name === bytesOf(name)) ?? {}
@@ -50,18 +51,22 @@ export async function passwd(
   return `${path}: user ${name} has the right ${right}, for ${keys}`
 }
 
-/** Users of memcached's form keep their passwords, and may go on to do everything. */
+/** Users of memcached's form keep their passwords, and may go on to do everything. Comments stay. */
 async function inNewForm(io: Io, lines: readonly string[], path: string): Promise<string[]> {
-  const accounts = lines.length === 0 ? [] : parseAuthFile(Buffer.from(lines.join('\n')), path)
-  const converted: string[] = []
-  for (const { name, secret } of accounts) {
+  if (lines.every(saysNothing)) return [...lines]
+  // Once a password is hashed, nobody can see what was wrong with it.
+  const accounts = parseAuthFile(Buffer.from(lines.join('\n')), path, printWarning)
+  const converted = [...lines]
+  let at = -1
+  for (const [index, { name, secret }] of accounts.entries()) {
+    at = lines.findIndex((line, each) => each > at && !saysNothing(line))
     const text = textOf(name)
-    if (saysNothing(text) || /\s/.test(text)) {
+    if (/\s/.test(text)) {
       throw new Error(`${path}: a file with rights can't have the user ${text}: rename it first`)
     }
     // Commands log in as the first user of a file, which a hash would end.
-    const isKept = converted.length === 0 && /^[!-#%-~]+$/.test(secret)
-    converted.push(`${text} admin * ${isKept ? secret : await hashOf(io, secret)}`)
+    const isKept = index === 0 && /^[!-#%-~]+$/.test(secret)
+    converted[at] = `${text} admin * ${isKept ? secret : await hashOf(io, secret)}`
   }
   return converted
 }

@@ -3,6 +3,7 @@ import { chownSync, existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../src/io/io.ts'
 import { replaceFile } from '../src/io/replace-file.ts'
+import { printableMessage } from '../src/server/inspect/printable.ts'
 
 /** @param flag The one that names the file. @throws Error with a message of one line. */
 export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
@@ -45,13 +46,23 @@ export async function changeSecretFile<T>(
   }
 }
 
+/** Decodes UTF-8, or UTF-16 that begins with a byte order mark. Accepts any kind of line ending. */
 export function linesOf(bytes: Buffer, path: string): string[] {
+  const mark = bytes.toString('hex', 0, 2)
+  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
+  let text: string | null = null
   try {
-    const lines = new TextDecoder('utf-8', { fatal: true }).decode(bytes).split(/\r?\n/)
-    return lines.at(-1) === '' ? lines.slice(0, -1) : lines
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    throw new Error(`${path} is not text in UTF-8`)
+    // reported below
   }
+  // UTF-16 without a mark passes for UTF-8 with zero bytes.
+  if (text === null || text.includes('\0')) {
+    throw new Error(`${path} is not text in UTF-8: save it in that encoding`)
+  }
+  // Concatenated files may have a byte order mark at the start of any line.
+  const lines = text.split(/\r*\n|\r/).map((line) => line.replace(/^\ufeff+/, ''))
+  return lines.at(-1) === '' ? lines.slice(0, -1) : lines
 }
 
 /** Whether a line is empty, or a comment. */
@@ -64,4 +75,8 @@ export function warningAbout(path: string, what = 'passwords'): string | null {
   const file = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : null
   const isOpen = file?.isFile() === true && (file.mode & 0o004) !== 0
   return isOpen ? `others can read the ${what} in ${path}: chmod o-r removes that` : null
+}
+
+export function printWarning(warning: string): void {
+  process.stderr.write(`warning: ${printableMessage(warning)}\n`)
 }

@@ -8,6 +8,7 @@ import type { ClusterStatus } from '../../src/protocol/status.ts'
 import { type Cluster, type ClusterFlags, clusterWith, readWayIn } from '../cluster.ts'
 import { fetchStatus } from '../fetch-status.ts'
 import { balancersOf } from '../run.ts'
+import { printWarning } from '../secret-file.ts'
 import type { Context } from './commands.ts'
 import { FileError } from './outcome.ts'
 
@@ -21,7 +22,7 @@ export async function withClient<T>(
   flags: ClientFlags,
   use: (context: Context, cluster: Cluster) => Promise<T>,
 ): Promise<T> {
-  const wayIn = await readWayIn(io.disk, flags).catch((error: Error) => {
+  const wayIn = await readWayIn(io.disk, flags, printWarning).catch((error: Error) => {
     throw new FileError(error.message)
   })
   const timeoutMs = flags.timeout

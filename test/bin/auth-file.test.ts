@@ -1,9 +1,10 @@
-import { chmodSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { firstLogin, parseAuthFile } from '../../bin/auth-file.ts'
 import { warningAbout } from '../../bin/secret-file.ts'
-import { makeDirectory } from '../e2e/cluster.ts'
+import { commandPath, makeDirectory } from '../e2e/cluster.ts'
 
 const parse = (text: string) => parseAuthFile(Buffer.from(text), 'users')
 
@@ -23,9 +24,13 @@ test('more users than memcached takes', () => {
 })
 
 test.each([
-  ['', 'users is empty: it needs a line user:password'],
-  ['\n', 'users: line 1 is not user:password'],
-  ['anna:secret\n\nbob:x\n', 'users: line 2 is not user:password'],
+  ['', 'users has no user: it needs a line user:password'],
+  ['\n', 'users has no user'],
+  ['#anna:secret\n', 'users has no user'],
+  ['anna:secret\n\n# bob\nbob\n', 'users: line 4 is not user:password'],
+  ['anna:secret\nusers 2\n', 'users: line 2 is not user:password'],
+  ['users 2\nanna read * $scrypt$secret # on call', 'line 2 has text after the hash'],
+  ['a\0:\0s\0', 'users is not text in UTF-8'],
   ['anna:secret\nsecret', 'users: line 2 is not user:password'],
   [':secret', 'users: line 1 is not user:password'],
   ['anna:', 'users: line 1 is not user:password'],
@@ -77,6 +82,60 @@ test('users with rights, as editors save them', () => {
   expect(() => firstLogin(parse(text), 'users')).toThrow('users has only a hash')
 })
 
-test('without the first line a comment is a user, and a hash a password', () => {
-  expect(parse(`#anna:${HASH}`)).toMatchObject([{ name: '#anna', secret: HASH, isHashed: false }])
+test.each([
+  '#user:password\nanna:secret\n#bert:old\n',
+  '\n  # who: why\nanna:secret\n \t\n\n',
+  '# users of the shop\n\nusers 2\n#bert admin * old\nanna admin * secret\n',
+  '#bert:old\ranna:secret\r',
+  '# first file\n\ufeffanna:secret\r\r\n',
+])('%j has one user, and causes no warning', (text) => {
+  const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le')
+  for (const bytes of [Buffer.from(text), utf16, Buffer.from(utf16).swap16()]) {
+    const warn = vi.fn()
+    expect(parseAuthFile(bytes, 'users', warn)).toMatchObject([{ name: 'anna', secret: 'secret' }])
+    expect(warn).not.toHaveBeenCalled()
+  }
+})
+
+test.each([
+  ['#\nanna:secret ', 'secret ', 'ends with a blank'],
+  ['#\nanna: secret', ' secret', 'begins with a blank'],
+  ['#\nanna:secret # on call', 'secret # on call', 'a comment'],
+  ['users 2\nanna admin * secret   # on call', 'secret   # on call', 'a comment'],
+  ['users 2\nshop write carts/* sessions/* secret', 'sessions/* secret', 'a key prefix'],
+  ['users 2\nshop write carts/* sessions/*', 'sessions/*', 'a key prefix'],
+  ['#\nanna:sec\u200bret', 'sec\u200bret', 'invisible'],
+  ['#\n\tanna:secret', 'secret', 'invisible'],
+  ['#\nanna:"secret"', '"secret"', 'quotation marks'],
+  [`#\nanna:${HASH}`, HASH, 'looks like a hash'],
+  ['#\n;bert:secret', 'secret', 'only # begins a comment'],
+  ['#\nuser:password', 'password', 'a heading'],
+])('%j keeps its password, with a warning that names the line', (text, password, why) => {
+  const warn = vi.fn()
+  const accounts = parseAuthFile(Buffer.from(text), 'users', warn)
+  expect(firstLogin(accounts, 'users').password).toBe(password)
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(`^users: line 2: .*${why}`)]])
+  expect(warn.mock.calls.join()).not.toContain('secret')
+})
+
+test('ordinary passwords cause no warning', () => {
+  const warn = vi.fn()
+  const lines = ['a#b', '#1', 'two words', 'star*', 'pässwörd', "it's"].map(
+    (p, at) => `u${at}:${p}`,
+  )
+  parseAuthFile(Buffer.from(lines.join('\n')), 'users', warn)
+  expect(warn).not.toHaveBeenCalled()
+})
+
+test.each([
+  ['# staff\nanna:secret\n\n#bert:old\n', 'users 2\n# staff\nanna admin * secret\n\n#bert:old\n'],
+  ['# staff\nusers 2\nanna admin * secret\n', '# staff\nusers 2\nanna admin * secret\n'],
+  ['# nobody yet\n', 'users 2\n# nobody yet\n'],
+])('store passwd keeps the comments of %j', (before, after) => {
+  const directory = makeDirectory()
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'users')
+  writeFileSync(path, before)
+  execFileSync(process.execPath, [commandPath('store'), 'passwd', 'users', path], { input: 'new' })
+  expect(readFileSync(path, 'utf8').split(/\$scrypt.*/)).toEqual([`${after}users write * `, '\n'])
 })
