@@ -5,13 +5,35 @@ import { describeGates, unheardSenders } from '../../bin/gates.ts'
 import { addKey, parseKeyFile, readKeyFile } from '../../bin/key-file.ts'
 import { io, makeDirectory } from '../e2e/cluster.ts'
 
-const KEY = 'k'.repeat(32)
+const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'
 const parse = (text: string) => parseKeyFile(Buffer.from(text), 'keys')
 
 test('a key is the same however its file was saved', () => {
   expect(parse(`\ufeff ${KEY}\t\r\n\r\n# the next one\r\n${KEY}2`)).toEqual([KEY, `${KEY}2`])
   expect(() => parse('# none\n')).toThrow('keys has no key')
   expect(() => parse(`${KEY}\nsecret`)).toThrow(/^keys: line 2 is no key(?!.*secret)/)
+})
+
+test.each([
+  ['='.repeat(40), 'a separator'],
+  ['-=*+~_'.repeat(8), 'a separator'],
+  ['=======keys-of-production-2026=======', 'a separator'],
+  ['<paste-the-key-of-your-cluster-here>', 'a placeholder'],
+  ['{{raftcached_production_cluster_key}}', 'a placeholder'],
+  ['$RAFTCACHED_PRODUCTION_CLUSTER_KEY', 'a placeholder'],
+  ['x'.repeat(64), 'not random'],
+  ['01'.repeat(32), 'not random'],
+])('%s is no key', (line, why) => {
+  expect(() => parse(`${line}\n${KEY}`)).toThrow(new RegExp(`^keys: line 1 is no key: .*${why}`))
+})
+
+test.each([
+  'q83vEjRWeJCrze8SNFZ4kA+/q83vEjRWeJCrzQ==',
+  '3f2b8c1e-9d4a-4e7b-b6c5-0a1d2e3f4a5b',
+  'correct-horse-battery-staple-and-more',
+  '$k<9]~Tz!p2@Lq^7&vB*e4(Xm)8_Rw+1%',
+])('%s is a key', (key) => {
+  expect(parse(key)).toEqual([key])
 })
 
 test('keygen adds to a file, through a link too, and leaves one of another kind alone', async () => {
