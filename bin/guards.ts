@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { withTls } from '../src/client/tls.ts'
 import { ClusterKeys } from '../src/guards/cluster-keys.ts'
 import { Users } from '../src/guards/users.ts'
-import type { Io, ServerTls } from '../src/io/io.ts'
+import { type Address, describeRemote, type Io, type ServerTls } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
 import { asClient, certificatesIn } from '../src/io/tls.ts'
 import { readAuthFile } from './auth-file.ts'
@@ -11,6 +11,8 @@ import { readKeyFile } from './key-file.ts'
 import { warningAbout } from './secret-file.ts'
 import { readCertificates, type TlsFlags, tlsPaths } from './tls-files.ts'
 import { watchFiles } from './watched-files.ts'
+
+const HANDSHAKE_LOG_PAUSE_MS = 60_000
 
 export interface KeyFlags {
   readonly clusterKey?: string
@@ -101,7 +103,7 @@ export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promi
       return `${tlsCert} was read again: valid until ${certificatesIn(next.cert)[0]?.validTo}`
     },
   })
-  const tls = { current, acceptsPlain }
+  const tls = { current, acceptsPlain, onHandshakeFailed: createHandshakeLog(io, logger) }
   let own = asClient(current)
   warnIfInvalid(io, logger, tlsCert, current.cert)
   warnIfOpen(logger, tlsKey, 'key')
@@ -114,10 +116,23 @@ export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promi
   return { tls, io: withTls(io, () => own) }
 }
 
+/** Logs each cause at most once a minute, so that a port scan neither fills the log nor hides other causes. */
+function createHandshakeLog({ clock }: Io, logger: Logger): (from: Address, cause: string) => void {
+  const causes = new Map<string, { readonly loggedMs: number; skippedCount: number }>()
+  return (from, cause) => {
+    const nowMs = clock.monotonicMs()
+    const last = causes.get(cause)
+    if (last && nowMs - last.loggedMs < HANDSHAKE_LOG_PAUSE_MS) return void last.skippedCount++
+    causes.set(cause, { loggedMs: nowMs, skippedCount: 0 })
+    const more = last?.skippedCount ? ` (and ${last.skippedCount} more since the last report)` : ''
+    logger.warn({}, `TLS handshake with ${describeRemote(from)} failed${more}: ${cause}`)
+  }
+}
+
 export async function watchUsers({ disk }: Io, logger: Logger, path: string): Promise<Users> {
   const accounts = await watchFiles(logger, {
     paths: [path],
-    read: () => readAuthFile(disk, path),
+    read: () => readAuthFile(disk, path, (warning) => logger.warn({}, warning)),
     onChange(next): string {
       users.replace(next)
       return `${path} was read again: ${next.length} ${next.length === 1 ? 'user' : 'users'}`

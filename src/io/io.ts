@@ -204,6 +204,8 @@ export interface ServerTls {
   /** Is asked for at each handshake, and may be another object each time. */
   readonly current: Certificates
   readonly acceptsPlain: boolean
+  /** @param cause For people; one of a fixed set of texts. */
+  readonly onHandshakeFailed?: (from: Address, cause: string) => void
 }
 
 /** How a client speaks TLS. Certificates and keys are in PEM. */

@@ -7,6 +7,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
 import {
+  type Address,
   type Certificates,
   type ClientTls,
   type ConnectTls,
@@ -37,6 +38,14 @@ interface Handshake {
   keyId?: string
 }
 
+/** Parts of Node's objects that its types omit. */
+interface Internals {
+  /** Of a TLS socket: the socket below it. */
+  readonly _parent?: net.Socket
+  /** Of a TLS server: its context. */
+  readonly _sharedCreds?: tls.SecureContext
+}
+
 /** Takes the sockets that one port has accepted. */
 export class TlsAcceptor {
   readonly #tls: ListenTls
@@ -55,6 +64,11 @@ export class TlsAcceptor {
       'find' in options
         ? this.#serverWithKeys(options)
         : tls.createServer({ requestCert: options.current.ca !== undefined })
+    this.#server.on('tlsClientError', (error, secure) => {
+      const { remoteAddress: host = '', remotePort: port = 0 } =
+        (secure as Internals)._parent ?? secure
+      this.#reportFailure({ host, port }, describeFailure(error, secure))
+    })
     this.#server.on('secureConnection', (secure) => {
       const handshake = this.#handshakes.get(nameOf(secure))
       // A session that is resumed has shown no key, and its own may have been taken away.
@@ -67,6 +81,11 @@ export class TlsAcceptor {
         handshake.onReady(secure, handshake.keyId)
       }
     })
+  }
+
+  /** Failures at a port for members are counted by the gate instead. */
+  #reportFailure(from: Address, cause: string): void {
+    if ('current' in this.#tls) this.#tls.onHandshakeFailed?.(from, cause)
   }
 
   #serverWithKeys(keys: SharedKeys): tls.Server {
@@ -112,6 +131,8 @@ export class TlsAcceptor {
         this.#shakeHands(socket)
       } else if (acceptsPlain) setImmediate(() => socket.destroyed || onReady(socket))
       else {
+        const { remoteAddress: host = '', remotePort: port = 0 } = socket
+        this.#reportFailure({ host, port }, 'the client does not use TLS')
         onRefused(new TlsError('speaks no TLS', true))
         destroyAfter(LINGER_MS)
         socket.on('data', () => {}).end(this.#refusal)
@@ -123,10 +144,27 @@ export class TlsAcceptor {
     if ('current' in this.#tls && this.#tls.current !== this.#certificates) {
       this.#certificates = this.#tls.current
       this.#server.setSecureContext(this.#certificates)
+      // An intermediate CA is a trust anchor too. Unlike clients, Node's servers have no option for that.
+      const { _sharedCreds: shared } = this.#server as Internals
+      shared?.context.setAllowPartialTrustChain?.()
     }
     socket.allowHalfOpen = false // who ends before the handshake does will never finish it
     this.#server.emit('connection', socket)
   }
+}
+
+/** @returns one of a fixed set of texts: nothing in it comes from the client. */
+function describeFailure(error: Error & { reason?: string }, secure: tls.TLSSocket): string {
+  if (secure.authorizationError) {
+    return `the client's certificate was rejected (${secure.authorizationError}): check it and --tls-ca`
+  }
+  if (error.reason === undefined) {
+    return "the connection closed or timed out: check that the client trusts this server's certificate"
+  }
+  if (error.reason.includes('did not return a certificate')) {
+    return 'the client sent no certificate, but --tls-ca requires one'
+  }
+  return `${error.reason}: check the client's TLS settings, and that it trusts this server's certificate`
 }
 
 function nameOf({ remoteAddress, remotePort, localAddress }: net.Socket): string {
@@ -138,8 +176,10 @@ const contexts = new WeakMap<object, tls.SecureContext>()
 
 /** @throws Error if a certificate or key can't be used. */
 export function contextFor(options: ClientTls | typeof WITH_KEY): tls.SecureContext {
+  const given = options as tls.SecureContextOptions
   const context =
-    contexts.get(options) ?? tls.createSecureContext(options as tls.SecureContextOptions)
+    contexts.get(options) ??
+    tls.createSecureContext({ ...given, allowPartialTrustChain: given.ca !== undefined })
   contexts.set(options, context)
   return context
 }

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
-import { watchTls } from '../../bin/guards.ts'
+import { watchTls, watchUsers } from '../../bin/guards.ts'
 import { warningAbout } from '../../bin/secret-file.ts'
 import { watchFiles } from '../../bin/watched-files.ts'
 import { eventually, io, makeDirectory } from '../e2e/cluster.ts'
@@ -39,6 +39,29 @@ test('an authority that clients can go around is warned of', async () => {
   const logger = newLogger()
   await watchTls(io, logger, { tlsCert, tlsKey, tlsCa: tlsCert, tlsOptional: true })
   expect(logger.warn.mock.calls.join()).toContain('without a certificate')
+})
+
+test('each cause of failed handshakes is logged once a minute', async () => {
+  const { certPath: tlsCert, keyPath: tlsKey } = makePair(directory, 'logged')
+  const logger = newLogger()
+  let nowMs = 0
+  const clock = { ...io.clock, monotonicMs: () => nowMs }
+  const { tls } = await watchTls({ ...io, clock }, logger, { tlsCert, tlsKey })
+  const from = { host: '127.0.0.1', port: 9 }
+  for (; nowMs <= 60_000; nowMs += 1_000) tls?.onHandshakeFailed?.(from, 'one')
+  tls?.onHandshakeFailed?.(from, 'two')
+  expect(logger.warn.mock.calls.map(([, text]) => text)).toEqual([
+    'TLS handshake with 127.0.0.1:9 failed: one',
+    'TLS handshake with 127.0.0.1:9 failed (and 59 more since the last report): one',
+    'TLS handshake with 127.0.0.1:9 failed: two',
+  ])
+})
+
+test('a server logs the suspect lines of its users file', async () => {
+  const [path, logger] = [join(directory, 'suspect'), newLogger()]
+  writeFileSync(path, 'anna:secret \n', { mode: 0o600 })
+  await watchUsers(io, logger, path)
+  expect(logger.warn.mock.calls.join()).toContain('line 1: the password ends with a blank')
 })
 
 test('a file that is out of reach is left to its reader, which names the right flag', () => {

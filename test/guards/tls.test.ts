@@ -133,6 +133,39 @@ test('with an authority only its clients get in', async () => {
   expect(await ask({ ca, ...signed })).toBe('>secret')
 })
 
+test('an intermediate CA is trusted without its root, by servers and by clients', async () => {
+  const issuer = makePair(directory, 'issuer', authority)
+  const issued = makePair(directory, 'issued', issuer)
+  const options = { current: { ...issued, ca: issuer.cert }, acceptsPlain: false }
+  const { ask } = await echo(options)
+  expect(await ask({ ca: issuer.cert, ...issued })).toBe('>secret')
+  // The root has signed this one, but the intermediate CA has not.
+  expect(await ask({ ca: issuer.cert, ...signed })).toContain('has its --tls-ca signed')
+  options.current = { ...signed, ca: issuer.cert }
+  expect(await ask({ ca: issuer.cert, ...issued })).toContain('is not trusted')
+  expect(await ask({ ca, ...issued })).toBe('>secret')
+})
+
+test('a failed handshake is reported with its client and its cause', async () => {
+  const onHandshakeFailed = vi.fn()
+  const current = { ...signed, ca }
+  const { ask, address } = await echo({ current, acceptsPlain: false, onHandshakeFailed })
+  await once(net.connect(address).end().resume(), 'close') // a TCP health check is no failure
+  await ask({ ca, ...signed })
+  for (const [options, cause] of [
+    [undefined, 'does not use TLS'],
+    [{ ca }, 'sent no certificate'],
+    [{ ca, ...stranger }, 'rejected (DEPTH_ZERO_SELF_SIGNED_CERT)'],
+    [keyOf('one'), 'no shared cipher'],
+  ] as const) {
+    await ask(options)
+    const from = { host: '127.0.0.1', port: expect.any(Number) }
+    await vi.waitFor(() => expect(onHandshakeFailed).toHaveBeenCalled(), 10_000)
+    expect(onHandshakeFailed.mock.calls).toEqual([[from, expect.stringContaining(cause)]])
+    onHandshakeFailed.mockClear()
+  }
+})
+
 test('who leaves in the middle of a handshake keeps no place', { timeout: 5_000 }, async () => {
   const { address } = await echo({ current: signed, acceptsPlain: false })
   await once(net.connect(address).end('\x16\x03').resume(), 'close')
