@@ -99,7 +99,7 @@ export function parseShards(text: string): number {
 }
 
 /** Parses a size in bytes, KiB, MiB, GiB or TiB, such as `300`, `512m` or `2g`. */
-export function parseBytes(text: string): number {
+function parseBytes(text: string): number {
   const match = /^(\d+(?:\.\d+)?)([kmgt]?)(?:i?b)?$/i.exec(text.trim())
   const unit = 1024 ** ' kmgt'.indexOf(match?.[2]?.toLowerCase() || ' ')
   const bytes = Math.floor(Number(match?.[1]) * unit)
@@ -109,8 +109,23 @@ export function parseBytes(text: string): number {
   return bytes
 }
 
-export function parseClientMemory(text: string): number {
+/** Without a unit, a smaller amount of memory or disk space is not meant as bytes. */
+const BARE_BYTES_MIN = 64 * 1024
+
+/** Parses an amount of memory or disk space. memcached's `-m 64` means MiB, so `64` is refused. */
+export function parseCapacity(text: string): number {
   const bytes = parseBytes(text)
+  const bare = Number(text)
+  if (bare > 0 && bare < BARE_BYTES_MIN) {
+    throw new InvalidArgumentError(
+      `a size without a unit is in bytes; did you mean ${bare}m or ${bare}g?`,
+    )
+  }
+  return bytes
+}
+
+export function parseClientMemory(text: string): number {
+  const bytes = parseCapacity(text)
   if (bytes < CLIENT_MEMORY_BYTES_MIN) throw new InvalidArgumentError('at least 1m.')
   return bytes
 }
@@ -119,7 +134,7 @@ export function parseItemSize(text: string): number {
   const bytes = parseBytes(text)
   const { min, max } = ITEM_SIZE_BOUNDS
   if (bytes < min || bytes > max) {
-    throw new InvalidArgumentError(`at least ${min} and at most ${max} bytes.`)
+    throw new InvalidArgumentError(`at least ${min} and at most ${max} bytes, such as 512k or 4m.`)
   }
   return bytes
 }

@@ -241,8 +241,8 @@ function membersOf(options: UpOptions): MemberOptions[] {
   const flags = [
     // Clients that are told 0.0.0.0 use the host that they have asked.
     ...['--advertise-cip', options.advertiseCip ?? cip],
-    ...(memoryLimit === undefined ? [] : ['--memory-limit', memoryLimit]),
-    ...(diskReserve === undefined ? [] : ['--disk-reserve', diskReserve]),
+    ...(memoryLimit === undefined ? [] : ['--memory-limit', `${memoryLimit}b`]),
+    ...(diskReserve === undefined ? [] : ['--disk-reserve', `${diskReserve}b`]),
     ...['--max-connections', maxConnections, '--idle-timeout', idleTimeout],
     ...(clientMemory === undefined ? [] : ['--client-memory', clientMemory]),
     ...(authFile === undefined ? [] : ['--auth-file', authFile]),

@@ -24,7 +24,7 @@ import {
   addBalancersFlags,
   type BalancersFlags,
   balancersOf,
-  parseBytes,
+  parseCapacity,
   parseCount,
   parseEvictAfter,
   parsePort,
@@ -98,12 +98,12 @@ export function register(program: Command): void {
     .option(
       '--memory-limit <size>',
       'for items, like 512m or 2g; 0 for none (default: half of the memory)',
-      parseBytes,
+      parseCapacity,
     )
     .option(
       '--disk-reserve <size>',
       'writes are refused rather than less left free; 0 for none (default: 256m, on a small disk less)',
-      parseBytes,
+      parseCapacity,
     )
     .addHelpText(
       'after',

@@ -8,7 +8,7 @@ import { io } from '../lib/io.ts'
 import { defaultMemoryLimit, runService, throwOf } from '../lib/service.ts'
 import { addClientsFlags } from '../lib/service-flags.ts'
 import {
-  parseBytes,
+  parseCapacity,
   parseCount,
   parseHttpPort,
   parsePort,
@@ -46,12 +46,12 @@ export function register(program: Command): void {
     .option(
       '--memory-limit <size>',
       "each server's (default: a share of half of the memory)",
-      parseBytes,
+      parseCapacity,
     )
     .option(
       '--disk-reserve <size>',
       "each server's (default: 256m, on a small disk less)",
-      parseBytes,
+      parseCapacity,
     )
     .option('--no-restart', 'leave a member that died dead')
     .addHelpText(

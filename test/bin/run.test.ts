@@ -14,6 +14,21 @@ test('store up takes no cluster that would wait for a second server for ever', (
   }
 })
 
+test.each([
+  ['up', '--memory-limit'],
+  ['up', '--disk-reserve'],
+  ['addsrv', '--memory-limit'],
+  ['addsrv', '--disk-reserve'],
+  ['addsrv', '--client-memory'],
+])('store %s %s refuses a small size without a unit', (name, flag) => {
+  const command = store.commands.find((command) => command.name() === name)
+  const parse = (text: string) =>
+    command?.options.find(({ long }) => long === flag)?.parseArg?.(text, 0)
+  for (const text of ['64', '0.5', '32768']) expect(() => parse(text)).toThrow(`mean ${text}m`)
+  expect(['64m', '67108864'].map(parse)).toEqual([2 ** 26, 2 ** 26])
+  if (flag !== '--client-memory') expect(['0', '64b', '1k'].map(parse)).toEqual([0, 64, 1024])
+})
+
 test('an error is one line, with what is in it of others escaped, and only once', () => {
   const path = 'a\nb\x1b[2J\u202e'
   expect(explain(new Error(`${path} is not there`))).toBe(
