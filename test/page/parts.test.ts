@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../src/page/history.ts'
-import { saveItem } from '../../src/page/items.ts'
+import { readItem, saveItem } from '../../src/page/items.ts'
 import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../src/page/replies.ts'
 import type { Reign, Snapshot } from '../../src/page/snapshot.ts'
 import { type Question, Sources } from '../../src/page/sources.ts'
@@ -151,6 +151,24 @@ describe('a save', () => {
       expect((await saveItem({ request }, item, item.value, { nowMs: 0 })).outcome).toBe('unknown')
     },
   )
+})
+
+test.each([
+  ['?key=..', '?key=..&ttl=60'],
+  ['..', '?key=..&ttl=60'],
+  ['a%2F..%2Fb', 'a%2F..%2Fb?ttl=60'],
+  ['a/../b', 'a%2F..%2Fb?ttl=60'],
+])('the key listed as %s is saved at %s', async (listed, saved) => {
+  const paths: string[] = []
+  const headers = new Headers({ etag: '"1"', expires: new Date(60_000).toUTCString() })
+  const request = async (path: string) => {
+    paths.push(path)
+    return { ...reply(200, 'v'), headers }
+  }
+  const item = await readItem({ request }, `/v1/keys/${listed}`)
+  if (typeof item === 'string') throw new Error(item)
+  await saveItem({ request }, item, item.value, { nowMs: 0 })
+  expect(paths.at(-1)).toBe(`/v1/keys/${saved}`)
 })
 
 describe('history', () => {
