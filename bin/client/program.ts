@@ -98,7 +98,8 @@ Examples:
       `
 A line an item: {"key":"k","value":"v","flags":0,"expiresAt":"2026-12-31T23:59:59Z"}. A value
 that is not text is in "base64" instead; flags and expiresAt may be left out. What has expired
-is left out. One array of such objects is read too, and a file in UTF-16 that has its mark.
+is left out. A time without a zone is UTC. Pretty-printed objects, one array of objects, and
+UTF-16 with a byte order mark are read too.
 
 Interrupted, or failed, it leaves <file>.progress, which says how many lines are stored for
 good, and the same command goes on from there.
