@@ -2,7 +2,7 @@
 import { basename, dirname } from 'node:path'
 import { fetchBackup } from '../src/client/backup-client.ts'
 import { LoginError } from '../src/client/login.ts'
-import type { Address, Disk, Io } from '../src/io/io.ts'
+import { type Address, addressText, type Disk, type Io } from '../src/io/io.ts'
 import { ALL_HASHES, difference, type HashRange, isIn } from '../src/protocol/hash-ranges.ts'
 import { hashOf } from '../src/protocol/key-hash.ts'
 import { clusterOfGroup } from '../src/protocol/shards.ts'
@@ -30,7 +30,7 @@ export async function backUp(cluster: Cluster, path: string, isForced: boolean):
   const isThere = names.includes(basename(path))
   if (isThere && !isForced) throw new Error(`${path} is there already: add --force to replace it`)
   const { parts, header, itemCount, bytes } = await takeBackup(cluster, path)
-  const servers = parts.map(({ from }) => `${from.host}:${from.port}`)
+  const servers = parts.map(({ from }) => addressText(from))
   const items = `${itemCount} item${itemCount === 1 ? '' : 's'}, ${bytes} bytes`
   if (parts.length === 1) {
     process.stdout.write(`server ${servers[0]}, as of entry ${header.index}, ${items}\n`)
@@ -119,7 +119,7 @@ function whyIncomplete(parts: readonly Part[]): string {
   if (!from || !shard || shard.count <= parts.length / TURNS_MAX) {
     return 'some keys were on their way from one shard to another each time: try again, or store shards --cancel first'
   }
-  const who = `server ${from.host}:${from.port}`
+  const who = `server ${addressText(from)}`
   return `${who} has shard ${shard.index} of ${shard.count}, and did not name the others`
 }
 
@@ -281,7 +281,7 @@ async function takeFromAny(
   for (const from of servers) {
     try {
       const bytes = await fetchInto(io, from, path, receiving)
-      const what = `server ${from.host}:${from.port}: what came is`
+      const what = `server ${addressText(from)}: what came is`
       return { path, from, bytes, ...(await check(io.disk, path, what, group)) }
     } catch (error) {
       if (receiving.failure) throw receiving.failure

@@ -1,6 +1,6 @@
 /** Fetches the status of a cluster from a load balancer or a server, and shows it as a screen. */
 import { askBalancers, type Whom } from '../src/client/balancer-client.ts'
-import type { Address, Io } from '../src/io/io.ts'
+import { type Address, addressText, type Io } from '../src/io/io.ts'
 import {
   type Check,
   hasShape,
@@ -16,7 +16,7 @@ import {
 } from '../src/protocol/shape.ts'
 import { SHARDS_MAX } from '../src/protocol/shards.ts'
 import { type ClusterStatus, DROP_REASONS } from '../src/protocol/status.ts'
-import { addressText, overviewOf } from './overview.ts'
+import { overviewOf } from './overview.ts'
 import { isEveryAddress } from './run.ts'
 import { drawScreen } from './status-screen.ts'
 

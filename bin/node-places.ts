@@ -4,8 +4,7 @@
  * All follows from the address at which a node answers HTTP, so that each node finds the others, and the
  * load balancers, by the list of all nodes alone.
  */
-import type { Address } from '../src/io/io.ts'
-import { addressText } from './overview.ts'
+import { type Address, addressText } from '../src/io/io.ts'
 import { isEveryAddress, parseAddress } from './run.ts'
 
 /** The ports of a node go down from that for HTTP in steps, or up where there is no room below. */

@@ -8,17 +8,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { ask } from '../src/client/balancer-client.ts'
 import { LoginError } from '../src/client/login.ts'
-import { type Address, type Io, TlsError } from '../src/io/io.ts'
+import { type Address, addressText, type Io, TlsError } from '../src/io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../src/protocol/status.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
-import {
-  addressText,
-  type BalancerAnswer,
-  isMember,
-  type Observation,
-  type Sample,
-} from './overview.ts'
+import { type BalancerAnswer, isMember, type Observation, type Sample } from './overview.ts'
 
 const PATIENCE_MS = 1_000
 /** The time between two samples. Over a shorter one the rates would mean little. */

@@ -16,7 +16,7 @@
  * itself (by-shard.ts).
  */
 
-import type { Address } from '../src/io/io.ts'
+import { addressText } from '../src/io/io.ts'
 import { isSuccessor } from '../src/protocol/cluster-id.ts'
 import type { HashRange } from '../src/protocol/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../src/protocol/shards.ts'
@@ -487,7 +487,7 @@ function problemsInShard(state: State, silences: Observation['silences']): Probl
 /** @param silence Why the member did not answer, if it was asked. */
 function problemsOfMember(member: MemberOverview, silence: string | undefined): Problem[] {
   const { id: server, alive, note } = member
-  const name = `server ${server}, ${member.cip}:${member.cport},`
+  const name = `server ${server}, ${addressText({ host: member.cip, port: member.cport })},`
   if (alive === false) {
     const heard = `last heard ${describeAgo(member.lastHeardMsAgo)}`
     const why = note ?? (member.lastHeardMsAgo === null ? (silence ?? heard) : heard)
@@ -508,7 +508,7 @@ function strangeness(member: MemberOverview, { cluster, leader }: ClusterStatus)
   // If there is no leader, the load balancers are about to accept the recovered cluster.
   if (leader === null && isSuccessor(member.cluster ?? '', cluster ?? '')) return []
   const { id: server, cip, cport } = member
-  const text = `server ${server}, ${cip}:${cport}, has data of cluster ${withoutShard(member.cluster ?? '')}: its log says what to do`
+  const text = `server ${server}, ${addressText({ host: cip, port: cport })}, has data of cluster ${withoutShard(member.cluster ?? '')}: its log says what to do`
   return [{ kind: 'condition', server, text }]
 }
 
@@ -536,7 +536,7 @@ function unregistered(
     return unheard.map(({ id: server, cip, cport }): Problem => {
       const list = samples.get(server)?.stats.get('load_balancers')
       const where = list === undefined ? '' : `: it registers with ${list}`
-      const text = `server ${server}, ${cip}:${cport}, serves, but load balancer ${addressText({ host, port })} does not hear it${where}; check its --lb`
+      const text = `server ${server}, ${addressText({ host: cip, port: cport })}, serves, but load balancer ${addressText({ host, port })} does not hear it${where}; check its --lb`
       return { kind: 'balancer', server, text }
     })
   })
@@ -597,7 +597,7 @@ function whyNoneMayStopIn({ observation, status, members }: State): string | nul
   // avoided.
   if (next && voters.length < 3) return `server ${next.id} is about to become the third voter`
   for (const { id, cip, cport, lag } of voters) {
-    const name = `server ${id}, ${cip}:${cport},`
+    const name = `server ${id}, ${addressText({ host: cip, port: cport })},`
     const own = observation.told.get(id)
     if (!own) return `${name} does not tell how it is: ${observation.silences.get(id)}`
     if (own.leader !== leader) {
@@ -640,7 +640,7 @@ function lowerLimits(members: readonly MemberOverview[], whole: string): Differe
   const lower = members.filter((member) => limitOf(member) < LOWER_LIMIT_RATIO * highest)
   return lower.map((member): Difference => {
     const { id: server, cip, cport } = member
-    const text = `server ${server}, ${cip}:${cport}, has a lower --memory-limit, ${limitText(limitOf(member))} beside ${limitText(highest)}: while it leads ${whole} takes no more than that`
+    const text = `server ${server}, ${addressText({ host: cip, port: cport })}, has a lower --memory-limit, ${limitText(limitOf(member))} beside ${limitText(highest)}: while it leads ${whole} takes no more than that`
     return { server, text }
   })
 }
@@ -704,8 +704,4 @@ export function countText(count: number): string {
   if (count < 1e6) return `${Math.floor(count / 1e3)}k`
   if (count < 1e9) return `${(Math.floor(count / 1e5) / 10).toFixed(1)}M`
   return `${(Math.floor(count / 1e8) / 10).toFixed(1)}G`
-}
-
-export function addressText({ host, port }: Address): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }

@@ -6,6 +6,7 @@
  * from what each shard's leader says about its members.
  */
 
+import { addressText } from '../src/io/io.ts'
 import { placementOf } from '../src/lb/placement.ts'
 import { HASHES, type HashRange, widthOf } from '../src/protocol/hash-ranges.ts'
 import { printable, printableJson } from '../src/server/inspect/printable.ts'
@@ -13,7 +14,6 @@ import type { Cluster } from './cluster.ts'
 import { observe } from './observe.ts'
 import { printing } from './output.ts'
 import {
-  addressText,
   isMember,
   type MemberOverview,
   type Observation,

@@ -6,10 +6,10 @@
  * the terminal. docs/STATUS.md shows screens.
  */
 
+import { addressText } from '../src/io/io.ts'
 import { printable } from '../src/server/inspect/printable.ts'
 import { describeGates } from './gates.ts'
 import {
-  addressText,
   byVersion,
   countText,
   describeSpan,

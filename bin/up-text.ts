@@ -1,9 +1,10 @@
 /** The texts of `store up`: about the cluster that it runs, and what to type next. */
+
 import { resolve } from 'node:path'
+import { addressText } from '../src/io/io.ts'
 import type { ClusterStatus } from '../src/protocol/status.ts'
 import { commandLineOf, quoted } from './command-line.ts'
 import { describeSafety, divisionOf } from './division.ts'
-import { addressText } from './overview.ts'
 import { isEveryAddress } from './run.ts'
 import type { UpOptions } from './up.ts'
 

@@ -4,10 +4,9 @@
  * A page outlives the process that served it, so a port is remembered after that has gone; not for
  * ever, as another program may get its address.
  */
-import type { Address } from '../../src/io/io.ts'
+import { type Address, addressText } from '../../src/io/io.ts'
 import type { Report } from '../../src/protocol/balancer.ts'
 import type { HeardBalancer } from '../../src/server/peers/balancer-link.ts'
-import { addressText } from '../overview.ts'
 import { isEveryAddress } from '../run.ts'
 
 const KEPT_MS = 24 * 3_600_000

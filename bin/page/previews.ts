@@ -1,4 +1,5 @@
 /** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
+import { addressText } from '../../src/io/io.ts'
 import type { Preview } from '../../src/page/snapshot.ts'
 import {
   conditionIn,
@@ -96,7 +97,7 @@ function removing(id: string, observation: Observation): Effects {
   )
   return [
     ...(leader === id ? [`Server ${id} leads, so it hands over first.`] : []),
-    `Server ${id}, ${self.cip}:${self.cport}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
+    `Server ${id}, ${addressText({ host: self.cip, port: self.cport })}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
     ...(heir ? ['A server that stands by gets a vote in its place.'] : []),
     `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
     ...full.map((one) => `Server ${one.id} is out of disk space, so it does not count for writes.`),

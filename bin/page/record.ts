@@ -3,7 +3,7 @@
  * that is opened after a mishap shows it.
  */
 import type { EventLog } from '../../src/http/events.ts'
-import type { Io } from '../../src/io/io.ts'
+import { addressText, type Io } from '../../src/io/io.ts'
 import {
   EVENTS_MAX,
   type LoggedEvent,
@@ -12,7 +12,7 @@ import {
 } from '../../src/protocol/recent.ts'
 import type { Server } from '../../src/server/server.ts'
 import { newestPlan } from '../../src/server/shards/moving.ts'
-import { addressText, READS, WRITES } from '../overview.ts'
+import { READS, WRITES } from '../overview.ts'
 import { type Counters, Seconds } from './seconds.ts'
 
 /** So far back goes an answer for a page that has all that came before. */

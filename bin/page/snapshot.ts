@@ -1,4 +1,5 @@
 /** Computes what the page shows, from what `store status` hears and from servers' records. Pure. */
+import { addressText } from '../../src/io/io.ts'
 import type {
   ClusterEvent,
   Move,
@@ -10,7 +11,6 @@ import type {
 import { HASHES, overlap } from '../../src/protocol/hash-ranges.ts'
 import { type Recent, SECONDS_MAX } from '../../src/protocol/recent.ts'
 import {
-  addressText,
   isMember,
   LAG_SHOWN,
   type MemberOverview,

@@ -5,6 +5,7 @@
  * The problems and their words are those of `store status`. Added are limits that are near, and what
  * only servers' records tell. It promises nothing of a server that did not answer just now.
  */
+import { addressText } from '../../src/io/io.ts'
 import type { Verdict } from '../../src/page/snapshot.ts'
 import type { Recent } from '../../src/protocol/recent.ts'
 import {
@@ -318,7 +319,9 @@ function marginOf(all: readonly Standing[], observation: Observation): string {
 }
 
 function startAgain(servers: readonly MemberOverview[], some = ''): string {
-  const names = servers.map(({ id, cip, cport }) => `${id} at ${cip}:${cport}`)
+  const names = servers.map(
+    ({ id, cip, cport }) => `${id} at ${addressText({ host: cip, port: cport })}`,
+  )
   const running = servers.length === 1 ? 'it runs' : 'they run'
   return `Start ${some}${listed(names)} again; if ${running}, check the network.`
 }

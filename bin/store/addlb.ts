@@ -1,7 +1,9 @@
 /** `store addlb`: its flags, help and action. */
+
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
+import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
 import { addGuardFlags, watchKeys, watchTls } from '../guards.ts'
@@ -78,7 +80,7 @@ export function register(program: Command): void {
           await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
           logger.info(
             { directory },
-            `load balancer for clients at ${cip}:${cport}, for servers at ${sip}:${sport}`,
+            `load balancer for clients at ${addressText({ host: cip, port: cport })}, for servers at ${addressText({ host: sip, port: sport })}`,
           )
         }),
     )

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
-import type { Address } from '../../src/io/io.ts'
+import { type Address, addressText } from '../../src/io/io.ts'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
 import { addKeyFlags, type KeyFlags, watchKeys } from '../guards.ts'
 import { io } from '../lib/io.ts'
@@ -16,7 +16,6 @@ import {
 } from '../lib/service.ts'
 import { StoreNode } from '../node.ts'
 import { planOf } from '../node-places.ts'
-import { addressText } from '../overview.ts'
 import { parseAddress, parseShards, parseView } from '../run.ts'
 
 interface NodeFlags extends KeyFlags {

@@ -1,7 +1,6 @@
 /** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
 
-import type { Address, Io, Timer } from '../io/io.ts'
-import { TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, type Timer, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
@@ -27,7 +26,7 @@ export interface BackupSink {
  */
 export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise<void> {
   return new Promise((resolve, reject) => {
-    const where = `server ${address.host}:${address.port}`
+    const where = `server ${addressText(address)}`
     let head: Buffer | null = Buffer.alloc(0)
     /** How many bytes of the file are still to come. */
     let left = 0

@@ -4,7 +4,7 @@
  * Each question has a TCP connection of its own.
  */
 
-import { type Address, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
@@ -29,7 +29,7 @@ export function ask(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<string[]> {
-  const where = `${whom} ${address.host}:${address.port}`
+  const where = `${whom} ${addressText(address)}`
   const [start, port] = whom === 'server' ? ['addsrv', 7001] : ['addlb', 5002]
   /**
    * Load balancers and servers also have a port for servers, which is easily confused with this

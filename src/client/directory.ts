@@ -7,7 +7,7 @@
  *
  * The next address is asked as soon as the one before has failed, or has been silent for a while.
  */
-import type { Address, Io, Timer } from '../io/io.ts'
+import { type Address, addressText, type Io, type Timer } from '../io/io.ts'
 import { isRange, RANGES_MAX } from '../protocol/hash-ranges.ts'
 import {
   hasShape,
@@ -147,8 +147,7 @@ export class Directory {
     const first = this.#firstBalancer
     const balancers = [...this.#balancers.slice(first), ...this.#balancers.slice(0, first)]
     const servers = new Map<string, Address>()
-    for (const server of [...known, ...this.#seeds])
-      servers.set(`${server.host}:${server.port}`, server)
+    for (const server of [...known, ...this.#seeds]) servers.set(addressText(server), server)
     return [
       ...balancers.map((address) => ({ address, whom: 'load balancer' as const, io: this.#io })),
       ...[...servers.values()].map((address) => ({
@@ -178,7 +177,7 @@ const STATUS_SHAPE = {
 
 /** @throws Error if the answer names no server. */
 function readStatus([line = '']: readonly string[], whom: string, asked: Address): Answer {
-  const who = `${whom} ${asked.host}:${asked.port}`
+  const who = `${whom} ${addressText(asked)}`
   const status = parseObject(line)
   if (!hasShape(status, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
   const { members, whyNoLeader } = status as unknown as ClusterStatus

@@ -12,7 +12,7 @@
  * Servers of other shards get calls only while none of the shard's own can be reached. So a shard without
  * a leader costs the others nothing.
  */
-import type { Address, Io } from '../io/io.ts'
+import { type Address, addressText, type Io } from '../io/io.ts'
 import { backoffMs } from './backoff.ts'
 import type { Learned } from './directory.ts'
 import type { Numbers } from './numbers.ts'
@@ -105,15 +105,15 @@ export class Servers {
     this.#servers = new Map()
     const own = leader ? [leader, ...servers] : servers
     for (const [at, address] of [...own, ...others].entries()) {
-      const name = nameOf(address)
+      const name = addressText(address)
       if (this.#servers.has(name)) continue
       const server = before.get(name) ?? createServer(address, this.#numbers)
       server.isOther = at >= own.length
       this.#servers.set(name, server)
     }
-    this.#leader = leader ? (this.#servers.get(nameOf(leader)) ?? null) : null
+    this.#leader = leader ? (this.#servers.get(addressText(leader)) ?? null) : null
     // A server that left the cluster may never apply another entry, so local reads go elsewhere.
-    if (this.#local && this.#servers.get(nameOf(this.#local.address)) !== this.#local) {
+    if (this.#local && this.#servers.get(addressText(this.#local.address)) !== this.#local) {
       this.#local = null
     }
   }
@@ -257,8 +257,4 @@ function createServer(address: Address, numbers: Numbers): Server {
     reads: { ...lane, numbers: null },
     writes: { ...lane, numbers },
   }
-}
-
-function nameOf({ host, port }: Address): string {
-  return `${host}:${port}`
 }

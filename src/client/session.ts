@@ -15,8 +15,7 @@
  * replies will do. To recognize it, each call has the position at which it was written (`seq`).
  */
 
-import type { Address, Io, Stream } from '../io/io.ts'
-import { TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, type Stream, TlsError } from '../io/io.ts'
 import type { Call } from './call.ts'
 import { LoginError } from './login.ts'
 import { lineOf, type Numbers } from './numbers.ts'
@@ -89,7 +88,7 @@ export class Session {
 
   constructor(io: Io, address: Address, numbers: Numbers | null, owner: SessionOwner) {
     this.#numbers = numbers
-    this.server = `${address.host}:${address.port}`
+    this.server = addressText(address)
     this.#io = io
     this.#owner = owner
     this.startedMs = io.clock.monotonicMs()

@@ -30,7 +30,10 @@ function parseWhere(where: Where): Address {
   const isPort = typeof port === 'number' && Number.isInteger(port) && port >= 1 && port <= 65_535
   if (typeof host !== 'string' || host === '' || !isPort) {
     const shown = JSON.stringify(where)
-    throw new StoreError('invalid', `connect: ${shown} is no address: give one like 10.0.0.8:5002`)
+    throw new StoreError(
+      'invalid',
+      `connect: ${shown} is no address: give one like 10.0.0.8:5002 or [fd00::8]:5002`,
+    )
   }
   return { host, port }
 }

@@ -291,7 +291,10 @@ export class HttpFront {
   #isKnownHost(header: string | undefined): boolean {
     if (header === undefined) return true // HTTP/1.0, which no browser speaks
     const host = hostOf(header)
-    return host === 'localhost' || isAddress(host) || isAmong(host, this.#options.hosts())
+    if (host === 'localhost' || isAddress(host)) return true
+    const known = this.#options.hosts()
+    // A fully qualified name may end with a dot.
+    return isAmong(host, known) || isAmong(host.replace(/\.$/, ''), known)
   }
 
   /** @returns the other origin that asks and may; null if none does; false if it may not. */

@@ -2,6 +2,7 @@
 
 import http from 'node:http'
 import { isIP, Server, type Socket } from 'node:net'
+import { listenOnEachFamily } from './addresses.ts'
 import type { Address, Listener, ServerTls } from './io.ts'
 import { TlsAcceptor } from './tls.ts'
 
@@ -68,7 +69,6 @@ export async function listenHttp(
     requireHostHeader: false, // the handler checks it, and says what is wrong
   })
   server.timeout = STALLED_MS
-  server.maxConnections = connectionsMax
   // Node has no type for it: a client that has closed its sending half still gets every reply.
   Object.assign(server, { httpAllowHalfOpen: true })
   /** Open connections, and how many requests of each are not answered completely. */
@@ -99,14 +99,20 @@ export async function listenHttp(
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
     handler.onBroken(socket as Socket, BROKEN[error.code ?? ''] ?? 'invalid')
   })
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen(local.port, local.host, resolve)
-  })
-  server.on('error', () => {}) // a client that left before it was accepted
+  let connectionCount = 0
+  const accept = (socket: Socket): void => {
+    if (connectionCount >= connectionsMax) return void socket.destroy()
+    connectionCount++
+    socket.once('close', () => connectionCount--)
+    server.emit('connection', socket)
+  }
+  const listeners = await listenOnEachFamily(
+    local,
+    () => new Server({ allowHalfOpen: true, noDelay: true }, accept),
+  )
+  server.emit('listening') // starts Node's checks of `headersTimeout`
   return {
-    // That of `http.Server` also ends connections whose reply is on its way.
-    close: () => new Promise((resolve) => Server.prototype.close.call(server, () => resolve())),
+    close: () => closeAll(listeners),
     closeIdle: () => {
       for (const socket of unready) socket.destroy()
       for (const [socket, count] of openCounts) if (count === 0) socket.destroySoon()
@@ -189,12 +195,18 @@ class Turns {
 }
 
 /** Whether a process could listen there now. */
-export function isFreePort({ host, port }: Address): Promise<boolean> {
-  return new Promise<boolean>((resolve) => {
-    const server = new Server((socket) => socket.destroy())
-    server.once('error', () => resolve(false))
-    server.listen(port, host, () => server.close(() => resolve(true)))
-  }).catch(() => false) // a number that is no port
+export function isFreePort(local: Address): Promise<boolean> {
+  return listenOnEachFamily(local, () => new Server((socket) => socket.destroy()))
+    .then(closeAll)
+    .then(
+      () => true,
+      () => false,
+    )
+}
+
+/** Stops accepting connections, and waits for the open ones to end. */
+async function closeAll(listeners: readonly Server[]): Promise<void> {
+  await Promise.all(listeners.map((each) => new Promise((resolve) => each.close(resolve))))
 }
 
 /** A time as HTTP's headers have it; their years have four digits. */

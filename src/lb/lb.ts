@@ -15,7 +15,15 @@
 
 import type { ClusterKeys } from '../guards/cluster-keys.ts'
 import { Gate } from '../guards/gate.ts'
-import type { Address, DatagramSocket, Io, Lock, ServerTls, Timer } from '../io/io.ts'
+import {
+  type Address,
+  addressText,
+  type DatagramSocket,
+  type Io,
+  type Lock,
+  type ServerTls,
+  type Timer,
+} from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
 import {
@@ -246,7 +254,10 @@ export class Balancer {
     for (const { id, term, cip, cport, cluster } of leaders) {
       if (before.includes(id)) continue
       const shard = this.#shards.count === 1 ? '' : ` shard ${shardOfGroup(cluster ?? '')}`
-      logger.info({ term }, `server ${id} leads${shard}, ${cip}:${cport}`)
+      logger.info(
+        { term },
+        `server ${id} leads${shard}, ${addressText({ host: cip, port: cport })}`,
+      )
     }
     if (leaders.length === 0) logger.warn({}, 'no leader')
   }
@@ -304,7 +315,7 @@ export class Balancer {
   #serverLines(): string | null {
     const servers = this.#shards.servers(this.#nowMs, this.#options.discover ?? 'leader')
     if (servers.length === 0) return null
-    return servers.map(({ cip, cport }) => `${cip}:${cport}`).join('\r\n')
+    return servers.map(({ cip, cport }) => addressText({ host: cip, port: cport })).join('\r\n')
   }
 
   #noLeaderLine(): string {

@@ -28,6 +28,7 @@ describe('names and origins', () => {
     '[::1]:8001',
     'db1.example',
     'DB1.Example:80',
+    'db1.example.:8001',
     'db3',
   ])('served as %s', async (Host) => {
     expect(await statusWith({ Host })).toBe(200)

@@ -5,6 +5,7 @@ import net from 'node:net'
 import os from 'node:os'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Gate } from '../../src/guards/gate.ts'
+import { isFreePort, listenHttp } from '../../src/io/http.ts'
 import type { Address } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { createNodeIo } from '../../src/io/node-js.ts'
@@ -110,6 +111,19 @@ describe.skipIf(!hasIpv6)('IPv4 and IPv6', () => {
     )
     opened.push(listener)
     for (const host of hosts) expect(await connect({ host, port }), host).toBeNull()
+  })
+
+  test('HTTP is served at both addresses of a name', async () => {
+    const local = { host: 'v6-first.test', port: await freePorts(1) }
+    const listener = await listenHttp(local, 10, {
+      ...{ onAnswered() {}, onBroken() {}, isFull: () => false },
+      onRequest: (_, response) => void response.setHeader('connection', 'close').end('ok'),
+    })
+    opened.push(listener)
+    for (const host of ['127.0.0.1', '[::1]']) {
+      expect(await (await fetch(`http://${host}:${local.port}/`)).text()).toBe('ok')
+    }
+    expect(await isFreePort(local)).toBe(false)
   })
 
   test('a name gets each datagram once while one of its addresses answers', async () => {

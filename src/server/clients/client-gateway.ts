@@ -4,7 +4,7 @@
  */
 import type { Gate } from '../../guards/gate.ts'
 import type { Users } from '../../guards/users.ts'
-import type { Address, Io, SocketFile } from '../../io/io.ts'
+import { type Address, addressText, type Io, type SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands.ts'
 import { type Recent, recentReply } from '../../protocol/recent.ts'
@@ -383,7 +383,9 @@ export class ClientGateway implements ClientStore {
     const leader = this.node?.raft.leaderId ?? null
     const member =
       leader === null || !this.node ? undefined : memberOf(this.node.raft.config, leader)
-    return member ? `${member.cip}:${member.cport}` : 'SERVER_ERROR no leader: none is known here'
+    return member
+      ? addressText({ host: member.cip, port: member.cport })
+      : 'SERVER_ERROR no leader: none is known here'
   }
 
   #status(): ClusterStatus {

@@ -9,7 +9,7 @@
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */
 
-import { type Address, describeRemote, type SocketFile } from '../../io/io.ts'
+import { type Address, addressText, describeRemote, type SocketFile } from '../../io/io.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/requests.ts'
 import type { ReadMode } from '../../protocol/status.ts'
@@ -193,7 +193,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ['direct_reclaims', 0],
     ...(facts.version === null ? [] : ([['store_version', facts.version]] as const)),
     ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
-    ['load_balancers', facts.balancers.map(({ host, port }) => `${host}:${port}`).join() || '-'],
+    ['load_balancers', facts.balancers.map(addressText).join() || '-'],
     ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
@@ -251,7 +251,7 @@ function* connections({
   socket,
   connections: open,
 }: ServerFacts): Generator<string, string> {
-  const own = `tcp:${client.host}:${client.port}`
+  const own = `tcp:${addressText(client)}`
   let lines: Line[] = [
     ['0:addr', own],
     ['0:state', 'conn_listening'],

@@ -6,7 +6,7 @@
  * it (confirmation.ts). A server that nobody leads, or that has another address in the log, tells
  * the others where it is, because all load balancers may be dead.
  */
-import type { Address, Io, Timer } from '../../io/io.ts'
+import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, ServerAddress } from '../../protocol/balancer.ts'
 import { settledMsOf } from '../peers/peer-codec.ts'
@@ -241,8 +241,9 @@ export class Presence {
     }
     if (from === self.id) {
       if (this.#waiting) return // both of them ask: the others say who came first
-      if (settledMs > this.settledMs) return onSuperseded(this.#whySuperseded(`${sip}:${sport}`))
-      const at = `${self.sip}:${self.sport}`
+      if (settledMs > this.settledMs)
+        return onSuperseded(this.#whySuperseded(addressText({ host: sip, port: sport })))
+      const at = addressText({ host: self.sip, port: self.sport })
       return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to)
     }
     if (settledMs > 0) {

@@ -7,7 +7,7 @@
  * cluster. If several of them know a server, the freshest news counts. What one load balancer says
  * and another one has to know goes there in this server's reports.
  */
-import type { Address, Io, Timer } from '../../io/io.ts'
+import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import {
   BALANCERS_MAX,
@@ -303,6 +303,6 @@ export class BalancerLink {
   }
 }
 
-function nameOf({ address: { host, port } }: Balancer): string {
-  return `${host}:${port}`
+function nameOf({ address }: Balancer): string {
+  return addressText(address)
 }

@@ -19,8 +19,16 @@
  */
 
 import type { Gate } from '../../guards/gate.ts'
-import type { Address, DatagramSocket, Io, Listener, Stream, Timer } from '../../io/io.ts'
-import { TlsError } from '../../io/io.ts'
+import {
+  type Address,
+  addressText,
+  type DatagramSocket,
+  type Io,
+  type Listener,
+  type Stream,
+  type Timer,
+  TlsError,
+} from '../../io/io.ts'
 import {
   decodeToServer,
   encodeDatagram,
@@ -285,7 +293,7 @@ export class Peers {
     for (const to of places) {
       if (!to) continue
       const other = places.find((place) => place && !isSame(place, to))
-      const at = other ? `${other.host}:${other.port}` : null
+      const at = other ? addressText(other) : null
       this.sendNotice({ type: 'superseded', from, to: id, life, settledMs, at }, to)
     }
   }
