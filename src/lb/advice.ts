@@ -3,7 +3,8 @@
  *
  * A load balancer can't know whether missing data is lost or only late. So each text first names
  * what to start, and then which data directories to remove if that data is lost: the servers that
- * are left then form a new cluster.
+ * are left then form a new cluster. That does not apply to one shard of a cluster whose other shards
+ * have their data.
  */
 import type { Report } from '../protocol/balancer.ts'
 
@@ -18,7 +19,8 @@ interface Facts {
 }
 
 /** What to do when no server that registers has the cluster's data. */
-export function adviceOnData({ cluster, formedBy, directory, reports }: Facts): string {
+export function adviceOnData(facts: Facts, isSharded: boolean): string {
+  const { cluster, formedBy, directory, reports } = facts
   const others = strangers(cluster, reports)
   const former = reports.find((report) => report.id === formedBy && !others.includes(report))
   if (former) return former.waits ?? `waiting for server ${formedBy} to form the cluster`
@@ -35,7 +37,13 @@ export function adviceOnData({ cluster, formedBy, directory, reports }: Facts): 
   const joined = reports.filter((report) => report.cluster === cluster).map(directoryOf)
   const more = joined.length === 0 ? '' : `, and those of ${joined.join(', ')}`
   const them = joined.length === 0 ? 'it' : 'all of them'
-  return `${missing}: start what has that data, or wait while it is read; only if it is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms`
+  const lost = isSharded ? 'the data of every shard' : 'it'
+  return `${missing}: start what has that data, or wait while it is read; only if ${lost} is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms`
+}
+
+/** What to do when no server has a shard's data, while other shards have theirs. */
+export function adviceOnShard(shard: number): string {
+  return `no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "store recover --lost ${shard}"`
 }
 
 /** What to do when some servers have the cluster's data, but have had no leader for a while. */

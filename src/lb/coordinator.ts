@@ -11,7 +11,8 @@
  * First start: when two servers have registered, and none of them belongs to a cluster, the one
  * that came first is asked to form the cluster. That choice is on disk before anyone hears of it,
  * and is made only once: no other server may ever form the cluster, and once it is formed not even
- * that one. If servers have several load balancers, only the first in their list does this.
+ * that one. If servers have several load balancers, only the first in their list does this. Servers
+ * with data register before they load it, so a slow start does not pass for a first one.
  *
  * If no server has the cluster's data, a load balancer can't know whether that data is lost or only
  * late. So it never puts another cluster in its place, and says instead which data a person would
@@ -31,7 +32,7 @@ import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster-id.ts'
 import type { ShardPlace } from '../protocol/shards.ts'
 import { lackOfVoters, type MemberStatus } from '../protocol/status.ts'
 import { SINCE } from '../protocol/versions.ts'
-import { adviceOnData, adviceOnLeader, strangersIn } from './advice.ts'
+import { adviceOnData, adviceOnLeader, adviceOnShard, strangersIn } from './advice.ts'
 import { DuplicateServers, type Life } from './duplicate-servers.ts'
 
 export interface CoordinatorTiming {
@@ -158,6 +159,7 @@ export class Coordinator {
   readonly #directory: string
   readonly #shardNow: () => ShardPlace | undefined
   readonly #isLater: () => boolean
+  readonly #isPartOfLiveCluster: (nowMs: number) => boolean
   #isFounderGone = false
   readonly #isSingle: () => boolean
   readonly #neighbours: () => readonly Neighbour[]
@@ -177,6 +179,8 @@ export class Coordinator {
      * name, so nothing is lost if two load balancers form one each.
      */
     readonly isLater?: () => boolean
+    /** Whether this shard has been founded already, and servers of other shards have their data. */
+    readonly isPartOfLiveCluster?: (nowMs: number) => boolean
     /** Whether a new group has each key on one server only. */
     readonly isSingle?: () => boolean
     /** The servers of the other shards. */
@@ -185,6 +189,7 @@ export class Coordinator {
     this.#directory = options.directory
     this.#shardNow = options.shard ?? (() => undefined)
     this.#isLater = options.isLater ?? (() => false)
+    this.#isPartOfLiveCluster = options.isPartOfLiveCluster ?? (() => false)
     this.#isSingle = options.isSingle ?? (() => false)
     this.#neighbours = options.neighbours ?? (() => [])
     this.#startedMs = options.nowMs
@@ -246,13 +251,13 @@ export class Coordinator {
       return message.type === 'register' ? [this.#refuseCopy(life, message.place)] : []
     const wasLed = this.#isLed(nowMs)
     const { requestCount } = report
-    if (known) {
-      const requests = counted(known.requests, requestCount, nowMs)
-      Object.assign(known, { report, from, requests, lastHeardMs: nowMs })
-    } else {
+    if (!known) {
       const requests = { perSecond: 0, count: requestCount, sinceMs: nowMs }
       const heard = { firstHeardMs: nowMs, lastHeardMs: nowMs, requests, lives }
       this.#servers.set(report.id, { report, place: null, mayForm: false, from, ...heard })
+    } else if (!this.#mayBeCopy(nowMs, report, known)) {
+      const requests = counted(known.requests, requestCount, nowMs)
+      Object.assign(known, { report, from, requests, lastHeardMs: nowMs })
     }
     const actions = [...this.#maybeAdopt(nowMs, report), ...this.#maybeFormed(report)]
     if (report.members && report.cluster === this.cluster) this.#members = report.members
@@ -264,6 +269,15 @@ export class Coordinator {
     }
     if (!wasLed && this.#isLed(nowMs)) actions.push(...this.#tellWaiting(nowMs, report.id))
     return actions
+  }
+
+  /**
+   * Whether a process is loading its data while another one with the same id was heard just now. It
+   * must not replace that one's address and state.
+   */
+  #mayBeCopy(nowMs: number, { isLoading, life }: Report, known: Server): boolean {
+    const isRecent = nowMs - known.lastHeardMs <= this.#timing.deadMs / 2
+    return isLoading === true && life !== known.report.life && isRecent
   }
 
   /**
@@ -340,9 +354,16 @@ export class Coordinator {
   /** Why there is no leader, for people. */
   whyNoLeader(nowMs: number): string {
     const live = this.#live(nowMs)
-    const lack = lackOfVoters(this.#members ? this.status(nowMs) : [])
-    if (live.length === 0) return lack ?? 'no server has registered'
     const reports = live.map(({ report }) => report)
+    const loading = reports.find((each) => each.isLoading && this.#isOwnOrRecovered(each))
+    if (loading) return `server ${loading.id} ${loading.waits}`
+    const lack = lackOfVoters(this.#members ? this.status(nowMs) : [])
+    if (live.length === 0 && lack !== null) return lack
+    const hasData = reports.some((each) => each.lastIndex > 0 && this.#isOwnOrRecovered(each))
+    if (!hasData && this.#shard && this.#isPartOfLiveCluster(nowMs)) {
+      return adviceOnShard(this.#shard.index)
+    }
+    if (live.length === 0) return 'no server has registered'
     const waiting = reports.find(({ waits }) => waits !== undefined)
     if (!this.#record) {
       if (waiting?.waits) return waiting.waits
@@ -360,7 +381,10 @@ export class Coordinator {
     const { cluster, formedBy } = this.#record
     const facts = { cluster, formedBy, directory: this.#directory, reports }
     const members = reports.filter((report) => report.cluster === cluster)
-    if (members.every(({ lastIndex }) => lastIndex === 0)) return adviceOnData(facts)
+    if (members.every(({ lastIndex }) => lastIndex === 0)) {
+      if (this.#claim && hasData) return `switching to the recovered cluster ${this.#claim.cluster}`
+      return adviceOnData(facts, this.#shard !== undefined)
+    }
     const unconfirmed = members.find(({ waits }) => waits !== undefined)
     if (unconfirmed) return `server ${unconfirmed.id} ${unconfirmed.waits}`
     const voters = members.filter(({ voter }) => voter)
@@ -372,6 +396,12 @@ export class Coordinator {
         : 'asking the servers how far their logs go'
     const advice = goneMs < ADVISE_AFTER_MS ? '' : adviceOnLeader(facts)
     return `none for ${goneMs} ms, ${voters.length} voters answer, ${search}${advice}`
+  }
+
+  /** Whether the server belongs to this balancer's cluster, or to one that it may adopt instead. */
+  #isOwnOrRecovered({ cluster }: Report): boolean {
+    const own = this.cluster
+    return cluster !== null && (own === null || cluster === own || isSuccessor(cluster, own))
   }
 
   status(nowMs: number): MemberStatus[] {
@@ -748,17 +778,16 @@ function counted(requests: Requests, count: number, nowMs: number): Requests {
   return { perSecond, count, sinceMs: nowMs }
 }
 
-/** The state of a member that this balancer has not heard. */
-const UNHEARD = {
-  role: null,
+const UNKNOWN_POSITION = {
   term: null,
   lastTerm: null,
   lastIndex: null,
   commitIndex: null,
   appliedIndex: null,
-  lastHeardMsAgo: null,
-  alive: false,
 }
+
+/** The state of a member that this balancer has not heard. */
+const UNHEARD = { role: null, ...UNKNOWN_POSITION, lastHeardMsAgo: null, alive: false }
 
 /**
  * Makes a server's status. Who is a member, and what is said about it, comes from the leader's
@@ -786,11 +815,15 @@ function statusOf(
     isSingle: ______________,
     was: _______________,
     waits,
+    isLoading,
     ...rest
   } = report
   if (copy) return { ...rest, note: `runs twice: also at ${placeOf(copy)}, on a copy of its data` }
+  const member = members?.find(({ id }) => id === report.id)
+  if (isLoading) {
+    return { ...rest, ...UNKNOWN_POSITION, voter: member?.voter ?? false, note: waits ?? null }
+  }
   if (waits && report.cluster !== null) return { ...rest, note: waits }
   if (!members) return { ...rest, note: null }
-  const member = members.find(({ id }) => id === report.id)
   return { ...rest, voter: member?.voter ?? false, note: member ? member.note : 'no member' }
 }

@@ -38,6 +38,11 @@ export interface ShardsOptions {
 
 /** A server that is to form a group of a new plan has so long. */
 const FORMING_MS = 10_000
+/**
+ * A new cluster is formed no sooner than this after the first server has registered: a server with
+ * data that was started at the same time may need a little longer to register.
+ */
+const START_SPREAD_MS = 500
 
 export class Shards {
   readonly #options: ShardsOptions
@@ -49,12 +54,15 @@ export class Shards {
   #division: Division | null = null
   /** The id that a new cluster gets. */
   #newId: string | null = null
+  /** The last tick at which no server was running. */
+  #noServerMs: number
   /** Counts answers to clients, so that another shard's leader is named first each time. */
   #turn = 0
 
   constructor(options: ShardsOptions) {
     this.#options = options
     this.#placed = new Map(options.placed)
+    this.#noServerMs = options.nowMs
     this.#divide(options.nowMs, options.count, options.records)
   }
 
@@ -81,7 +89,20 @@ export class Shards {
       createClusterId: () => this.#newGroupId(index),
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
       isLater: () => index > 0 && this.#division !== null,
+      isPartOfLiveCluster: (nowMs) => this.#isPartOfLiveCluster(nowMs, index),
       neighbours: () => this.#neighboursOf(index),
+    })
+  }
+
+  /** Whether this shard has been founded already, and servers of other shards have their data. */
+  #isPartOfLiveCluster(nowMs: number, shard: number): boolean {
+    if (this.#division?.groups[shard] === null) return false
+    const own = this.#coordinators[shard]
+    if (own?.liveReports(nowMs).some(({ id }) => id === own.record?.formedBy)) return false
+    return this.#coordinators.some((other) => {
+      const hasData = ({ cluster, lastIndex, isLoading }: Report) =>
+        cluster === other.cluster && (lastIndex > 0 || isLoading)
+      return other !== own && other.liveReports(nowMs).some(hasData)
     })
   }
 
@@ -280,7 +301,13 @@ export class Shards {
   tick(nowMs: number): Action[] {
     this.#formAnew(nowMs)
     const coordinators = this.#coordinators
-    if (this.count > 1 && this.records.length === 0) this.#spread(nowMs)
+    if (this.records.length === 0) {
+      if (coordinators.every((each) => each.liveReports(nowMs).length === 0)) {
+        this.#noServerMs = nowMs
+      }
+      if (nowMs - this.#noServerMs < START_SPREAD_MS) return []
+      if (this.count > 1) this.#spread(nowMs)
+    }
     const mayForm =
       this.#division !== null || coordinators.every((each) => each.founder(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))

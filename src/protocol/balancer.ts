@@ -72,6 +72,8 @@ export interface Report extends ServerAddress {
    * own.
    */
   readonly waits?: string | undefined
+  /** The server has data of `cluster` and is still loading it; its term and indexes are 0 until then. */
+  readonly isLoading?: boolean | undefined
   /** How many requests of clients it has taken since it started. */
   readonly requestCount: number
   /** The port on which it answers HTTP, at `cip`; absent if it does not. */
@@ -245,6 +247,7 @@ const REPORT: Shape = {
   runsMs: optional(isCount),
   directory: optional(isText),
   waits: optional(isText),
+  isLoading: optional(isBoolean),
   requestCount: isCount,
   hport: optional(isPort),
   zone: optional(isText),

@@ -53,6 +53,7 @@ const DOUBT_MS = 1_000
 /** So long new requests wait for a server that is to go to another shard, at most. */
 const HOLD_MS = 1_000
 const IDLE_LOOK_MS = 5
+const LOADING = 'is starting: it is loading its data'
 
 /** What it was found to be when its directory was read. */
 export interface Found {
@@ -104,11 +105,8 @@ export class Seat {
   #joining: Promise<void> | null = null
   /** New requests wait until then, as this server may be about to leave; `done` is to be called once. */
   #holding: { untilMs: number; done: (() => void) | null; mustGo: boolean } | null = null
-  /**
-   * Whether this server listens to load balancers. At first it can't, as it does not know yet what
-   * it is itself.
-   */
-  #isListening = false
+  /** From the start of a server that has data until that data is in memory. */
+  #isLoading: boolean
   #isStopped = false
   #isCopy = false
   #lastState = ''
@@ -117,6 +115,7 @@ export class Seat {
     this.#options = options
     this.#known = known
     this.#identity = identity
+    this.#isLoading = identity.clusterId !== null
     this.#arrival = arrival
     this.#self = {
       id: identity.serverId,
@@ -137,9 +136,7 @@ export class Seat {
         if (!this.#shards && message.type === 'shards') this.#hearOfShards(message)
         if (!this.#shards?.receive(message)) this.#node?.receive(message)
       },
-      onBalancer: (message, from) => {
-        if (this.#isListening) this.#link.receive(message, from)
-      },
+      onBalancer: (message, from) => this.#link.receive(message, from),
       onNotice: (notice, from) => this.#presence.receive(notice, from),
       onOutgoingLost: (id) => {
         if (!this.#shards?.outgoingLost(id)) this.#node?.outgoingLost(id)
@@ -245,7 +242,8 @@ export class Seat {
     if (this.#node) return { ...this.#node.report(), ...shared }
     return {
       ...shared,
-      waits: this.#presence.whyWaiting ?? undefined,
+      isLoading: this.#isLoading || undefined,
+      waits: this.#isLoading ? LOADING : (this.#presence.whyWaiting ?? undefined),
       ...this.#self,
       cluster: this.#identity.clusterId,
       role: 'follower',
@@ -267,7 +265,7 @@ export class Seat {
       )
     }
     const { whyWaiting } = this.#presence
-    return `this server ${whyWaiting ?? 'is starting: it reads its data'}`
+    return `this server ${whyWaiting ?? LOADING}`
   }
 
   // ---------------------------------------------------------------- cluster
@@ -373,6 +371,7 @@ export class Seat {
     const { settledMs } = this.#arrival.settlement
     this.#presence.settledMs = settledMs
     this.#node = node
+    this.#isLoading = false
     this.#sense = new Sense()
     this.#findShards(node)
     this.#gateway.node = node
@@ -526,6 +525,7 @@ export class Seat {
       )
     }
     const position = { term: Math.max(hardState.term, last.term), last, members }
+    this.#isLoading = false
     this.#confirmed = await this.#presence.confirm(why, position, settlement.settledMs)
     if (!this.#confirmed) return { hardState, raftLog } // this server stops
     // The original may have voted in that term. A vote for itself stands for that unknown one.
@@ -595,13 +595,17 @@ export class Seat {
   /** Takes its place in the cluster that its data is of, or waits for one. */
   async begin(): Promise<void> {
     await this.#peers.start()
-    // A server with data knows by itself to which cluster it belongs.
+    // Loading may take minutes. A load balancer that knew nothing of this server's cluster would let
+    // empty servers form a new one meanwhile.
+    this.#link.register()
     const { clusterId } = this.#identity
-    const isDoubtful = clusterId !== null && this.#arrival.why !== null
-    if (isDoubtful) this.#join(clusterId, null)
-    else if (clusterId !== null) await this.#open(clusterId, null)
-    this.#isListening = true
-    if (!isDoubtful) this.#link.register()
+    if (clusterId === null) return
+    // A directory that may be a copy needs the confirmation of others, which may never come.
+    if (this.#arrival.why !== null) return this.#join(clusterId, null)
+    this.#joining = this.#open(clusterId, null).finally(() => {
+      this.#joining = null
+    })
+    await this.#joining
   }
 
   /** Takes no new part in anything. Requests under way still get their answers. */

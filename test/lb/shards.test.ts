@@ -159,3 +159,60 @@ test('where the server that was to form a new group is gone, another one does', 
   pass(5, some(2, 3, 4, 5))
   expect([...formers]).toEqual(['s2', 's4'])
 })
+
+const DATA = { lastIndex: 9, commitIndex: 9, appliedIndex: 9, term: 2, lastTerm: 2, voter: true }
+const LOADING = { isLoading: true, waits: 'is loading' }
+
+/** The servers register at every tick. */
+function pass(founding: Founding, ms: number, reports: readonly Report[]): void {
+  for (const endMs = founding.nowMs + ms; founding.nowMs < endMs; founding.tick()) {
+    for (const report of reports) founding.register(report)
+  }
+}
+
+test('no cluster is formed ahead of a server with data that registers a moment later', () => {
+  const founding = new Founding(1)
+  const empty = [reportOf(1), reportOf(2)]
+  pass(founding, 5_000, [])
+  pass(founding, 400, empty)
+  pass(founding, 5_000, [...empty, reportOf(3, { cluster: 'old', ...LOADING })])
+  expect(founding.shards.records).toEqual([{ cluster: 'old', formedBy: null }])
+  expect(founding.shards.whyNoLeader(founding.nowMs)).toBe('server s3 is loading')
+})
+
+test('a copy that is loading does not take the place of the running server', () => {
+  const founding = new Founding(1)
+  const original = reportOf(1, { ...DATA, cluster: 'c1', role: 'leader', life: 'a' })
+  const copy = reportOf(2, { id: 's1', cluster: 'c1', life: 'b', ...LOADING })
+  pass(founding, 2_000, [original, copy])
+  expect(founding.shards.leaders(founding.nowMs)).toEqual([original])
+  pass(founding, 2_000, [copy])
+  expect(founding.shards.status(founding.nowMs).members).toMatchObject([
+    { cip: copy.cip, alive: true, lastIndex: null, note: 'is loading' },
+  ])
+})
+
+test.each([
+  ['knows the shard', ['c1', 'c1-1'], 1],
+  ['is new', [], 1],
+  ['is new', [], 0],
+])('a load balancer that %s advises to give up a lost shard (%j, %i)', (_, groups, lost) => {
+  const records = groups.map((cluster) => ({ cluster, formedBy: null }))
+  const founding = new Founding(2, records)
+  const cluster = lost === 1 ? 'c1' : 'c1-1'
+  const survivor = reportOf(1, { ...DATA, cluster, shards: 2, role: 'leader' })
+  const empty = [2, 3].map((at) => reportOf(at, { joins: lost }))
+  pass(founding, 5_000, [survivor, ...empty])
+  expect(founding.shards.whyNoLeader(founding.nowMs)).toBe(
+    `shard ${lost}: no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "store recover --lost ${lost}"`,
+  )
+})
+
+test('removing the directory of a sharded load balancer is advised only if all shards are lost', () => {
+  const records = ['c1', 'c1-1'].map((cluster) => ({ cluster, formedBy: null }))
+  const founding = new Founding(2, records)
+  pass(founding, 5_000, [reportOf(1, { joins: 1 })])
+  expect(founding.shards.whyNoLeader(founding.nowMs)).toContain(
+    'only if the data of every shard is lost, remove',
+  )
+})

@@ -17,6 +17,7 @@ import type { World } from './world.ts'
 const WALL_START_MS = 1_800_000_000_000
 /** So long it may take until a server has noted on its disk that the clock was set. */
 const NOTED_MS = 10_000
+const LOAD_POLL_MS = 100
 
 export class Host {
   readonly name: string
@@ -40,6 +41,10 @@ export class Host {
   /** How long its disk takes for a sync; and without faults. */
   syncDelayMs: readonly [number, number] = [0.2, 3]
   usualSyncDelayMs = this.syncDelayMs
+  /** While this returns true, a server that starts cannot open its log or its keystore file. */
+  isLoadDelayed: () => boolean = () => false
+  /** The `epoch` of the last process that had to wait for that. */
+  loadingEpoch = -1
   readonly #network: SimNetwork
   /** Its oscillator, by which both clocks run: so fast since `#ranAtMs`, when it had run `#ranMs`. */
   #clockRate = 1
@@ -224,17 +229,33 @@ export class Host {
     })
   }
 
+  #loadDelay(): Promise<void> {
+    const { epoch, world } = this
+    this.loadingEpoch = epoch
+    return new Promise((resolve) => {
+      const poll = () => {
+        if (this.isLoadDelayed()) return world.after(LOAD_POLL_MS, () => this.run(epoch, poll))
+        world.hasPromises = true
+        resolve()
+      }
+      poll()
+    })
+  }
+
   /** The disk, noting that promises are about. */
   #watched(disk: MemoryDisk): Disk {
     const { world } = this
+    const delayOf = (path: string) =>
+      this.isLoadDelayed() && path.includes('/groups/') ? this.#loadDelay() : null
     return new Proxy(disk, {
       get(target, name) {
         const value = Reflect.get(target, name, target)
         if (typeof value !== 'function') return value
         return (...args: unknown[]) => {
           world.hasPromises = true
-          const result = value.apply(target, args)
-          return name === 'open' ? result.then(watchFile) : result
+          const call = () => value.apply(target, args)
+          if (name !== 'open') return call()
+          return (delayOf(args[0] as string)?.then(call) ?? call()).then(watchFile)
         }
       },
     })

@@ -1,0 +1,25 @@
+/** Servers that are still loading their data keep empty ones from forming a second cluster. */
+import { expect, test } from 'vitest'
+import type { ServerProcess } from './cluster.ts'
+import { restartBesideEmptyServers } from './faults/slow-loading.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+test.each([
+  { shards: 1, isMoved: false },
+  { shards: 2, isMoved: false },
+  { shards: 1, isMoved: true },
+])('no second cluster forms at a new load balancer: %o', async ({ shards, isMoved }) => {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards)
+  await cluster.settle()
+  expect(await cluster.ask('set k 0 0 1\r\nx\r\n')).toBe('STORED\r\n')
+  const { world, network, servers, balancers } = cluster
+  restartBesideEmptyServers({ world, network, servers, balancers, isStopped: () => false })
+  if (isMoved) for (const { host } of servers) host.disk = host.disk.copied(host.diskOptions, false)
+  await cluster.pass(1_000)
+  const talk = cluster.connect(servers[0] as ServerProcess)
+  talk.send('get k\r\n')
+  await cluster.pass(6_000)
+  expect(talk.replies).toBe('SERVER_ERROR this server is starting: it is loading its data\r\n')
+  await cluster.settle()
+  expect(await cluster.ask('get k\r\n')).toBe('VALUE k 0 1\r\nx\r\nEND\r\n')
+})
