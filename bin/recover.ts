@@ -5,7 +5,7 @@ import { printableMessage } from '../src/server/inspect/printable.ts'
 import { recover } from '../src/server/offline/recover.ts'
 import { recoverLost } from '../src/server/offline/recover-lost.ts'
 import type { Cluster } from './cluster.ts'
-import { fetchStatus } from './fetch-status.ts'
+import { findLostShard } from './lost-shard.ts'
 
 /** Those that the server is started with take their place. */
 const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
@@ -57,26 +57,8 @@ export async function recoverShard(
   directory: string,
   isForced: boolean,
 ): Promise<void> {
-  if (cluster.whom === 'server')
-    throw new Error('only a load balancer knows which servers live: leave out --server')
-  const {
-    members,
-    shards = [],
-    isSingle = false,
-  } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
-  const lost = shards.find(({ shard }) => `${shard}` === name)
-  if (shards.length < 2)
-    throw new Error('the cluster has one shard: without any server it needs store restore')
-  if (!lost?.group) throw new Error(`no shard ${name} is known: store shards names them`)
-  const { group } = lost
-  const survivor = members.find(
-    (each) => each.cluster === group && each.alive && each.lastIndex !== 0,
-  )
-  if (survivor) {
-    throw new Error(
-      `server ${survivor.id} of shard ${name} lives: stop it, and recover its directory without --lost`,
-    )
-  }
+  const lost = await findLostShard(cluster, name)
+  const { group, isSingle } = lost
   const lines = [
     printableMessage(`shard ${name}, ${group}: no server with its data answers`),
     '',
@@ -87,11 +69,7 @@ export async function recoverShard(
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
   if (!isForced) throw new Error('nothing was changed; add --force to do it')
-  await recoverLost(
-    cluster.io,
-    { group, count: shards.length, isSingle },
-    { directory, address: FIRST_ADDRESS },
-  )
+  await recoverLost(cluster.io, lost, { directory, address: FIRST_ADDRESS })
   const more = isSingle ? '' : ', then others with empty directories'
   process.stdout.write(
     `Done. Start a server with the same --data${more}.\nSettings of store config have to be given again.\n`,

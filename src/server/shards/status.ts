@@ -1,5 +1,6 @@
 /** Puts together what a server knows of all shards, for whoever asks it for the status. Pure. */
-import { clusterOfGroup, rangesOf, shardOfGroup } from '../../protocol/shards.ts'
+import { isSuccessor } from '../../protocol/cluster-id.ts'
+import { clusterOfGroup, groupsOf, rangesOf, shardOfGroup } from '../../protocol/shards.ts'
 import type { ClusterStatus, MemberStatus, ShardStatus } from '../../protocol/status.ts'
 import type { ShardMember, ShardView } from '../peers/peer-messages.ts'
 import { progressOf } from './division.ts'
@@ -16,9 +17,10 @@ export function statusOfAll(
   zone?: string,
 ): ClusterStatus {
   const ownShard = shardOfGroup(own.cluster ?? '')
+  const logged = loggedGroups(views[ownShard] ?? null)
   const shards = views.map((view, shard): ShardStatus => {
     const ranges = view?.state ? { ranges: rangesOf(view.state) } : {}
-    const place = { shard, group: view?.group ?? null, ...ranges }
+    const place = { shard, group: view?.group ?? logged[shard] ?? null, ...ranges }
     const members = view?.members.map(({ id }) => id) ?? []
     if (shard === ownShard) {
       const { leader, whyNoLeader, membership } = own
@@ -45,6 +47,15 @@ export function statusOfAll(
     shards,
     ...(isDone ? {} : { moving }),
   }
+}
+
+/** The group of each shard according to the server's own log, for shards that it has not heard from. */
+function loggedGroups(own: ShardView | null): readonly (string | null)[] {
+  if (!own?.state) return []
+  const recovered = own.state.moves?.heard?.groups ?? []
+  return groupsOf(own.state, own.group).map((group) => {
+    return group && (recovered.find((each) => isSuccessor(each, group)) ?? group)
+  })
 }
 
 /** A server knows its own term, and nobody else's. */
