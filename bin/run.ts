@@ -25,10 +25,16 @@ export function parseNames(text: string): string[] {
   return text.toLowerCase().split(',').filter(Boolean)
 }
 
+/** Parses a name or an IP address. Brackets around an IPv6 address are optional. */
+export function parseHost(text: string): string {
+  return text.replace(/^\[(.+)\]$/, '$1')
+}
+
 /** Parses `host:port`, where an IPv6 address is in brackets. */
 export function parseAddress(text: string): Address {
   const address = splitAddress(text)
-  if (!address) throw new InvalidArgumentError('an address is like 10.0.0.8:5001.')
+  if (!address)
+    throw new InvalidArgumentError('an address is like 10.0.0.8:5001 or [fd00::8]:5001.')
   return { host: address.host, port: parsePort(address.port) }
 }
 
@@ -68,7 +74,7 @@ export function addBalancersFlags(command: Command, port: number, whose: string)
       `load balancers, host:port,host:port, their ports for ${whose}`,
       parseAddresses,
     )
-    .option('--lbip <host>', 'the load balancer, where there is one', '127.0.0.1')
+    .option('--lbip <host>', 'the load balancer, where there is one', parseHost, '127.0.0.1')
     .option('--lbport <port>', `its port for ${whose}`, parsePort, port)
 }
 

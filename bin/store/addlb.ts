@@ -18,7 +18,7 @@ import {
   runUntilStopped,
 } from '../lib/service.ts'
 import { addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
-import { parseCount, parsePort, parseShards } from '../run.ts'
+import { parseCount, parseHost, parsePort, parseShards } from '../run.ts'
 
 interface NewClusterFlags {
   readonly shards?: number
@@ -28,9 +28,9 @@ interface NewClusterFlags {
 export function register(program: Command): void {
   addHttpFlags(addGuardFlags(program.command('addlb')), '8000')
     .description('start a load balancer, in the foreground')
-    .option('--cip <host>', 'address for clients (TCP)', '127.0.0.1')
+    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
-    .option('--sip <host>', 'address for servers (UDP)', '127.0.0.1')
+    .option('--sip <host>', 'address for servers (UDP)', parseHost, '127.0.0.1')
     .option('--sport <port>', 'port for servers (UDP)', parsePort, 5001)
     .option('--data <dir>', 'directory for its data (default: ./data/lb-<cport>)')
     .option('--shards <count>', 'how many shards a new cluster gets (default: 1)', parseShards)

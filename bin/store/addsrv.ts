@@ -1,7 +1,9 @@
 /** `store addsrv`: its flags, help and action. */
+
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
+import { addressText } from '../../src/io/io.ts'
 import { SCRUB_INTERVAL_MS } from '../../src/server/files/scrub.ts'
 import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
@@ -27,6 +29,7 @@ import {
   parseCapacity,
   parseCount,
   parseEvictAfter,
+  parseHost,
   parsePort,
   parseSegmentBytes,
   parseVoters,
@@ -63,13 +66,17 @@ export function register(program: Command): void {
     '--cport plus 1000',
   )
     .description('start a server, in the foreground')
-    .option('--cip <host>', 'address for clients (TCP)', '127.0.0.1')
+    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 7001)
-    .option('--sip <host>', 'address for peers (TCP and UDP)', '127.0.0.1')
+    .option('--sip <host>', 'address for peers (TCP and UDP)', parseHost, '127.0.0.1')
     .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
     .option('--data <dir>', 'directory for its data (default: ./data/srv-<cport>)')
-    .option('--advertise-cip <host>', 'what clients are told, where it differs from --cip')
-    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip')
+    .option(
+      '--advertise-cip <host>',
+      'what clients are told, where it differs from --cip',
+      parseHost,
+    )
+    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
     .option(
       '--zone <name>',
       'what fails together, such as a rack: servers of a shard are spread over zones (default: the host)',
@@ -166,7 +173,7 @@ export function register(program: Command): void {
         })
         logger.info(
           { directory },
-          `server ${server.id} for clients at ${cip}:${cport}${socket === undefined ? '' : ` and ${socket}`}, for peers at ${sip}:${sport}`,
+          `server ${server.id} for clients at ${addressText({ host: cip, port: cport })}${socket === undefined ? '' : ` and ${socket}`}, for peers at ${addressText({ host: sip, port: sport })}`,
         )
       }),
     )

@@ -3,7 +3,7 @@ import { explainData } from '../data-errors.ts'
 import { io } from '../lib/io.ts'
 import { advertised } from '../lib/service.ts'
 import { restoreFrom } from '../restore.ts'
-import { parsePort, runCommand } from '../run.ts'
+import { parseHost, parsePort, runCommand } from '../run.ts'
 
 interface RestoreFlags {
   readonly data: readonly string[]
@@ -24,12 +24,16 @@ export function register(program: Command): void {
       "the server's data directory: empty, or not there yet; given again, each is a shard's",
       (directory: string, before: readonly string[] = []) => [...before, directory],
     )
-    .option('--cip <host>', 'address for clients (TCP)', '127.0.0.1')
+    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 7001)
-    .option('--sip <host>', 'address for peers (TCP and UDP)', '127.0.0.1')
+    .option('--sip <host>', 'address for peers (TCP and UDP)', parseHost, '127.0.0.1')
     .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
-    .option('--advertise-cip <host>', 'what clients are told, where it differs from --cip')
-    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip')
+    .option(
+      '--advertise-cip <host>',
+      'what clients are told, where it differs from --cip',
+      parseHost,
+    )
+    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
     .addHelpText(
       'after',
       `

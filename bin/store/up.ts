@@ -10,6 +10,7 @@ import { addClientsFlags } from '../lib/service-flags.ts'
 import {
   parseCapacity,
   parseCount,
+  parseHost,
   parseHttpPort,
   parsePort,
   parseServers,
@@ -31,8 +32,17 @@ export function register(program: Command): void {
       parseCount,
     )
     .option('--data <dir>', 'directory for all data', './data')
-    .option('--cip <host>', 'address for clients; 0.0.0.0 lets other machines in', '127.0.0.1')
-    .option('--advertise-cip <host>', 'what clients are told, where it differs from --cip')
+    .option(
+      '--cip <host>',
+      'address for clients; 0.0.0.0 lets other machines in',
+      parseHost,
+      '127.0.0.1',
+    )
+    .option(
+      '--advertise-cip <host>',
+      'what clients are told, where it differs from --cip',
+      parseHost,
+    )
     .option('--cport <port>', 'first server port for clients', parsePort, 7001)
     .option('--sport <port>', 'first server port for peers', parsePort, 6001)
     .option('--lbcport <port>', "load balancer's port for clients", parsePort, 5002)
