@@ -6,14 +6,19 @@
  * names the cluster.
  */
 import type { Disk, Io } from '../../io/io.ts'
+import { indexGap } from '../../protocol/index-gap.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
-import { formatFor, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
+import {
+  formatFor,
+  indexOfUniques,
+  type KeystoreHeader,
+  writeKeystore,
+} from '../keystore/keystore-file.ts'
 import { saveClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
 import type { Config, EntryId } from '../raft/types.ts'
-import { INDEX_GAP } from '../shards/recovered.ts'
 
 export interface GroupBeginning {
   /** The server's data directory. */
@@ -42,8 +47,10 @@ export async function beginGroup(
   await disk.makeDirectory(`${at}/log`)
   await clear(disk, `${at}/log`)
   const format = formatFor(config)
-  const base: EntryId = { term: last.term, index: last.index + INDEX_GAP }
-  const header = { format, clusterId, group, ...base, timeMs, flushAtMs, flushes, config }
+  const state = { format, clusterId, group, ...last, timeMs, flushAtMs, flushes, config }
+  const gap = indexGap(indexOfUniques(state), io.clock.wallMs())
+  const base: EntryId = { term: last.term, index: last.index + gap }
+  const header = { ...state, ...base }
   const view = items.view()
   await writeKeystore(disk, at, header, view).finally(() => view.close())
   const logOptions = { disk, timers, directory: `${at}/log`, clusterId, group, covered: base }

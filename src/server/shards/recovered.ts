@@ -12,6 +12,7 @@
 import { epochOf, isSuccessor, originOf } from '../../protocol/cluster-id.ts'
 import { GROUP_COMMANDS_MAX } from '../../protocol/commands.ts'
 import { ALL_HASHES, difference, type HashRange, overlap } from '../../protocol/hash-ranges.ts'
+import { CLOCKLESS_INDEX_MAX, INDEX_GAP } from '../../protocol/index-gap.ts'
 import {
   equalFirsts,
   groupsOf,
@@ -21,13 +22,6 @@ import {
   type ShardState,
 } from '../../protocol/shards.ts'
 
-/**
- * How many indexes are left out after the items' last entry. The next ones were used by entries
- * that were lost with the other servers, or that were written after the backup. Clients may still
- * hold the CAS uniques of those. Given again, they would let a `cas` replace a value that its
- * client has never seen.
- */
-export const INDEX_GAP = 1_000_000_000
 /** Left out of the numbers of plans: load balancers may know some that no log has any more. */
 const PLAN_GAP = 1_000_000
 
@@ -105,9 +99,12 @@ export function sureAgain(situation: Situation): Moves | null {
   }
   const epochs = all.flatMap((their) => [their.epoch, their.taken[self]?.id ?? 0])
   const epoch = Math.max(moves.epoch, ...epochs) + 1
-  // What was lost may have gone on from the CAS uniques of any shard, and from the gaps of earlier recoveries.
-  const gap = 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX
-  const highest = Math.max(0, ...all.map(({ heard }) => heard?.place ?? 0)) + gap
+  // The lost data may have continued from the CAS uniques of any shard, and from the gaps of earlier
+  // recoveries. A log that was recovered with a correct clock is above all of these already, and a
+  // gap would take it past the clock, where a later restore would issue its uniques again.
+  const theirs = Math.max(0, ...all.map(({ heard }) => heard?.place ?? 0))
+  const isClockless = theirs < CLOCKLESS_INDEX_MAX * GROUP_COMMANDS_MAX
+  const highest = theirs + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
   return {
     ...moves,
     ...{ epoch, since: epoch, returned: null, had: [ALL_HASHES], gift: null, taken },

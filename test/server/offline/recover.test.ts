@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
+import { INDEX_GAP } from '../../../src/protocol/index-gap.ts'
 import { restore } from '../../../src/server/files/restore.ts'
 import { verify } from '../../../src/server/inspect/verify.ts'
 import { groupDirectory } from '../../../src/server/log/group-directory.ts'
@@ -11,11 +12,10 @@ import { RecordWriter } from '../../../src/server/log/record.ts'
 import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
 import type { Config, Payload } from '../../../src/server/raft/types.ts'
-import { INDEX_GAP } from '../../../src/server/shards/recovered.ts'
 import { MemoryDisk } from '../../io/memory-disk.ts'
 
 const DATA = 'data'
-/** The first entry after a recovery of four. */
+/** The first entry after a recovery of four, with a clock that was never set. */
 const NEXT = 5 + INDEX_GAP
 const QUIET: Logger = { info: () => {}, warn: () => {}, error: () => {} }
 

@@ -1,6 +1,7 @@
 /** A backup that becomes a server's data: whole, or not at all. */
 import { describe, expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
+import { clockIndex } from '../../../src/protocol/index-gap.ts'
 import { shardOfKey } from '../../../src/protocol/shards.ts'
 import { SINCE } from '../../../src/protocol/versions.ts'
 import { restore } from '../../../src/server/files/restore.ts'
@@ -11,15 +12,15 @@ import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../../../src/server/log/clock-file.ts'
 import { loadIdentity } from '../../../src/server/log/identity.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
-import { INDEX_GAP } from '../../../src/server/shards/recovered.ts'
 import { readShardFile } from '../../../src/server/shards/shard-file.ts'
 import { MemoryDisk, seededRandom } from '../../io/memory-disk.ts'
 import { ITEMS, makeData } from '../inspect/data.ts'
 
 const FILE = 'backups/monday'
 const DATA = 'new'
+const NOW_MS = Date.UTC(2026, 5, 1)
 /** The first entry behind those of the backup. */
-const NEXT = 5 + INDEX_GAP
+const NEXT = clockIndex(NOW_MS) + 1
 const FLUSH_MS = 1_800_000_000_000
 const ADDRESS = { cip: 'h', cport: 7001, sip: 'h', sport: 6001 }
 const SERVERS = [{ directory: DATA, address: ADDRESS }]
@@ -30,7 +31,7 @@ function ioOf(disk: MemoryDisk): Io {
   const hex = (byteCount: number) =>
     Array.from({ length: 2 * byteCount }, () => Math.floor(random() * 16).toString(16)).join('')
   return {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => Date.UTC(2026, 5, 1) },
+    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => NOW_MS },
     random: { float: random, hex },
     timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
     disk,
@@ -71,7 +72,7 @@ async function expectRestored(disk: MemoryDisk): Promise<void> {
     ...{ clusterId: clusterId ?? '', serverId },
   })
   expect(restored.summary).toMatchObject({
-    base: { term: 2, index: 4 + INDEX_GAP },
+    base: { term: 2, index: NEXT - 1 },
     lastIndex: NEXT,
   })
   expect(restored.raftLog.configs.at(-1)?.config).toEqual({

@@ -4,10 +4,13 @@
  * keys of the piece. And whole shards are lost, and recovered from an older disk or from none. That loses writes,
  * so the clients have a model of their own (known-keys.ts).
  *
- * The wall clocks of any two machines, and so the log times of the shards, are hours apart.
+ * The wall clocks of any two machines, and so the log times of the shards, are hours apart. In some runs
+ * they are also years behind; in the others a machine's clock is corrected before a shard is recovered on it.
  */
 import { originOf } from '../../../src/protocol/cluster-id.ts'
+import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands.ts'
 import { isIn } from '../../../src/protocol/hash-ranges.ts'
+import { clockIndex } from '../../../src/protocol/index-gap.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { type ShardState, shardOfGroup } from '../../../src/protocol/shards.ts'
 import type { StateMachine } from '../../../src/server/keystore/state-machine.ts'
@@ -28,10 +31,13 @@ import { KnownKeys } from './known-keys.ts'
 const FAULTS_MS = 12_000
 const HEAL_MS = 60_000
 const HOUR_MS = 3_600_000
+const DECADE_MS = 10 * 365 * 24 * HOUR_MS
 /** So long after the end of a fault all shards have leaders, and know of each other. */
 const CALM_MS = 6_000
 /** From then on a piece arrives within so long. */
 const PIECE_MS = 2_000
+/** No restore takes less. */
+const RESTORE_MS = 10
 const RECOVERIES_MAX = 3
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -48,6 +54,9 @@ export class MovingRun {
   readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
   /** For each group, what the disk of one of its servers had some time ago. */
   readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
+  /** The correct time, by the load balancer's clock. */
+  readonly #wallMs: () => number
+  readonly #areClocksUnset: boolean
   #recoveryCount = 0
   #troubledUntilMs = 0
   #hasFaults = false
@@ -72,8 +81,10 @@ export class MovingRun {
     this.#servers = Array.from({ length: world.pick([6, 6, 6, 7, 9]) }, (_, at) => {
       return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
     })
+    this.#wallMs = () => balancer.host.wallMs
+    this.#areClocksUnset = world.chance(0.5)
     for (const [at, { host }] of this.#servers.entries()) {
-      host.setWallClock(at * HOUR_MS)
+      host.setWallClock(at * HOUR_MS - (this.#areClocksUnset ? DECADE_MS : 0))
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
       // It hears late who has which keys.
       if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
@@ -189,6 +200,10 @@ export class MovingRun {
     const apply = machine.apply.bind(machine)
     const look = () => {
       const { shard } = machine.config
+      // A restore at this moment would continue from the clock.
+      if (machine.appliedPlace > clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX) {
+        fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedPlace}`)
+      }
       if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
     }
     look()
@@ -337,6 +352,7 @@ export class MovingRun {
     for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
     const { host } = survivor
     if (older) host.disk = older.disk
+    if (!this.#areClocksUnset) host.setWallClock(this.#wallMs() - host.wallMs)
     const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
     const lost = { group, count, isSingle: false }
     const recovering = older
