@@ -367,6 +367,7 @@ export class Node {
       disk,
       clusterId,
       keystore: this.#keystore,
+      items: () => this.machine.items,
       directory: this.#groupDirectory,
       pieceBytes: options.snapshotPieceBytes ?? SNAPSHOT_PIECE_BYTES,
       send: (message) => void send(message),
@@ -465,6 +466,11 @@ export class Node {
     return this.#machine
   }
 
+  /** Whether the items of `machine` are being replaced, and must not be read. */
+  get isLoadingSnapshot(): boolean {
+    return this.#snapshots.isLoading
+  }
+
   // ---------------------------------------------------------------- clients
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
@@ -528,6 +534,7 @@ export class Node {
 
   /** @param message Its bytes are valid only during the call. */
   receive(message: PeerMessage): void {
+    if (message.type === 'append' && this.isLoadingSnapshot) return // it is sent again
     // A lack of disk space: the append is dropped as if lost on the way. Heartbeats are still answered.
     if (message.type === 'append' && !this.#disk.takes(message.entries)) {
       return this.#snapshots.makeRoom() // a leader that sends entries sends no snapshot
@@ -938,7 +945,7 @@ export class Node {
         if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
         for (const read of ready.logReads) void this.#readLog(read)
         for (const to of ready.snapshots) this.#snapshots.sendTo(to)
-        this.#reads.serve(this.machine.appliedIndex)
+        if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
       if (!mayWait) this.#writes.sendForwards()
       this.#writes.sendResults(this.machine)
@@ -984,6 +991,7 @@ export class Node {
   }
 
   #apply(entries: readonly LogEntry[]): void {
+    if (this.isLoadingSnapshot) return // the snapshot covers them
     for (const entry of entries) {
       this.#keystore.grownBytes += entry.bytes
       this.#writes.apply(this.machine, entry)
@@ -1279,12 +1287,12 @@ export class Node {
 
   /** Makes a received snapshot the start of the log, the keystore file and the items in memory. */
   async #install({ last }: Snapshot): Promise<void> {
-    const { received } = this.#snapshots
-    if (!received) throw new Error(`no snapshot of ${last.term}/${last.index} is here`)
+    const { received, machine } = this.#snapshots
+    if (!received || !machine) throw new Error(`no snapshot of ${last.term}/${last.index} is here`)
     await this.#store.reset(last)
     await adoptSnapshot(this.#io.disk, this.#groupDirectory)
     this.#store.cutTo(last.index)
-    this.#machine = received.machine
+    this.#machine = machine
     this.#keystore.replaced(last.index, received.bytes)
     this.#writtenIndex = last.index
     this.#store.commitIndex = last.index

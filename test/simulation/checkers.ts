@@ -56,6 +56,7 @@ export class Checkers {
   readonly #committed = new Map<number, Committed>()
   /** Of those that lead: where they stood at the event before. */
   readonly #leading = new WeakMap<Node, { configIndex: number; commitIndex: number }>()
+  readonly #items = new WeakMap<Node, StateMachine['items']>()
   #lastConfig: { readonly index: number; readonly config: Config } | null = null
   #pending: unknown = null
   /** The newest entry that was applied anywhere. */
@@ -175,6 +176,10 @@ export class Checkers {
   #watch(host: Host, node: Node): void {
     const { machine } = node
     this.#watched.add(machine)
+    if ((this.#items.get(node) ?? machine.items) !== machine.items) {
+      fail('a snapshot is loaded into the memory of the old items', host.name)
+    }
+    this.#items.set(node, machine.items)
     this.#checkDigest(host, machine)
     const apply = machine.apply.bind(machine)
     machine.apply = (entry, onReply) => {

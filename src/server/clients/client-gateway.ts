@@ -55,6 +55,7 @@ export interface ClientGatewayOptions {
 
 /** So long requests wait for a server that joins another shard, if need be. */
 const MOVING_MS = 10_000
+const LOADING = 'this server is loading a snapshot: try again, or ask another server'
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
@@ -156,6 +157,10 @@ export class ClientGateway implements ClientStore {
   }
 
   isAway(key: string): boolean {
+    // A read that was confirmed earlier, such as the rest of a long reply, has to wait again.
+    if (this.node?.isLoadingSnapshot) {
+      return this.shards?.get(key) === undefined && this.failureOf(key) === null
+    }
     return this.shards?.isAway(key) ?? this.#isMoving
   }
 
@@ -198,9 +203,11 @@ export class ClientGateway implements ClientStore {
   /** For lists of keys. One may go on while the cluster is divided, or this server changes shards. */
   get lists(): ItemLists {
     const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
-      this.node?.machine.itemsAfter(key, looksMax) ?? null
+      this.node && !this.node.isLoadingSnapshot ? this.node.machine.itemsAfter(key, looksMax) : null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
-      if (!this.isDivided) return done(itemsAfter(what.after, what.looksMax) ?? NO_CLUSTER)
+      if (!this.isDivided) {
+        return done(itemsAfter(what.after, what.looksMax) ?? (this.node ? LOADING : NO_CLUSTER))
+      }
       const { shards } = this
       if (!shards) return this.#whenJoined(() => after(what, done), done)
       shards.lists.after(what, (part) => {

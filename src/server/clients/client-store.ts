@@ -39,7 +39,8 @@ export interface ClientStore {
   readonly isDivided: boolean
   /**
    * Whether a key is another shard's, and was not read there just now: then `barrier` has to be asked
-   * for it, and it is at hand only while that tells the reader.
+   * for it, and it is at hand only while that tells the reader. While a snapshot is being loaded,
+   * this server's own keys are away as well.
    */
   isAway(key: string): boolean
   /** New requests are taken: what is at hand was read before they came, and is not for them. */

@@ -13,10 +13,12 @@
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { ItemStore } from '../keystore/item-store.ts'
 import {
   KeystoreDamagedError,
   type KeystoreHeader,
   readKeystore,
+  readKeystoreHeader,
 } from '../keystore/keystore-file.ts'
 import { StateMachine } from '../keystore/state-machine.ts'
 import { groupDirectory } from '../log/group-directory.ts'
@@ -139,16 +141,34 @@ async function prepare(disk: Disk, at: string): Promise<void> {
   }
 }
 
-/** Loads the items from the keystore file, or from a snapshot if that is newer. */
+/**
+ * Loads the items from the keystore file, or from a snapshot if that is newer. The older file is
+ * read only if the newer one is damaged, so that the items are in memory once.
+ */
 async function load(options: RestoreOptions, at: string, progress: Progress) {
   const { disk } = options.io
-  const keystore = await loadFile(options, `${at}/${KEYSTORE}`, progress)
-  if (!(await disk.list(at)).includes(SNAPSHOT)) return { ...keystore, isNews: false }
-  const snapshot = await loadFile(options, `${at}/${SNAPSHOT}`, progress)
-  const isNews = (snapshot.header?.index ?? 0) > (keystore.header?.index ?? 0)
-  if (isNews) return { ...snapshot, isNews }
-  if (!options.readOnly) await disk.remove(`${at}/${SNAPSHOT}`)
-  return { ...keystore, isNews }
+  const [keystore, snapshot] = [`${at}/${KEYSTORE}`, `${at}/${SNAPSHOT}`]
+  const items = new ItemStore()
+  const loadFrom = async (path: string) => {
+    const loaded = await loadFile(options, path, items, progress)
+    return { ...loaded, isNews: path === snapshot && loaded.header !== null }
+  }
+  if (!(await disk.list(at)).includes(SNAPSHOT)) return loadFrom(keystore)
+  const isNewer = (await indexOf(disk, snapshot)) > (await indexOf(disk, keystore))
+  let loaded = await loadFrom(isNewer ? snapshot : keystore)
+  if (!loaded.header) loaded = await loadFrom(isNewer ? keystore : snapshot)
+  if (!loaded.isNews && !options.readOnly) await disk.remove(snapshot)
+  return loaded
+}
+
+/** The last entry in a file of items; 0 if the file is missing or its first line is damaged. */
+async function indexOf(disk: Disk, path: string): Promise<number> {
+  try {
+    return (await readKeystoreHeader(disk, path))?.index ?? 0
+  } catch (error) {
+    if (error instanceof KeystoreDamagedError) return 0
+    throw error
+  }
 }
 
 interface Loaded {
@@ -161,6 +181,7 @@ interface Loaded {
 async function loadFile(
   { io, logger, clusterId }: RestoreOptions,
   path: string,
+  items: ItemStore,
   progress: Progress,
 ): Promise<Loaded> {
   let readBytes = 0
@@ -169,17 +190,19 @@ async function loadFile(
     progress.say(() => `read ${mib(readBytes)} of ${path}`)
   })
   try {
-    return await loadKeystore(disk, path, clusterId)
+    return await loadKeystore(disk, path, clusterId, items)
   } catch (error) {
     if (!(error instanceof KeystoreDamagedError)) throw error
     logger.warn({}, `${error.message}; its items are taken from the log or from another server`)
-    return { machine: new StateMachine(), header: null, bytes: 0 }
+    items.clear()
+    return { machine: new StateMachine(items), header: null, bytes: 0 }
   }
 }
 
 /**
  * Loads a file of items into a state machine; an empty one if there is no such file.
  * @param clusterId The cluster that it has to belong to; null for any.
+ * @param items An empty store to load into.
  * @param isWanted Says which items to load.
  * @throws KeystoreDamagedError
  */
@@ -187,9 +210,10 @@ export async function loadKeystore(
   disk: Pick<Disk, 'list' | 'open'>,
   path: string,
   clusterId: string | null,
+  items: ItemStore,
   isWanted: (key: string) => boolean = () => true,
 ): Promise<Loaded> {
-  const machine = new StateMachine()
+  const machine = new StateMachine(items)
   const sessions: [id: string, text: string][] = []
   const header = await readKeystore(
     disk,

@@ -2,16 +2,23 @@
  * Sends and receives a group's snapshots: as the leader it sends its keystore file to followers,
  * and as a follower it takes the leader's snapshot and keeps it until the node's loop has installed
  * it.
+ *
+ * A snapshot is loaded into the memory of the items that it replaces, so there is never a second
+ * copy. It is verified and durable before that; after a crash the next start installs it.
  */
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import type { ItemStore } from '../keystore/item-store.ts'
+import type { KeystoreHeader } from '../keystore/keystore-file.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { PeerMessage, Snap, SnapResp } from '../peers/peer-messages.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { ServerId } from '../raft/types.ts'
+import type { ServerId, Snapshot } from '../raft/types.ts'
 import type { KeystoreFiles } from './keystore-files.ts'
-import { SNAPSHOT } from './restore.ts'
+import { loadKeystore, SNAPSHOT } from './restore.ts'
 import { type ReceivedSnapshot, SnapshotReceiver, SnapshotSender } from './snapshot-pieces.ts'
 
 export interface SnapshotExchangeOptions {
@@ -24,6 +31,8 @@ export interface SnapshotExchangeOptions {
   readonly raft: Raft<LogEntry>
   readonly disk: DiskWatch
   readonly keystore: KeystoreFiles
+  /** The items that a snapshot replaces. */
+  readonly items: () => ItemStore
   readonly send: (message: PeerMessage) => void
   /** Whether clients' writes have to wait for the peers that are sent a snapshot. */
   readonly isUrgent: () => boolean
@@ -42,8 +51,10 @@ export class SnapshotExchange {
   readonly #sentIndexes = new Map<ServerId, number>()
   /** The id of the last snapshot for which there was no room, so that this is logged once. */
   #refusedId = ''
-  /** A complete snapshot that the Raft core has taken over, or will soon, until it is installed. */
-  #received: { readonly snapshot: ReceivedSnapshot; readonly done: () => void } | null = null
+  #received: ReceivedSnapshot | null = null
+  #isLoading = false
+  /** A snapshot that the Raft core has taken over, until it is installed. */
+  #loaded: { readonly machine: StateMachine; readonly done: () => void } | null = null
 
   constructor(options: SnapshotExchangeOptions) {
     this.#options = options
@@ -68,9 +79,7 @@ export class SnapshotExchange {
       clusterId,
       send: (message) => send({ ...message, ...signed() }),
       onReceived: (snapshot) => this.#takeOver(snapshot),
-      onKnown: ({ index, term, config, timeMs }) => {
-        raft.snapshotReceived({ last: { index, term }, config, timeMs })
-      },
+      onKnown: (header) => this.#acknowledge(header),
       onFailure: options.onFailure,
     })
   }
@@ -109,17 +118,31 @@ export class SnapshotExchange {
   }
 
   /**
-   * The snapshot that is complete and loaded, but not installed yet. Until it is, no keystore file
+   * The snapshot that is complete, but not installed yet. Until it is, no keystore file
    * may be begun.
    */
   get received(): ReceivedSnapshot | null {
-    return this.#received?.snapshot ?? null
+    return this.#received
+  }
+
+  /**
+   * Whether the old items are gone, and the snapshot is not installed yet. Meanwhile no item may be
+   * read, and no entry appended or applied.
+   */
+  get isLoading(): boolean {
+    return this.#isLoading
+  }
+
+  /** The state in the received snapshot, once it is loaded. */
+  get machine(): StateMachine | null {
+    return this.#loaded?.machine ?? null
   }
 
   installed(): void {
-    const received = this.#received
+    this.#loaded?.done()
     this.#received = null
-    received?.done()
+    this.#loaded = null
+    this.#isLoading = false
   }
 
   /** To be called when this server does not lead any more. */
@@ -130,7 +153,7 @@ export class SnapshotExchange {
   /** Ends all transfers. The next start installs a snapshot that was complete. */
   async stop(): Promise<void> {
     this.#sender.stop()
-    this.#received?.done()
+    this.#loaded?.done()
     await this.#receiver.stop()
   }
 
@@ -144,24 +167,69 @@ export class SnapshotExchange {
     logger.warn({ size, freeBytes }, 'no disk space for the snapshot that is offered')
   }
 
-  /**
-   * Hands a snapshot that is complete and loaded to the Raft core. Resolves when it is installed,
-   * or is not needed.
-   */
+  /** Loads a complete snapshot for the Raft core. Resolves when it is installed, or is not needed. */
   async #takeOver(snapshot: ReceivedSnapshot): Promise<void> {
-    const { io, directory, raft, keystore, isStopped, wake } = this.#options
-    const { index, term, config, timeMs } = snapshot.header
+    const { io, raft, keystore, isStopped, wake } = this.#options
+    const { header } = snapshot
     if (isStopped()) return
-    const installed = new Promise<void>((resolve) => {
-      this.#received = { snapshot, done: resolve } // from here on no keystore file is begun
-    })
+    this.#received = snapshot // from here on no keystore file is begun
     // A keystore file that is being written would replace the snapshot, so this waits until it is
     // done. The node's loop can't wait for it, because heartbeats have to be answered.
     await keystore.settled()
     if (isStopped()) return
-    const isNews = raft.snapshotReceived({ last: { index, term }, config, timeMs })
-    if (!isNews) this.#received = null
+    if (header.index <= raft.log.commitIndex || raft.log.termAt(header.index) === header.term) {
+      this.#received = null
+      this.#acknowledge(header)
+      wake()
+      return io.disk.remove(this.#path)
+    }
+    // The log lacks a committed entry, and takes no entries from here on. So this server cannot be
+    // elected, and still needs the snapshot when it is loaded.
+    this.#isLoading = true
+    const machine = await this.#load()
+    if (isStopped()) return
+    const installed = new Promise<void>((done) => {
+      this.#loaded = { machine, done }
+    })
+    if (!raft.snapshotReceived(snapshotOf(header))) {
+      throw new Error(`the log has reached entry ${header.index} while its snapshot was loaded`)
+    }
     wake()
-    await (isNews ? installed : io.disk.remove(`${directory}/${SNAPSHOT}`))
+    await installed
   }
+
+  /** Loads the snapshot into the memory of the old items. */
+  async #load(): Promise<StateMachine> {
+    const { io, clusterId, isStopped } = this.#options
+    const disk = readOnlyDisk(io.disk, () => {
+      if (isStopped()) throw new Error('this server is stopping')
+    })
+    const items = this.#options.items()
+    items.clear()
+    try {
+      const { machine, header } = await loadKeystore(disk, this.#path, clusterId, items)
+      if (!header) throw new Error('the file is missing')
+      return machine
+    } catch (cause) {
+      // Only a restart brings the old items back, from the keystore file and the log.
+      const why = cause instanceof Error ? cause.message : String(cause)
+      throw new Error(`cannot load ${this.#path} (${why}): restart this server`, { cause })
+    }
+  }
+
+  /** Tells the leader that the log has a snapshot's last entry, unless that is not durable yet. */
+  #acknowledge(header: KeystoreHeader): void {
+    const { raft } = this.#options
+    const { stableIndex, commitIndex } = raft.log
+    if (header.index <= Math.max(stableIndex, commitIndex))
+      raft.snapshotReceived(snapshotOf(header))
+  }
+
+  get #path(): string {
+    return `${this.#options.directory}/${SNAPSHOT}`
+  }
+}
+
+function snapshotOf({ index, term, config, timeMs }: KeystoreHeader): Snapshot {
+  return { last: { index, term }, config, timeMs }
 }

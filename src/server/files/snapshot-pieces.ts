@@ -7,7 +7,7 @@
  *                                       <-     snapResp id, more from 0
  *     snap id, at 0, 256 KiB            ->     writes them to snapshot.part
  *                                       <-     snapResp id, more from 262,144
- *     ...                                      all there: synced, checked, loaded, `snapshot`
+ *     ...                                      all there: synced, checked, `snapshot`, loaded
  *                                       <-     snapResp id, done
  *
  * A piece is sent when the one before it is acknowledged, and at a limited rate, so the transfer
@@ -27,11 +27,14 @@ import {
   type Timer,
 } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
-import { KeystoreDamagedError, type KeystoreHeader } from '../keystore/keystore-file.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
+import {
+  KeystoreDamagedError,
+  type KeystoreHeader,
+  readKeystore,
+} from '../keystore/keystore-file.ts'
 import type { Snap, SnapResp } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
-import { loadKeystore, SNAPSHOT, SNAPSHOT_PART } from './restore.ts'
+import { SNAPSHOT, SNAPSHOT_PART } from './restore.ts'
 
 export const SNAPSHOT_PIECE_BYTES = 256 * 1024
 /** The rate to one peer. It is low, so that clients hardly notice when a server joins. */
@@ -251,7 +254,6 @@ export class SnapshotSender {
 }
 
 export interface ReceivedSnapshot {
-  readonly machine: StateMachine
   readonly header: KeystoreHeader
   readonly bytes: number
 }
@@ -393,12 +395,16 @@ export class SnapshotReceiver {
     const reading = readOnlyDisk(disk, () => {
       if (this.#isStopped) throw new Error('this server is stopping')
     })
-    const { machine, header } = await loadKeystore(reading, part, clusterId)
+    // Only checked here: loading it costs the old items, which a damaged file could not replace.
+    const header = await readKeystore(reading, part, () => {})
     if (!header || this.#isStopped) return
+    if (header.clusterId !== clusterId) {
+      throw new Error(`${part} belongs to cluster ${header.clusterId}`)
+    }
     await disk.rename(part, `${directory}/${SNAPSHOT}`)
     await disk.syncDirectory(directory)
     if (this.#isStopped) return
-    await this.#options.onReceived({ machine, header, bytes: arrival.size })
+    await this.#options.onReceived({ header, bytes: arrival.size })
     arrival.header = header
     arrival.state = 'done'
   }

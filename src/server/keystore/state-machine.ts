@@ -138,7 +138,7 @@ interface CurrentRun extends Run {
 }
 
 export class StateMachine {
-  readonly #items = new ItemStore()
+  readonly #items: ItemStore
   readonly sessions = new Sessions()
   /** Whose commands are being applied; null if they belong to no session. */
   #run: CurrentRun | null = null
@@ -158,6 +158,11 @@ export class StateMachine {
   #hasGroups = false
   /** Is added to all places, so that they are above the CAS uniques of items that came from other shards. */
   #firstPlace = 0
+
+  /** @param items Empty. A store that was cleared reuses its memory. */
+  constructor(items = new ItemStore()) {
+    this.#items = items
+  }
 
   get appliedIndex(): number {
     return this.#appliedIndex

@@ -18,6 +18,7 @@ import { HASHES, widthOf } from '../../protocol/hash-ranges.ts'
 import { groupIdOf, rangesOf, type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
 import { SINCE } from '../../protocol/versions.ts'
 import { loadKeystore } from '../files/restore.ts'
+import { ItemStore } from '../keystore/item-store.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
@@ -110,7 +111,13 @@ async function beginServer(
 ): Promise<Begun> {
   const { disk } = io
   const isOwn = (key: string) => !place || shardOfKey(key, place.count) === place.index
-  const { machine, header } = await loadKeystore(readOnlyDisk(disk), path, null, isOwn)
+  const { machine, header } = await loadKeystore(
+    readOnlyDisk(disk),
+    path,
+    null,
+    new ItemStore(),
+    isOwn,
+  )
   if (!header) throw new Error(`${path}: there is no such file`)
   await disk.makeDirectory(directory)
   const lock = await disk.lock(`${directory}/lock`)

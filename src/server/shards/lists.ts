@@ -190,7 +190,9 @@ export class Lists {
   }
 
   #has(range: HashRange): boolean {
-    const { config, appliedIndex } = this.#options.node.machine
+    const { machine, isLoadingSnapshot } = this.#options.node
+    if (isLoadingSnapshot) return false
+    const { config, appliedIndex } = machine
     // One that has just started knows neither its ranges nor its items.
     if (!config.shard) return appliedIndex > 0
     return rangesOf(config.shard).some(([first, last]) => first <= range[0] && range[1] <= last)

@@ -125,7 +125,7 @@ test.each([HEADER, { ...HEADER, format: 1 } as const])(
     await transfer.run(5_000)
     expect(transfer.events).toEqual(['received', 'ended'])
     expect(transfer.received?.header).toEqual(header)
-    expect(transfer.received?.machine.items.count).toBe(100)
+    expect(transfer.received?.bytes).toBe(bytes)
     expect(transfer.to.bytes(`${GROUP}/snapshot`)).toEqual(transfer.from.bytes(PATH))
     const count = Math.ceil(bytes / PIECE_BYTES)
     expect(transfer.pieces).toEqual(Array.from({ length: count }, (_, at) => at * PIECE_BYTES))
