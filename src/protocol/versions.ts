@@ -8,7 +8,7 @@
  */
 
 /** The version that this program has. */
-export const PROTOCOL = 10
+export const PROTOCOL = 11
 
 /** The version that all members have if the configuration names none. */
 export const FIRST_PROTOCOL = 2
@@ -47,4 +47,6 @@ export const SINCE = {
   owners: 10,
   /** A `leave` names the term of its sender. */
   leaveTerm: 10,
+  /** `stopping` and `stoppingResp`: a voter that stops passes its vote to a standby. */
+  stopping: 11,
 } as const

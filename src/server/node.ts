@@ -62,6 +62,7 @@ import { Members } from './members/members.ts'
 import { DEFAULT_RULES, type MembershipRules } from './members/membership.ts'
 import { Reigns } from './members/reigns.ts'
 import { type Changed, Settings } from './members/settings.ts'
+import { VoteTransfer } from './members/vote-transfer.ts'
 import type { Founding } from './peers/balancer-link.ts'
 import type { PeerMessage, Release, WriteOutcome } from './peers/peer-messages.ts'
 import {
@@ -202,6 +203,7 @@ export class Node {
   readonly #settings: Settings
   readonly #conditions: DiskConditions
   readonly #members: Members
+  readonly #voteTransfer: VoteTransfer
   readonly #keystore: KeystoreFiles
   #membershipAtMs = 0
   #timeEntryAtMs = 0
@@ -309,6 +311,7 @@ export class Node {
       onHandOver: () => this.#wake(),
     })
     const { protocol = PROTOCOL, protocolOf = () => protocol } = options
+    const { electionTimeoutMs } = timing ?? DEFAULT_TIMING
     this.#members = new Members({
       raft,
       logger,
@@ -318,7 +321,16 @@ export class Node {
       bytesBehind: (index) => this.#logDistance.behind(index),
       protocol,
       protocolOf,
-      electionTimeoutMs: (timing ?? DEFAULT_TIMING).electionTimeoutMs,
+      electionTimeoutMs,
+    })
+    this.#voteTransfer = new VoteTransfer({
+      io,
+      logger,
+      raft,
+      members: this.#members,
+      electionTimeoutMs,
+      send,
+      deliver: (message) => this.receive(message),
     })
     this.#keystore = new KeystoreFiles(
       {
@@ -556,6 +568,11 @@ export class Node {
         break
       case 'leave':
         this.#options.onLeave()
+        break
+      case 'stopping':
+      case 'stoppingResp':
+        this.#tick()
+        this.#voteTransfer.receive(message)
         break
       case 'release':
         this.#options.onRelease(message)
@@ -807,6 +824,11 @@ export class Node {
       ...(raft.role === 'leader' ? { reads: this.readMode, ...this.#members.report() } : {}),
       ...(raft.role === 'leader' && raft.config.floor === 1 ? { isSingle: true } : {}),
     }
+  }
+
+  /** Passes this server's vote to a standby before it stops. Resolves when that has happened, or can't. */
+  async transferVote(): Promise<void> {
+    if (!this.#isStopped) await this.#voteTransfer.run()
   }
 
   /** Hands leadership to another voter. Resolves when that has happened, or can't. */

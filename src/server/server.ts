@@ -186,14 +186,15 @@ export class Server {
   }
 
   /**
-   * Hands over leadership, answers the requests that have come, finishes what is being written to
-   * the disk, and leaves complete files there.
+   * Passes on its vote and leadership, answers the requests that have come, finishes what is being
+   * written to the disk, and leaves complete files there.
    */
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
     await this.#clients.close()
     await this.#moving
+    await this.#seat.node?.transferVote()
     await this.#seat.retire()
     await this.#seat.node?.handOver()
     await Promise.all([this.#clients.drain(), this.drainOthers()])

@@ -27,6 +27,8 @@ import {
 const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_RETURNING.nearBytes } as const
 /** A request to remove a server is forgotten unless it is made again. */
 const LEAVING_MS = 2_500
+/** A member counts as stopping for this long after it last said so. */
+const STOPPING_MS = 1_000
 
 export interface MembersOptions {
   readonly raft: Raft<LogEntry>
@@ -52,6 +54,8 @@ export class Members {
   readonly #leaving = new Map<ServerId, number>()
   /** Those of them that may leave fewer voters than the floor. */
   readonly #insisted = new Set<ServerId>()
+  /** Members that are stopping gracefully, and until when that counts. */
+  readonly #stopping = new Map<ServerId, number>()
   #decision: Decision | null = null
   #toldWhy = ''
 
@@ -119,6 +123,37 @@ export class Members {
     return this.#decision?.notes.get(id) ?? this.#decision?.why ?? ''
   }
 
+  markStopping(id: ServerId): void {
+    this.#expireStopping()
+    if (memberOf(this.#raft.config, id)) this.#stopping.set(id, this.#nowMs + STOPPING_MS)
+  }
+
+  get stoppingIds(): ServerId[] {
+    return [...this.#stopping.keys()]
+  }
+
+  #expireStopping(): void {
+    for (const [id, untilMs] of this.#stopping) if (this.#nowMs > untilMs) this.#stopping.delete(id)
+  }
+
+  /**
+   * As the leader: takes the next step in passing the votes of stopping members to standbys.
+   * @returns true if no step is left, so that they may stop.
+   */
+  transferVotes(): boolean {
+    this.change()
+    const { log, config, isHandingOver } = this.#raft
+    if (this.#decision?.change || isHandingOver) return false
+    if ((log.config?.index ?? 0) > log.commitIndex) return false
+    if (!config.members.some(({ id, voter }) => voter && this.#stopping.has(id))) return true
+    // A step may become possible: a standby is catching up, or a new leader still waits for answers.
+    return config.members.every(({ id, voter }) => {
+      const { isLive, isCaughtUp, silentMs } = this.#healthOf(id)
+      const isDown = !isLive && silentMs > this.#options.electionTimeoutMs / 2
+      return this.#stopping.has(id) || isDown || (isLive && (voter || isCaughtUp))
+    })
+  }
+
   get liveCount(): number {
     return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
   }
@@ -156,6 +191,7 @@ export class Members {
     const nowMs = this.#nowMs
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
     for (const id of this.#insisted) if (!this.#leaving.has(id)) this.#insisted.delete(id)
+    this.#expireStopping()
     const decision = nextConfig({
       config: raft.config,
       self: raft.id,
@@ -163,6 +199,7 @@ export class Members {
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),
       insisted: this.#insisted,
+      stopping: new Set(this.#stopping.keys()),
       rules: this.#options.rules,
     })
     this.#decision = decision

@@ -11,11 +11,13 @@
  * 2. A member that somebody wants removed, or that was silent for too long, is removed if the
  *    voters that stay are a live majority and no fewer than the floor. At the floor, a learner that
  *    stands by gets its vote first; without one, two voters may stay if somebody insists.
- * 3. A learner that has caught up becomes a voter, up to the wanted number, if the larger set has a
+ * 3. A voter that is stopping passes its vote to a standby: the standby is promoted, and then the
+ *    voter becomes a learner.
+ * 4. A learner that has caught up becomes a voter, up to the wanted number, if the larger set has a
  *    live majority. While one of three or five voters is missing it waits: with one more voter the
  *    majority is larger too, and needs the newcomer.
- * 4. Voters beyond the wanted number become learners.
- * 5. A live server that registers joins as a learner, if it speaks the protocol of the members.
+ * 5. Voters beyond the wanted number become learners.
+ * 6. A live server that registers joins as a learner, if it speaks the protocol of the members.
  *
  * Before all of these: once the members, and all servers that register, speak a later version of
  * the protocol, the configuration says so. From then on the log may contain what came with that
@@ -72,6 +74,8 @@ export interface Situation {
   readonly leaving: ReadonlySet<ServerId>
   /** Those of them that may leave fewer voters than the floor, but two at least. */
   readonly insisted?: ReadonlySet<ServerId>
+  /** Members that are stopping gracefully. */
+  readonly stopping?: ReadonlySet<ServerId>
   readonly rules: MembershipRules
 }
 
@@ -79,7 +83,7 @@ export interface Decision {
   readonly change: Config | null
   /** What is done, or why nothing is. */
   readonly why: string
-  /** The leader itself is to be removed, so another server has to lead first. */
+  /** The leader itself is to lose its vote, so another server has to lead first. */
   readonly handOver: boolean
   /** About each server, for people; none for a voter that is well. */
   readonly notes: ReadonlyMap<ServerId, string>
@@ -108,6 +112,7 @@ class Membership {
       this.#upgraded() ??
       this.#moved() ??
       this.#gone() ??
+      this.#stopping(learners) ??
       this.#caughtUp(learners) ??
       this.#tooMany() ??
       this.#stranger() ??
@@ -176,6 +181,30 @@ class Membership {
     return null
   }
 
+  /**
+   * An even number of voters survives no more failures than one voter fewer. So a stopping voter is
+   * demoted from an even number, and a standby is promoted to make the number even. The leader goes
+   * last. The steps depend on the configuration alone, so a new leader can complete them.
+   */
+  #stopping(learners: readonly Member[]): Decision | null {
+    const { self, stopping } = this.#situation
+    const voters = this.#voters.filter((id) => stopping?.has(id))
+    const id = voters.find((other) => other !== self) ?? voters[0]
+    const { floor } = this.#config
+    if (id === undefined || floor === 1) return null
+    const rest = this.#voters.filter((other) => other !== id)
+    if (rest.length % 2 === 0) {
+      const standby = learners.find((member) => this.#mayVote(member))
+      return standby ? this.#promote(standby.id, floor, `in place of ${id}, stopping`) : null
+    }
+    if (rest.length < floor || this.#liveCount(rest) < quorumSize(rest.length)) return null
+    if (id === self) {
+      return { ...this.#nothing([]), why: `server ${id} is stopping: handing over`, handOver: true }
+    }
+    const demoted = this.#with(id, (member) => ({ ...member, voter: false }))
+    return this.#change(demoted, `server ${id} becomes a learner: it is stopping`)
+  }
+
   #caughtUp(learners: readonly Member[]): Decision | null {
     if (this.#voters.length >= this.#votersMax) return null
     const isAnyMissing = this.#liveCount(this.#voters) < this.#voters.length
@@ -191,7 +220,8 @@ class Membership {
   }
 
   #mayVote({ id, voter }: Member): boolean {
-    if (voter || this.#situation.leaving.has(id)) return false
+    const { leaving, stopping } = this.#situation
+    if (voter || leaving.has(id) || stopping?.has(id)) return false
     if (!this.#isLive(id) || !this.#situation.health(id).isCaughtUp) return false
     return this.#liveCount(this.#voters) + 1 >= quorumSize(this.#voters.length + 1)
   }

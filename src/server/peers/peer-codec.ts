@@ -82,6 +82,8 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
   voteResp: { term: isCount, granted: isBoolean, wallMs: isCount, clockMs: optional(isCount) },
   heartbeat: { term: isCount, commitIndex: isCount, round: isCount },
   heartbeatResp: { term: isCount, round: isCount, busy: optional(oneOf('receiving', 'writing')) },
+  stopping: {},
+  stoppingResp: { mayStop: isBoolean },
   condition: {
     room: oneOf(...ROOMS),
     freeBytes: isCount,

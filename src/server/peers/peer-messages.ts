@@ -287,6 +287,21 @@ export interface Leave {
   readonly to: ServerId
 }
 
+/** From a server that is stopping gracefully to all members, repeated until it may stop. */
+export interface Stopping {
+  readonly type: 'stopping'
+  readonly from: ServerId
+  readonly to: ServerId
+}
+
+/** The leader's answer. `mayStop` is false while votes are being passed to standbys. */
+export interface StoppingResp {
+  readonly type: 'stoppingResp'
+  readonly from: ServerId
+  readonly to: ServerId
+  readonly mayStop: boolean
+}
+
 /**
  * Lets a server go to another shard. The leader asks it to answer what its clients have asked (`prepare`), it
  * says when that is done (`ready`), and hears when it is no member any more (`done`).
@@ -418,6 +433,8 @@ export type PeerMessage =
   | PullResp
   | ShardNews
   | Leave
+  | Stopping
+  | StoppingResp
   | Release
   | Snap
   | SnapResp

@@ -20,6 +20,7 @@ interface Row {
   readonly silent?: string
   readonly leaving?: string
   readonly insisted?: string
+  readonly stopping?: string
   readonly notes?: Readonly<Record<string, string>>
   readonly next: string | null
   readonly why: string
@@ -588,6 +589,26 @@ test('step by step seven servers become five voters and two that stand by', () =
   expect(steps.at(-1)).toBe(ENOUGH)
 })
 
+test.each([
+  ['a b c d e -f floor 3', 'b', '', 'a b c d e f floor 3'],
+  ['a b c d e f floor 3', 'b', '', 'a -b c d e f floor 3'],
+  ['a -b c d e f floor 3', 'b', '', null],
+  ['a b c d e f floor 3', 'a b', '', 'a -b c d e f floor 3'],
+  ['a b c d e f floor 3', 'a', '', 'hand over'],
+  ['a b c d e -f floor 3', 'b f', '', null],
+  ['a b c d e -f floor 3', 'b', 'f:4', null],
+  ['a b c -d floor 3', 'b', 'c:4', 'a b c d floor 3'],
+  ['a b c d floor 3', 'b', 'c:4', 'a -b c d floor 3'],
+  ['a b c d floor 3', 'b', 'c:4 d:4', null],
+  ['a b floor 2', 'b', '', null],
+  ['a -b floor 1', 'a', '', null],
+])('%s, with %j stopping and %j silent: %s', (config, stopping, silent, next) => {
+  const { change, handOver } = nextConfig(
+    situationOf({ config, stopping, silent, caughtUp: 'b d f' }),
+  )
+  expect(handOver ? 'hand over' : change && describeConfig(change)).toBe(next)
+})
+
 function words(text: string): string[] {
   return text.split(' ').filter((word) => word !== '')
 }
@@ -634,5 +655,15 @@ function situationOf(row: Partial<Row>): Situation {
   const config = configOf(row.config ?? 'a floor 2')
   const leaving = new Set(words(row.leaving ?? ''))
   const insisted = new Set(words(row.insisted ?? ''))
-  return { config, self: 'a', registered, health, leaving, insisted, rules: DEFAULT_RULES }
+  const stopping = new Set(words(row.stopping ?? ''))
+  return {
+    config,
+    self: 'a',
+    registered,
+    health,
+    leaving,
+    insisted,
+    stopping,
+    rules: DEFAULT_RULES,
+  }
 }
