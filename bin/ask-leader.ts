@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { askBalancers } from '../src/client/balancer-client.ts'
 import { LoginError } from '../src/client/login.ts'
+import type { Address } from '../src/io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../src/protocol/status.ts'
 import { printable } from '../src/server/inspect/printable.ts'
 import type { Cluster } from './cluster.ts'
@@ -24,8 +25,7 @@ export async function changeAllShards(
   timeoutMs: number,
 ): Promise<void> {
   const done = new Set<number>()
-  const ask = async () => {
-    const { status, shards } = await fetchShards(cluster)
+  const askAll = async ({ status, shards }: Awaited<ReturnType<typeof fetchShards>>) => {
     const open = shards.filter(({ shard }) => !done.has(shard))
     const whys = await Promise.all(
       open.map(async (known) => {
@@ -36,6 +36,14 @@ export async function changeAllShards(
     )
     const left = whys.filter((why) => why !== null)
     return left.length === 0 ? null : left.join('; ')
+  }
+  const ask = async () => {
+    const listed = await fetchShards(cluster)
+    const why = await askAll(listed)
+    if (why !== null) return why
+    // That list may be out of date. The log of shard 0 decides which shards exist.
+    const asked = [leaderAddress(listed.status, listed.shards[0] ?? listed.status)]
+    return askAll(await fetchShards({ ...cluster, io: cluster.servers, asked, whom: 'server' }))
   }
   await waitUntil(cluster, ask, timeoutMs)
 }
@@ -174,16 +182,23 @@ export async function fetchShards({ io, asked, whom }: Cluster) {
   return { status, shards }
 }
 
+function leaderAddress(
+  { members }: ClusterStatus,
+  { leader, whyNoLeader }: Pick<Known, 'leader' | 'whyNoLeader'>,
+): Address {
+  const member = members.find(({ id }) => id === leader)
+  if (!member) throw new Error(`no leader: ${whyNoLeader}`)
+  return { host: member.cip, port: member.cport }
+}
+
 async function askLeaderOf<T>(
   cluster: Cluster,
-  { members }: ClusterStatus,
-  { leader, whyNoLeader }: Known,
+  status: ClusterStatus,
+  known: Known,
   request: string,
   read: (lines: string[]) => T,
 ): Promise<T> {
-  const member = members.find(({ id }) => id === leader)
-  if (!member) throw new Error(`no leader: ${whyNoLeader}`)
-  const address = { host: member.cip, port: member.cport }
+  const address = leaderAddress(status, known)
   // Read here, so that a refusal is not taken for a server that did not answer.
   return read(await askBalancers(cluster.servers, [address], request, (lines) => lines, 'server'))
 }
