@@ -61,6 +61,17 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/seat.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
   },
   {
+    name: 'silent-loading',
+    what: 'a server registers with load balancers only after it has loaded its data',
+    edits: [
+      [
+        'server/peers/balancer-link.js',
+        'const server = this.#report();',
+        'const server = this.#report(); if (server.isLoading) return;',
+      ],
+    ],
+  },
+  {
     name: 'shard-false-miss',
     what: 'keys of a shard that does not answer count as missing',
     edits: [

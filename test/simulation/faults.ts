@@ -10,6 +10,7 @@ import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
 import { setClocks } from './faults/set-clocks.ts'
 import type { Setting } from './faults/setting.ts'
+import { loadSlowly } from './faults/slow-loading.ts'
 import { silenceNames } from './faults/unanswered-names.ts'
 import type { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
@@ -62,6 +63,7 @@ type DrawnKind =
   | 'unanswered names'
   | 'return under load'
   | 'set clocks'
+  | 'slow loading'
   | 'moved keys'
 
 /** Of them at the most in a run, or nothing else would happen. */
@@ -204,6 +206,7 @@ export class Faults {
       'unanswered names': () => silenceNames(this.#setting),
       'return under load': () => returnUnderLoad(this.#setting),
       'set clocks': () => setClocks(this.#setting),
+      'slow loading': () => loadSlowly(this.#setting),
       'moved keys': () => this.#movesKeys && moveKeys(this.#setting),
     }
   }
