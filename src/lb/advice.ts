@@ -6,6 +6,7 @@
  * are left then form a new cluster. That does not apply to one shard of a cluster whose other shards
  * have their data.
  */
+import { addressText } from '../io/io.ts'
 import type { Report } from '../protocol/balancer.ts'
 
 interface Facts {
@@ -70,5 +71,5 @@ function listed(reports: readonly Report[]): string {
 
 /** The server and its data directory, which servers of earlier versions do not report. */
 function directoryOf({ id, cip, cport, directory }: Report): string {
-  return `server ${id} at ${cip}:${cport}${directory ? `, ${directory}` : ''}`
+  return `server ${id} at ${addressText({ host: cip, port: cport })}${directory ? `, ${directory}` : ''}`
 }

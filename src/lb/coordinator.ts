@@ -19,7 +19,7 @@
  * have to remove (advice.ts). A server without data joins a cluster only when that has a leader, so
  * that it is not tied to a cluster whose data is lost.
  */
-import type { Address } from '../io/io.ts'
+import { type Address, addressText } from '../io/io.ts'
 import {
   type Neighbour,
   type Registration,
@@ -763,7 +763,7 @@ function refusal({ cluster, directory }: Report, ours: string): string {
 
 /** Where a process runs, as people are told. */
 function placeOf({ from, report: { directory } }: Life): string {
-  return `${from.host}:${from.port}${directory ? `, ${directory}` : ''}`
+  return `${addressText(from)}${directory ? `, ${directory}` : ''}`
 }
 
 /**

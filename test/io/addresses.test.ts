@@ -113,16 +113,21 @@ describe.skipIf(!hasIpv6)('IPv4 and IPv6', () => {
     for (const host of hosts) expect(await connect({ host, port }), host).toBeNull()
   })
 
-  test('HTTP is served at both addresses of a name', async () => {
+  test('HTTP is served at both addresses of a name, with one limit of connections', async () => {
     const local = { host: 'v6-first.test', port: await freePorts(1) }
-    const listener = await listenHttp(local, 10, {
+    const listener = await listenHttp(local, 2, {
       ...{ onAnswered() {}, onBroken() {}, isFull: () => false },
-      onRequest: (_, response) => void response.setHeader('connection', 'close').end('ok'),
+      onRequest: (_, response) => void response.end('ok'),
     })
-    opened.push(listener)
-    for (const host of ['127.0.0.1', '[::1]']) {
-      expect(await (await fetch(`http://${host}:${local.port}/`)).text()).toBe('ok')
-    }
+    opened.push(listener, { close: listener.destroy })
+    const get = (host: string) =>
+      new Promise<string>((resolve) => {
+        const socket = net.connect(local.port, host).on('error', () => {})
+        socket.once('data', (reply) => resolve(String(reply))).on('close', () => resolve('closed'))
+        socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')
+      })
+    for (const host of ['127.0.0.1', '::1']) expect(await get(host)).toMatch(/^HTTP\/1.1 200/)
+    expect(await get('::1')).toBe('closed')
     expect(await isFreePort(local)).toBe(false)
   })
 
