@@ -60,7 +60,7 @@ export function parseItemLine(line: string, onNoZone = (): void => {}): Transfer
     throw new Error(`no such field: ${unknown}; the fields are ${FIELDS.join(', ')}`)
   const key = parseKey(fields.key ?? undefined)
   if (!Number.isInteger(flags) || (flags as number) < 0 || (flags as number) > FLAGS_MAX) {
-    throw new Error(`flags is a number from 0 to ${FLAGS_MAX}`)
+    throw new Error(`flags is a number from 0 to ${FLAGS_MAX}, not ${shown(flags)}`)
   }
   const item = {
     key,
@@ -72,13 +72,18 @@ export function parseItemLine(line: string, onNoZone = (): void => {}): Transfer
   return item
 }
 
+function shown(field: unknown): string {
+  return JSON.stringify(field).slice(0, 60)
+}
+
 function parseObject(line: string): Record<string, unknown> {
   let parsed: unknown
   try {
     parsed = JSON.parse(line)
-  } catch {
-    const hint = line.includes('\0') ? ': it has NUL bytes; if it is UTF-16, save it as UTF-8' : ''
-    throw new Error(`it is not JSON${hint}`)
+  } catch (error) {
+    const isUtf16 = line.startsWith('{\0') || line.startsWith('\0{')
+    const why = isUtf16 ? 'it looks like UTF-16; save it as UTF-8' : (error as Error).message
+    throw new Error(`it is not JSON: ${why}`)
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new Error('it is not an object')
@@ -149,8 +154,7 @@ const ISO_TIME =
 function parseTime(text: unknown, onNoZone: () => void): number {
   const timeMs = typeof text === 'string' ? timeOf(text, onNoZone) : Number.NaN
   if (Number.isNaN(timeMs)) {
-    const given = JSON.stringify(text).slice(0, 60)
-    throw new Error(`expiresAt is a time like "2026-12-31T23:59:59Z", not ${given}`)
+    throw new Error(`expiresAt is a time like "2026-12-31T23:59:59Z", not ${shown(text)}`)
   }
   return Math.max(1, timeMs)
 }

@@ -98,6 +98,9 @@ describe('a line', () => {
 
   test.each([
     ['{', 'it is not JSON'],
+    ['{"flags":NaN}', 'it is not JSON: Unexpected token'],
+    ['{\0}\0', 'it looks like UTF-16'],
+    ['{"key":"k","value":"v","flags":"7"}', 'not "7"'],
     ['[]', 'it is not an object'],
     ['null', 'it is not an object'],
     ['{"value":"v"}', 'it has no key'],
