@@ -45,6 +45,8 @@ export class Host {
   isLoadDelayed: () => boolean = () => false
   /** The `epoch` of the last process that had to wait for that. */
   loadingEpoch = -1
+  /** The longest that it takes to open a complete snapshot, during which a server has no items. */
+  snapshotLoadMs = 0
   readonly #network: SimNetwork
   /** Its oscillator, by which both clocks run: so fast since `#ranAtMs`, when it had run `#ranMs`. */
   #clockRate = 1
@@ -242,11 +244,24 @@ export class Host {
     })
   }
 
+  #snapshotDelay(): Promise<void> {
+    const { epoch, world } = this
+    return new Promise((resolve) => {
+      const resume = () => {
+        world.hasPromises = true
+        resolve()
+      }
+      world.after(world.between(0, this.snapshotLoadMs), () => this.run(epoch, resume))
+    })
+  }
+
   /** The disk, noting that promises are about. */
   #watched(disk: MemoryDisk): Disk {
     const { world } = this
-    const delayOf = (path: string) =>
-      this.isLoadDelayed() && path.includes('/groups/') ? this.#loadDelay() : null
+    const delayOf = (path: string) => {
+      if (this.isLoadDelayed() && path.includes('/groups/')) return this.#loadDelay()
+      return this.snapshotLoadMs > 0 && path.endsWith('/snapshot') ? this.#snapshotDelay() : null
+    }
     return new Proxy(disk, {
       get(target, name) {
         const value = Reflect.get(target, name, target)

@@ -196,6 +196,7 @@ class Simulation {
           (process, error) => this.#serverFailed(process, error),
         ),
     )
+    for (const { host } of this.#servers) host.snapshotLoadMs = world.pick([0, 30, 500])
     for (const { host } of this.#servers) equip(host, this.#network, this.#hardware)
     const mix: Mix = world.chance(PLAIN_RATIO) ? 'plain' : 'all'
     const countKeys = mix === 'all' ? world.integer(0, 1) : 0
