@@ -15,7 +15,7 @@ import {
   shaped,
 } from '../src/protocol/shape.ts'
 import { SHARDS_MAX } from '../src/protocol/shards.ts'
-import { type ClusterStatus, DROP_REASONS } from '../src/protocol/status.ts'
+import { type ClusterStatus, DROP_REASONS, isClientAccess } from '../src/protocol/status.ts'
 import { overviewOf } from './overview.ts'
 import { isEveryAddress } from './run.ts'
 import { drawScreen } from './status-screen.ts'
@@ -55,6 +55,7 @@ const isMember = shaped({
   appliedIndex: isNumberOrNull,
   lastHeardMsAgo: isNumberOrNull,
   zone: optional(isTextOrNull),
+  access: optional(isClientAccess),
 })
 
 const isShard = shaped({
@@ -83,6 +84,7 @@ const STATUS_SHAPE = {
   reads: optional(isTextOrNull),
   members: listOf(isMember, MEMBERS_MAX),
   gate: optional(isGate),
+  access: optional(isClientAccess),
   shards: optional(listOf(isShard, SHARDS_MAX)),
 }
 

@@ -2,6 +2,7 @@
 
 import { withLogin } from '../src/client/login.ts'
 import type { Call } from '../src/http/call.ts'
+import { unlessRefused } from '../src/http/closed.ts'
 import { type EventLog, eventRoute } from '../src/http/events.ts'
 import { type FrontOptions, HttpFront } from '../src/http/front.ts'
 import { answerReady, LIVE, ready, readyRoute, statusRoute } from '../src/http/health.ts'
@@ -135,11 +136,14 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
-    routes: serverRoutes({
-      ...{ store: gateway, lists: () => gateway.lists, io, status, events },
-      unixMs: () => gateway.unixMs,
-      metrics: () => metricsText(gateway, replies),
-    }).concat(page.routes),
+    routes: unlessRefused(
+      serverRoutes({
+        ...{ store: gateway, lists: () => gateway.lists, io, status, events },
+        unixMs: () => gateway.unixMs,
+        metrics: () => metricsText(gateway, replies),
+      }).concat(page.routes),
+      () => gateway.whyRefused,
+    ),
   }
 }
 

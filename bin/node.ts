@@ -108,6 +108,7 @@ export class StoreNode {
       ...{ balancers: plan.balancers, requestTimeoutMs: REQUEST_TIMEOUT_MS, connectionsMax },
       limits: { memoryBytes: memoryLimitBytes, diskReserveBytes: null },
       keys: this.#options.keys,
+      allowAnonymous: true, // nodes have no users
       onLeave: () => this.#leave(),
       onFailure,
     })

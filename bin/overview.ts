@@ -27,6 +27,7 @@ import {
   type ReadMode,
   type ShardStatus,
 } from '../src/protocol/status.ts'
+import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { byShard, type Part } from './by-shard.ts'
 import { type NamedGate, unheardSenders } from './gates.ts'
 
@@ -87,7 +88,7 @@ export interface Problem {
 
 export type Difference = Omit<Problem, 'kind'>
 
-export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate'> {
+export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access'> {
   /** The cluster keys of servers, by their ids, and of load balancers, and what each has dropped. */
   readonly gates: readonly NamedGate[]
   readonly problems: readonly Problem[]
@@ -170,7 +171,10 @@ export function overviewOf(observation: Observation): Overview {
     membership: first.membership,
     reads: first.reads ?? status.reads ?? null, // older versions have only one mode
     problems: problemsOf(observation, states),
-    differences: differencesOf(states, observation.samples),
+    differences: [
+      ...describeAccessDifferences(accessOf(observation)).map((text) => ({ server: null, text })),
+      ...differencesOf(states, observation.samples),
+    ],
     balancers: balancers.map(({ host, port, failure }) => ({ host, port, failure })),
     readsPerSecond: sum(members.map((member) => member.readsPerSecond)),
     writesPerSecond: sum(members.map((member) => member.writesPerSecond)),
@@ -190,6 +194,15 @@ function gatesOf({ told, balancers }: Observation): NamedGate[] {
   return [...servers, ...others].flatMap(([name, status]) => {
     return status ? [{ name, gate: status.gate ?? OPEN_GATE }] : []
   })
+}
+
+/** Load balancers also know it of servers that did not let the asker in. */
+function accessOf({ status, told, balancers }: Observation): NamedAccess[] {
+  const live = status.members.filter(({ id, alive }) => alive !== false || told.has(id))
+  return [
+    ...live.map(({ id, access }) => [id, told.get(id)?.access ?? access] as const),
+    ...balancers.map((each) => [addressText(each), each.status?.access] as const),
+  ].flatMap(([name, access]) => (access ? [{ ...access, name }] : []))
 }
 
 function stateOf({ shard, observation, ranges }: Part): State {

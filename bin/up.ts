@@ -77,6 +77,7 @@ export interface UpOptions extends GuardFlags {
   readonly socket?: string
   readonly socketMode: number
   readonly authFile?: string
+  readonly allowAnonymous?: boolean
   readonly enableShutdown?: boolean
   readonly verbose?: boolean
   readonly restart: boolean
@@ -246,6 +247,7 @@ function membersOf(options: UpOptions): MemberOptions[] {
     ...['--max-connections', maxConnections, '--idle-timeout', idleTimeout],
     ...(clientMemory === undefined ? [] : ['--client-memory', clientMemory]),
     ...(authFile === undefined ? [] : ['--auth-file', authFile]),
+    ...(options.allowAnonymous ? ['--allow-anonymous'] : []),
     ...(options.enableShutdown ? ['--enable-shutdown'] : []),
     ...(votersMax === null ? [] : ['--max-voters', votersMax]),
     ...(options.verbose ? ['--verbose'] : []),

@@ -41,6 +41,10 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
         .default(SOCKET_MODE, SOCKET_MODE.toString(8)),
     )
     .option('--auth-file <path>', 'clients have to log in: lines user:password, or store passwd')
+    .option(
+      '--allow-anonymous',
+      'serve without --auth-file even if all other servers require a login',
+    )
     .option('--enable-shutdown', "a client's shutdown command stops the server it is sent to")
     .option('--verbose', 'servers log more, such as why they give or refuse a vote')
 }

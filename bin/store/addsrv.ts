@@ -53,6 +53,7 @@ interface ServerFlags extends BalancerFlags, BalancersFlags, HttpFlags {
   readonly socket?: string
   readonly socketMode: number
   readonly authFile?: string
+  readonly allowAnonymous?: boolean
   readonly enableShutdown?: boolean
   readonly verbose?: boolean
 }
@@ -152,7 +153,7 @@ export function register(program: Command): void {
             connectionsMax,
             idleTimeoutMs: flags.idleTimeout * 1000,
             ...(flags.clientMemory === undefined ? {} : { clientMemoryBytes: flags.clientMemory }),
-            ...{ users, keys, tls: secured.tls },
+            ...{ users, allowAnonymous: flags.allowAnonymous, keys, tls: secured.tls },
             ...(flags.enableShutdown ? { onShutdown: stop } : {}),
             onLeave: () => {
               logger.info(

@@ -15,6 +15,7 @@
 
 import type { ClusterKeys } from '../guards/cluster-keys.ts'
 import { Gate } from '../guards/gate.ts'
+import { tlsModeOf } from '../guards/tls-mode.ts'
 import {
   type Address,
   addressText,
@@ -308,7 +309,8 @@ export class Balancer {
   }
 
   get #status(): ClusterStatus {
-    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status }
+    const access = { tls: tlsModeOf(this.#options.tls) }
+    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status, access }
   }
 
   /** @returns null if there is no server to name. */

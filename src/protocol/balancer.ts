@@ -31,7 +31,7 @@ import {
   shaped,
 } from './shape.ts'
 import { ENDED_MAX, SHARDS_MAX, type ShardPlace } from './shards.ts'
-import { READ_MODES, type ReadMode } from './status.ts'
+import { type ClientAccess, isClientAccess, READ_MODES, type ReadMode } from './status.ts'
 
 export interface ServerAddress {
   readonly id: string
@@ -80,6 +80,8 @@ export interface Report extends ServerAddress {
   readonly hport?: number | undefined
   /** The machine, rack or site whose failure would take it along; absent: its host. */
   readonly zone?: string | undefined
+  /** What it requires of its clients; absent from earlier versions. */
+  readonly access?: ClientAccess | undefined
   /** The shard that a server without a cluster will join, as the first load balancer said. */
   readonly joins?: number | undefined
   /** The id that this process had before it changed shards: that server is gone. */
@@ -251,6 +253,7 @@ const REPORT: Shape = {
   requestCount: isCount,
   hport: optional(isPort),
   zone: optional(isText),
+  access: optional(isClientAccess),
   joins: optional(isShard),
   was: optional(isName),
   shards: optional(isShardCount),

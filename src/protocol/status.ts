@@ -7,6 +7,7 @@
 
 import type { Report, ServerAddress } from './balancer.ts'
 import type { HashRange } from './hash-ranges.ts'
+import { isBoolean, oneOf, optional, shaped } from './shape.ts'
 
 /** How a read is confirmed: by a quorum each time, or by the leader alone while it has a lease. */
 export const READ_MODES = ['quorum', 'lease'] as const
@@ -31,7 +32,22 @@ export interface ClusterStatus {
   readonly moving?: string
   /** Of the process that answers; absent from earlier versions. */
   readonly gate?: GateStatus
+  /** Likewise. */
+  readonly access?: ClientAccess
 }
+
+/** `mutual`: clients need a certificate. */
+const TLS_MODES = ['off', 'optional', 'required', 'mutual'] as const
+export type TlsMode = (typeof TLS_MODES)[number]
+
+/** What a process requires of its clients. */
+export interface ClientAccess {
+  /** Absent for a load balancer, which has no users. */
+  readonly login?: boolean
+  readonly tls: TlsMode
+}
+
+export const isClientAccess = shaped({ login: optional(isBoolean), tls: oneOf(...TLS_MODES) })
 
 /** Why a datagram or a stream was dropped at a port for members, and the words for that. */
 export const DROP_REASONS = {
@@ -82,6 +98,8 @@ export interface MemberStatus extends ServerAddress {
   readonly note: string | null
   /** What fails together with it; absent if there is one shard, or it is not known. */
   readonly zone?: string
+  /** Only load balancers know it, and only of servers that report it. */
+  readonly access?: ClientAccess | undefined
 }
 
 /**

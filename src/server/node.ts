@@ -843,7 +843,7 @@ export class Node {
   }
 
   /** Somebody wants another leader than this one, and asks again until there is one. */
-  relieve(id: ServerId): Changed & { readonly isRefused?: boolean } {
+  relieve(id: ServerId, reason = 'a client asked'): Changed & { readonly isRefused?: boolean } {
     this.#tick()
     this.#wake()
     const { raft } = this
@@ -853,7 +853,7 @@ export class Node {
       if (!this.#conditions.handOverToBest()) {
         return { isDone: false, isRefused: true, why: 'no other voter answers that could lead' }
       }
-      this.#options.logger.info({ term: raft.term }, 'handing over leadership: a client asked')
+      this.#options.logger.info({ term: raft.term }, `handing over leadership: ${reason}`)
     }
     return { isDone: false, why: `server ${id} hands over` }
   }

@@ -47,6 +47,8 @@ export interface ServerOptions {
   readonly clientMemoryBytes?: number
   /** The users of this server. Absent: everybody may use it. */
   readonly users?: Users | undefined
+  /** Serve without users even if all other members require a login. */
+  readonly allowAnonymous?: boolean | undefined
   /** Absent: clients speak no TLS. */
   readonly tls?: ServerTls | undefined
   /** Absent: members talk in the clear, and everybody can pass for one. */

@@ -11,6 +11,7 @@ import type { Registration, Report, ServerAddress } from '../protocol/balancer.t
 import { isSuccessor } from '../protocol/cluster-id.ts'
 import { clusterOfGroup, type ShardPlace, shardOfGroup } from '../protocol/shards.ts'
 import { PROTOCOL } from '../protocol/versions.ts'
+import type { Admission } from './clients/admission.ts'
 import type { ClientGateway } from './clients/client-gateway.ts'
 import type { Clients } from './clients/clients.ts'
 import { ConfirmedMoves } from './copied-directories/confirmed-moves.ts'
@@ -66,6 +67,7 @@ export interface SeatOptions extends ServerOptions {
   readonly gate: Gate
   readonly gateway: ClientGateway
   readonly clients: Clients
+  readonly admission: Admission
   /** Where this process answers HTTP, for others to know; 0 if it does not. */
   readonly httpPort: () => number
   /** The shard needs this server no more, and another one may. */
@@ -129,7 +131,9 @@ export class Seat {
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
     const twins = new Twins(electionTimeoutMs)
     this.#twins = twins
-    this.#peers = new Peers(options, options.peer, { ...this.#self, protocol }, twins, {
+    const speaker = { ...this.#self, protocol, admits: () => options.admission.admits }
+    this.#peers = new Peers(options, options.peer, speaker, twins, {
+      onHello: ({ from, admits }) => options.admission.hear(from, admits),
       refusalOf: (message, spoken) =>
         this.#node && this.#sense.refusalOf(message, this.#node.raft, spoken),
       onMessage: (message) => {
@@ -237,8 +241,9 @@ export class Seat {
     const { life } = this.#peers
     const hport = this.#options.httpPort() || undefined
     const shards = (this.#shards ?? this.#known)?.place.count
+    const { access } = this.#gateway
     const was = this.#options.before?.id
-    const shared = { life, requestCount, protocol, hport, zone, shards, was }
+    const shared = { life, requestCount, protocol, hport, zone, shards, was, access }
     if (this.#node) return { ...this.#node.report(), ...shared }
     return {
       ...shared,
@@ -380,6 +385,11 @@ export class Seat {
     this.#tellNode()
     node.start()
     this.#announce()
+    this.#options.admission.join({
+      node,
+      shards: () => this.#shards,
+      greet: (id) => this.#peers.greet(id),
+    })
     this.#gateway.answerEarly()
     this.#link.register()
   }
@@ -582,6 +592,7 @@ export class Seat {
     this.#setAddresses(node)
     this.#shards?.gossip.changed()
     this.#shards?.changed()
+    this.#options.admission.update()
     this.#link.register()
     const state = role === 'leader' ? 'this server leads' : `follows ${leaderId ?? 'nobody'}`
     if (state === this.#lastState) return
@@ -615,6 +626,7 @@ export class Seat {
     this.#presence.stop()
     this.#announceTimer?.cancel()
     await this.#joining?.catch(() => {})
+    await this.#options.admission.leave()
   }
 
   /** Finishes what is being written to the disk, and leaves complete files there. */

@@ -5,8 +5,10 @@
  * server under another id.
  */
 import { Gate } from '../guards/gate.ts'
+import { tlsModeOf } from '../guards/tls-mode.ts'
 import type { Lock } from '../io/io.ts'
 import type { Report } from '../protocol/balancer.ts'
+import { Admission } from './clients/admission.ts'
 import { ClientGateway } from './clients/client-gateway.ts'
 import { Clients } from './clients/clients.ts'
 import { UNSETTLED } from './copied-directories/place.ts'
@@ -29,6 +31,7 @@ export class Server {
   readonly #gateway: ClientGateway
   readonly #gate: Gate
   readonly #clients: Clients
+  readonly #admission: Admission
   #seat: Seat
   #httpPort = 0
   #isStopped = false
@@ -37,7 +40,8 @@ export class Server {
   /** A stop waits for it: until those that use the `gateway` besides memcached clients have their answers. */
   drainOthers: () => Promise<void> = async () => {}
 
-  private constructor(options: ServerOptions, lock: Lock, found: Found) {
+  private constructor(options: ServerOptions, lock: Lock, found: Found, admission: Admission) {
+    this.#admission = admission
     this.#options = options
     this.#lock = lock
     const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
@@ -57,6 +61,8 @@ export class Server {
       connectionsMax,
       idleTimeoutMs,
       users: options.users,
+      tls: tlsModeOf(options.tls),
+      admission,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,
       balancersNow: () => this.#seat.balancersNow,
@@ -65,7 +71,13 @@ export class Server {
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
-    this.#clients = new Clients({ io, address, socket, tls: options.tls, ...limits }, this.#gateway)
+    const whyRefused = () => admission.whyRefused
+    this.#clients = new Clients(
+      { io, address, socket, tls: options.tls, whyRefused, ...limits },
+      this.#gateway,
+    )
+    admission.onChange = () =>
+      admission.isServing ? this.#gateway.answerEarly() : this.#clients.destroy()
     this.#seat = this.#seatFor(found)
   }
 
@@ -83,7 +95,8 @@ export class Server {
     })
     const { clusterId } = identity
     const known = clusterId === null ? null : await readShardFile(io, directory, clusterId)
-    const server = new Server(options, lock, { identity, arrival, known })
+    const admission = await Admission.open(options, clusterId !== null)
+    const server = new Server(options, lock, { identity, arrival, known }, admission)
     await server.#listen().catch(async (error) => {
       await server.stop()
       throw error
@@ -102,6 +115,7 @@ export class Server {
       gate: this.#gate,
       gateway: this.#gateway,
       clients: this.#clients,
+      admission: this.#admission,
       httpPort: () => this.#httpPort,
       onReleased: (shard?: number) => this.#move(shard),
       ...{ joins, before },

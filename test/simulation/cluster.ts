@@ -11,7 +11,7 @@ import { DROP_REASONS } from '../../src/protocol/status.ts'
 import type { Limits, SlownessRules } from '../../src/server/limits/capacity-rules.ts'
 import type { Node } from '../../src/server/node.ts'
 import type { RaftTiming } from '../../src/server/raft/raft.ts'
-import { Server } from '../../src/server/server.ts'
+import { Server, type ServerOptions } from '../../src/server/server.ts'
 import type { CrashPolicy, MemoryDisk } from '../io/memory-disk.ts'
 import { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
@@ -159,6 +159,8 @@ export interface Settings {
 }
 
 export class ServerProcess extends Process {
+  /** Options that a test sets for the next starts. */
+  overrides: Partial<ServerOptions> = {}
   server: Server | null = null
   /** When it ended the last time it was a member, and not at its start. */
   wasMember = false
@@ -288,6 +290,7 @@ export class ServerProcess extends Process {
       slowness,
       onLeave: () => this.stopCleanly(this.world.between(100, 3_000)),
       onFailure,
+      ...this.overrides,
     })
     if (this.host.epoch !== epoch) return
     this.server = server

@@ -8,7 +8,13 @@ import { type Address, addressText, type Io, type SocketFile } from '../../io/io
 import type { Logger } from '../../io/logger.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands.ts'
 import { type Recent, recentReply } from '../../protocol/recent.ts'
-import { type ClusterStatus, READ_MODES, type ReadMode } from '../../protocol/status.ts'
+import {
+  type ClientAccess,
+  type ClusterStatus,
+  READ_MODES,
+  type ReadMode,
+  type TlsMode,
+} from '../../protocol/status.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { Node } from '../node.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
@@ -18,6 +24,7 @@ import type { Waiter } from '../requests/writes.ts'
 import { type BalancersNow, type Divided, divide } from '../shards/division.ts'
 import type { Shards } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/status.ts'
+import type { Admission } from './admission.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
@@ -44,6 +51,8 @@ export interface ClientGatewayOptions {
   readonly idleTimeoutMs: number
   /** Absent: everybody may use this server. */
   readonly users: Users | undefined
+  readonly tls: TlsMode
+  readonly admission: Admission
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
@@ -101,6 +110,19 @@ export class ClientGateway implements ClientStore {
   /** That of the shard that it has left: it counts until the log of the next one tells. */
   #itemSizeMaxBefore = ITEM_SIZE_MAX
 
+  get #mustWait(): boolean {
+    return this.isHolding || !this.#options.admission.isServing
+  }
+
+  /** Why this server serves no client; null if it does, or may soon. */
+  get whyRefused(): string | null {
+    return this.#options.admission.whyRefused
+  }
+
+  get access(): ClientAccess {
+    return { login: this.needsAuth, tls: this.#options.tls }
+  }
+
   /** This server belongs to no shard for now: requests wait until it has joined the next one. */
   leave(): void {
     this.#isMoving = true
@@ -112,7 +134,7 @@ export class ClientGateway implements ClientStore {
 
   /** To be called once `node` is set: passes on the requests that waited for it. */
   answerEarly(): void {
-    if (!this.node || this.isHolding) return
+    if (!this.node || this.#mustWait) return
     this.#isMoving = false
     const all = [...this.#early]
     this.#early.clear()
@@ -120,8 +142,8 @@ export class ClientGateway implements ClientStore {
   }
 
   write(command: Buffer, waiter: Waiter): void {
-    if (this.shards && !this.isHolding) return this.shards.write(command, waiter)
-    if (this.node && !this.isHolding) return this.node.write(command, waiter)
+    if (this.shards && !this.#mustWait) return this.shards.write(command, waiter)
+    if (this.node && !this.#mustWait) return this.node.write(command, waiter)
     const kept = Buffer.from(command)
     this.#whenJoined(
       () => this.write(kept, waiter),
@@ -130,14 +152,14 @@ export class ClientGateway implements ClientStore {
   }
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
-    if (this.isHolding) return false
+    if (this.#mustWait) return false
     if (this.shards && !this.shards.areOwn(commands, waiter.client)) return false
     return this.node?.writeSets(commands, waiter) ?? false
   }
 
   barrier(reader: Reader): void {
-    if (this.shards && !this.isHolding) return this.shards.barrier(reader)
-    if (this.node && !this.isHolding) return this.node.barrier(reader)
+    if (this.shards && !this.#mustWait) return this.shards.barrier(reader)
+    if (this.node && !this.#mustWait) return this.node.barrier(reader)
     this.#whenJoined(
       () => this.barrier(reader),
       (why) => reader.done(why),
@@ -145,7 +167,7 @@ export class ClientGateway implements ClientStore {
   }
 
   canReadNow(): boolean {
-    return !this.isHolding && (this.node?.canReadNow() ?? false)
+    return !this.#mustWait && (this.node?.canReadNow() ?? false)
   }
 
   get whyNothingHere(): string | null {
@@ -358,7 +380,7 @@ export class ClientGateway implements ClientStore {
 
   answer(question: 'get-servers' | 'status'): string {
     if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
-    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status })}\r\nend\r\n`
+    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status, access: this.access })}\r\nend\r\n`
   }
 
   remove(server: string, isInsisted = false): string {
@@ -413,12 +435,12 @@ export class ClientGateway implements ClientStore {
   #whenJoined(run: () => void, refuse: (why: string) => void): void {
     let isDone = false
     const tryNow = () => {
-      if (isDone || !this.node || this.isHolding) return
+      if (isDone || !this.node || this.#mustWait) return
       isDone = true
       timer.cancel()
       run()
     }
-    const { io, requestTimeoutMs, whyNoNode } = this.#options
+    const { io, requestTimeoutMs, whyNoNode, admission } = this.#options
     const startMs = io.clock.monotonicMs()
     const giveUp = () => {
       // Nothing is wrong with the cluster: no client shall hear that servers change places.
@@ -429,7 +451,7 @@ export class ClientGateway implements ClientStore {
       }
       isDone = true
       this.#early.delete(tryNow)
-      refuse(whyNoNode())
+      refuse(this.node && !admission.isServing ? admission.whyNotServing : whyNoNode())
     }
     let timer = io.timers.after(requestTimeoutMs, giveUp)
     this.#early.add(tryNow)

@@ -32,6 +32,8 @@ export interface ClientsOptions {
   readonly socket?: SocketFile | undefined
   /** Absent: clients speak no TLS. */
   readonly tls?: ServerTls | undefined
+  /** Why no client is served now; null if clients are. */
+  readonly whyRefused?: () => string | null
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   /** How much memory unfinished requests and replies of all clients may take. */
@@ -104,10 +106,12 @@ export class Clients {
   #accept(stream: Stream): void {
     const { io, connectionsMax } = this.#options
     const { stats } = this.#store
+    const why = this.#options.whyRefused?.()
+    if (why) return this.#refuseConnection(stream, `SERVER_ERROR ${why}`)
     if (this.#connections.size >= connectionsMax) {
       stats.add('rejected_connections')
       const stranger = this.#strangers.takeOldest()
-      if (!stranger) return this.#refuseConnection(stream)
+      if (!stranger) return this.#refuseConnection(stream, 'ERROR Too many open connections')
       this.#connections.delete(stranger) // it closes a little later
       stranger.destroy()
     }
@@ -127,11 +131,11 @@ export class Clients {
     return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
   }
 
-  #refuseConnection(stream: Stream): void {
+  #refuseConnection(stream: Stream, line: string): void {
     if (this.#refusedCount >= REFUSED_MAX) return stream.destroy()
     this.#refusedCount++
     stream.handle({ onData: () => {}, onEnd: () => {}, onClose: () => void this.#refusedCount-- })
-    stream.write('ERROR Too many open connections\r\n')
+    stream.write(`${line}\r\n`)
     endStream(stream, this.#options.io.timers)
   }
 

@@ -33,7 +33,7 @@ import { ROOMS } from '../limits/capacity-rules.ts'
 import { coalesce, type LogEntry, type RecordReader } from '../log/record.ts'
 import type { Append } from '../raft/types.ts'
 import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
-import { LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
+import { ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
 import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
 import { isShardStateOrNull } from './shard-state-shape.ts'
 import { VERDICTS } from './twins.ts'
@@ -121,7 +121,14 @@ const isKeyOrNull: Check = (value) => value === null || isKey(value)
 const isText: Check = (value) => typeof value === 'string'
 
 const FRAMES: Readonly<Record<string, Shape>> = {
-  hello: { protocol: isCount, sip: isName, sport: isPort, life: isName, stream: isCount },
+  hello: {
+    protocol: isCount,
+    sip: isName,
+    sport: isPort,
+    life: isName,
+    stream: isCount,
+    admits: optional(oneOf(...ADMITS)),
+  },
   append: { term: isCount, prev: shaped(ENTRY_ID), commitIndex: isCount },
   appendResp: {
     term: isCount,

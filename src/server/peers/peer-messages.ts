@@ -69,6 +69,10 @@ export type WriteOutcome =
   /** It was not even proposed, as the server asked does not lead in that term. */
   | { readonly kind: 'refused'; readonly why: string }
 
+/** The clients that a server serves. `nobody`: it has no users, and may not serve without them yet. */
+export const ADMITS = ['users', 'anybody', 'nobody'] as const
+export type Admits = (typeof ADMITS)[number]
+
 /** The first message on every stream: who speaks, to whom, and where the speaker can be reached. */
 export interface Hello {
   readonly type: 'hello'
@@ -83,6 +87,8 @@ export interface Hello {
    */
   readonly life: string
   readonly stream: number
+  /** Earlier versions neither send nor read it. */
+  readonly admits?: Admits | undefined
   /** The id of the speaker's group, which the codec adds: it may be another shard's. */
   readonly cluster?: string
 }

@@ -48,6 +48,7 @@ import type { ServerId } from '../raft/types.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { Route } from './peer-lines.ts'
 import {
+  type Admits,
   type Hello,
   isBetweenShards,
   type Notice,
@@ -85,6 +86,7 @@ export interface PeersHandler {
   refusalOf(message: PeerMessage, protocol: number | null): Refusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
+  onHello?(hello: Hello): void
   /** A message from this peer takes long to come in, and is still coming. */
   onReceiving(from: ServerId): void
   onBalancer(message: ToServer, from: Address): void
@@ -104,6 +106,7 @@ export interface Speaker {
   readonly sip: string
   readonly sport: number
   readonly protocol: number
+  readonly admits?: () => Admits
 }
 
 interface Outgoing {
@@ -246,6 +249,12 @@ export class Peers {
     return outgoing.number
   }
 
+  /** Opens a stream to a peer unless there is one. The peer answers with a hello of its own. */
+  greet(id: ServerId): void {
+    const address = this.#addresses.get(id)
+    if (address && !this.#isStopped) this.#streamTo(id, address)
+  }
+
   readonly #flushDue = (): void => this.flush()
 
   /** Writes what was given to `send` now, and not soon: everything for one peer in one write. */
@@ -379,6 +388,7 @@ export class Peers {
       sport,
       life: this.#life,
       stream: number,
+      admits: this.#advertised.admits?.(),
     }
     stream.writeAll(this.#codec?.encodeFrame(hello, protocol) ?? [])
     return outgoing
@@ -577,6 +587,7 @@ export class Peers {
     }
     // Answers that were still on their way on the old stream have to be asked for again.
     if (before) this.#handler.onOutgoingLost(from)
+    this.#handler.onHello?.(hello)
     return true
   }
 }

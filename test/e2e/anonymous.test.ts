@@ -1,0 +1,37 @@
+/** A real server that is started without --auth-file in a cluster with users. */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { withLogin } from '../../src/client/login.ts'
+import { writeSecret } from '../guards/guarded-cluster.ts'
+import { commandPath, eventually, freePorts, io, TestCluster } from './cluster.ts'
+
+const run = promisify(execFile)
+
+test('it serves nobody, shows in the status, and serves with --allow-anonymous', async () => {
+  const cluster = await TestCluster.prepare(2)
+  onTestFinished(() => cluster.stop())
+  const users = ['--auth-file', writeSecret(cluster, 'users', 'anna:secret')]
+  cluster.serversIo = withLogin(io, { user: 'anna', password: 'secret' })
+  cluster.startBalancer()
+  for (const server of cluster.servers) cluster.startServer(server, ...users)
+  await cluster.ready()
+  const [third, hport] = [await cluster.addServer(), String(await freePorts(1))]
+  const untilReply = (status: number, text: string) =>
+    eventually(`a reply ${status}`, async () => {
+      const reply = await fetch(`http://127.0.0.1:${hport}/v1/keys/card?read=local`).catch(
+        () => null,
+      )
+      return reply?.status === status && (await reply.text()).includes(text)
+    })
+
+  cluster.startServer(third, '--hport', hport)
+  await untilReply(503, 'started without --auth-file')
+  const words = [commandPath('store'), 'status', '--json', '--lbport', String(cluster.lbcport)]
+  const { stdout } = await run(process.execPath, words).catch((failure) => failure)
+  expect(stdout).toContain('not all servers require a login')
+
+  await cluster.killServer(third)
+  cluster.startServer(third, '--hport', hport, '--allow-anonymous')
+  await untilReply(404, 'notFound')
+}, 60_000)
