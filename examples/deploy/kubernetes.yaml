@@ -46,7 +46,8 @@ metadata:
   labels: { app.kubernetes.io/name: raftcached }
 spec:
   serviceName: raftcached-servers
-  # 3 survive the loss of one, 5 that of two.
+  # 3 survive the loss of one, 5 that of two. Scale down only while all pods are ready, and never below
+  # 3: stopping servers pass their votes to standbys, so those that stay keep a majority of five voters.
   replicas: 3
   # One server alone never becomes ready, so the second must not wait for the first. Updates still
   # go one by one.
