@@ -8,6 +8,7 @@ import { type BalancerProcess, DATA, type Process, type ServerProcess } from './
 import { copyDisk } from './faults/copied-disk.ts'
 import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
+import { scaleDown } from './faults/scale-down.ts'
 import { setClocks } from './faults/set-clocks.ts'
 import type { Setting } from './faults/setting.ts'
 import { loadSlowly } from './faults/slow-loading.ts'
@@ -62,6 +63,7 @@ type DrawnKind =
   | 'copied disk'
   | 'unanswered names'
   | 'return under load'
+  | 'scale down'
   | 'set clocks'
   | 'slow loading'
   | 'moved keys'
@@ -205,6 +207,7 @@ export class Faults {
       'copied disk': () => copyDisk(this.#setting),
       'unanswered names': () => silenceNames(this.#setting),
       'return under load': () => returnUnderLoad(this.#setting),
+      'scale down': () => scaleDown(this.#setting),
       'set clocks': () => setClocks(this.#setting),
       'slow loading': () => loadSlowly(this.#setting),
       'moved keys': () => this.#movesKeys && moveKeys(this.#setting),
