@@ -4,6 +4,7 @@
 set -eu
 packages="
   chromium
+  curl
   default-jdk-headless
   docker-compose
   etcd-server

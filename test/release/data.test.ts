@@ -2,8 +2,8 @@
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { commandPath, eventually, TestCluster } from '../e2e/cluster.ts'
-import { linesOf, readRelease, releaseFile, run } from './files.ts'
+import { eventually, TestCluster } from '../e2e/cluster.ts'
+import { command, linesOf, readRelease, releaseFile, run } from './files.ts'
 
 const ITEMS = linesOf(readRelease('items.jsonl'))
 const CLUSTER_ID = '50bdc65a44beebaf'
@@ -24,11 +24,6 @@ async function prepare(serverCount: number): Promise<TestCluster> {
   const cluster = await TestCluster.prepare(serverCount)
   clusters.push(cluster)
   return cluster
-}
-
-/** @returns what it prints. */
-async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
-  return (await run(process.execPath, [commandPath(name), ...args])).stdout
 }
 
 async function exported({ directory, lbcport }: TestCluster): Promise<string[]> {

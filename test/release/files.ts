@@ -1,16 +1,22 @@
 /**
- * What release 0.1.0 left behind, and what was written for it: test/testdata/release. Its README
- * says what is what.
+ * What earlier releases left behind, and what was written for them: test/testdata/release. Its
+ * README describes the files.
  */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { commandPath } from '../e2e/cluster.ts'
 
 export const ROOT = join(import.meta.dirname, '..', '..')
 const DIRECTORY = join(ROOT, 'test', 'testdata', 'release')
 
 export const run = promisify(execFile)
+
+/** @returns what it prints. */
+export async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
+  return (await run(process.execPath, [commandPath(name), ...args])).stdout
+}
 
 export function releaseFile(name: string): string {
   return join(DIRECTORY, name)

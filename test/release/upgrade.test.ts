@@ -1,13 +1,13 @@
 /**
- * A cluster of the release becomes one of this version, process by process, as docs/OPERATING.md
- * says ("Upgrade"), while clients ask for all there is. The release is no part of this project: name a
- * checkout of it that is built, or an installed package.
+ * A cluster of a release becomes one of this version, process by process, as docs/OPERATING.md
+ * says ("Upgrade"), while clients ask for all there is. The release is built from the git history,
+ * unless `RELEASE` names a built checkout or an installed package of it:
  *
- *     RELEASE=DIR npx vitest run test/release/upgrade
+ *     RELEASE=DIR npx vitest run test/release/upgrade -t 8ffca87
  */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../src/client/client.ts'
 import { commandPath, eventually, type ServerProcess, TestCluster } from '../e2e/cluster.ts'
 import { placeOf } from '../e2e/other-build.ts'
@@ -17,9 +17,8 @@ import { byKey } from '../simulation/linearizability.ts'
 import { Clients, readAll } from '../torture/clients.ts'
 import type { Reply } from '../torture/connection.ts'
 import { History, type Recorded } from '../torture/history.ts'
+import { buildRelease } from './build.ts'
 import { run } from './files.ts'
-
-const { RELEASE } = process.env
 
 const READY_MS = 60_000
 /** Clients at work, and every process there. */
@@ -44,16 +43,20 @@ class HistoryWithErrors extends History {
 
 let cluster: TestCluster
 
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
-  await cluster.stop()
-})
-
 /** Of the release; what is started once its `command` is empty is this version. */
-async function launchRelease(...flags: readonly string[]): Promise<{ command: string[] }> {
-  const release = placeOf(RELEASE ?? '')
+async function launchRelease(
+  commit: string,
+  shards: number,
+  ...flags: readonly string[]
+): Promise<{ command: string[] }> {
+  const release = placeOf(await buildRelease(commit))
   const place = { ...release, command: [...release.command] }
-  cluster = await TestCluster.launch({ balancer: place, servers: [place, place, place] }, ...flags)
+  const servers = Array.from({ length: 3 * shards }, () => place)
+  cluster = await TestCluster.launch({ balancer: place, servers, shards }, ...flags)
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
+    await cluster.stop()
+  })
   await cluster.ready(READY_MS)
   return place
 }
@@ -72,10 +75,14 @@ async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
   await onReplaced()
 }
 
-test.runIf(RELEASE).each(['without', 'with'])(
-  'the release becomes this version %s a cluster key, under load, and nothing is lost',
-  async (how) => {
-    const { command } = await launchRelease('--segment-bytes', `${SEGMENT_BYTES}`)
+test.each([
+  ['e9968e6', 1, 'without'],
+  ['e9968e6', 1, 'with'],
+  ['8ffca87', 2, 'without'],
+])(
+  'release %s with %i shard(s) becomes this version %s a cluster key, under load, and nothing is lost',
+  async (commit, shards, how) => {
+    const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
     const history = new HistoryWithErrors()
     const clients = new Clients([...cluster.servers], history)
 
@@ -120,22 +127,18 @@ test.runIf(RELEASE).each(['without', 'with'])(
   300_000,
 )
 
-test.runIf(RELEASE)(
-  'an update leaves an item its flags and expiry, whichever servers are of which version',
-  async () => {
-    const { command } = await launchRelease()
-    command.length = 0
-    await replaceAll(async () => {
-      for (const { cport } of cluster.servers) {
-        const library = await connect({ servers: [`127.0.0.1:${cport}`] })
-        await library.set('k', '1', { expiresInS: 1_000, flags: 7 })
-        await library.update('k', (value) => `${value}2`)
-        await library.close()
-        const client = await TextClient.connect(cport)
-        expect(await client?.request('mg k s f t\r\n')).toMatch(/^HD s2 f7 t(1000|99\d)$/)
-        client?.close()
-      }
-    })
-  },
-  120_000,
-)
+test('an update leaves an item its flags and expiry, whichever servers are of release e9968e6', async () => {
+  const { command } = await launchRelease('e9968e6', 1)
+  command.length = 0
+  await replaceAll(async () => {
+    for (const { cport } of cluster.servers) {
+      const library = await connect({ servers: [`127.0.0.1:${cport}`] })
+      await library.set('k', '1', { expiresInS: 1_000, flags: 7 })
+      await library.update('k', (value) => `${value}2`)
+      await library.close()
+      const client = await TextClient.connect(cport)
+      expect(await client?.request('mg k s f t\r\n')).toMatch(/^HD s2 f7 t(1000|99\d)$/)
+      client?.close()
+    }
+  })
+}, 120_000)
