@@ -85,6 +85,10 @@ function describeSuspect(account: Account): string | null {
   if (/[\s\p{C}]|^["'“‘]/u.test(name) || /\p{C}/u.test(textOf(account.prefix))) {
     return 'the name or prefix contains a quotation mark or an invisible character: type it again'
   }
+  const text = `${name} ${textOf(account.prefix)} ${secret}`
+  if (text !== text.normalize()) {
+    return 'a character is not in its usual Unicode form (NFC), which clients are likely to send: type it again'
+  }
   if (account.isHashed) return null
   const found = SUSPECT_PASSWORDS.find(([pattern]) => pattern.test(secret))
   return found ? `the password ${found[1]}` : null

@@ -105,6 +105,7 @@ test.each([
   ['users 2\nshop write carts/* sessions/* secret', 'sessions/* secret', 'a key prefix'],
   ['users 2\nshop write carts/* sessions/*', 'sessions/*', 'a key prefix'],
   ['#\nanna:sec\u200bret', 'sec\u200bret', 'invisible'],
+  ['#\nanna:se\u0301cret', 'se\u0301cret', 'NFC'],
   ['#\n\tanna:secret', 'secret', 'invisible'],
   ['#\nanna:"secret"', '"secret"', 'quotation marks'],
   [`#\nanna:${HASH}`, HASH, 'looks like a hash'],
