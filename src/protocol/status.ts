@@ -114,7 +114,9 @@ export function lackOfVoters(members: readonly MemberStatus[]): string | null {
   const majority = Math.floor(voters.length / 2) + 1
   const missing = majority - liveCount
   if (voters.length === 0 || missing <= 0) return null
-  const names = silent.map(({ id, cip, cport }) => `${id} at ${cip}:${cport}`).join(', ')
+  const names = silent
+    .map(({ id, cip, cport }) => `${id} at ${cip.includes(':') ? `[${cip}]` : cip}:${cport}`)
+    .join(', ')
   const which =
     silent.length === 1
       ? 'server'

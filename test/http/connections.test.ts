@@ -1,5 +1,4 @@
 /** Connections over HTTP: requests behind each other, and clients that stop, leave or send what is none. */
-import http from 'node:http'
 import net from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -286,10 +285,10 @@ describe('a stop', () => {
 })
 
 test('a connection that the system could not accept ends nothing', async () => {
-  const created = vi.spyOn(http, 'createServer')
+  const listen = vi.spyOn(net.Server.prototype, 'listen')
   const other = await Served.start()
-  const listener = created.mock.results[0]?.value as http.Server
-  created.mockRestore()
+  const listener = listen.mock.contexts.at(-1) as net.Server
+  listen.mockRestore()
   // the first error would still find the listener that waits for the port
   for (let count = 0; count < 2; count++) listener.emit('error', new Error('accept ENOBUFS'))
   expect((await other.ask('GET', '/livez')).status).toBe(200)
