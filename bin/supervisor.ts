@@ -20,6 +20,8 @@ const STOP_MS = 10_000
 export interface MemberOptions {
   readonly name: string
   readonly args: readonly string[]
+  /** The name of a member that has to have started before this one is started for the first time. */
+  readonly after?: string
 }
 
 export interface SupervisorOptions {
@@ -69,7 +71,11 @@ export class Supervisor {
   }
 
   start(): void {
-    for (const member of this.#members) this.#run(member)
+    this.#startThoseAfter(undefined)
+  }
+
+  #startThoseAfter(name: string | undefined): void {
+    for (const member of this.#members) if (member.after === name) this.#run(member)
   }
 
   /** From now on a member that dies is started again. */
@@ -105,7 +111,9 @@ export class Supervisor {
         else onRefused(error)
       })
       child.on('message', (message) => {
-        if (message === STARTED) member.hasStarted = true
+        if (message !== STARTED || member.hasStarted) return
+        member.hasStarted = true
+        this.#startThoseAfter(member.name)
       })
       child.on('exit', (code, signal) => {
         onEnd(signal ? `was ended by ${signal}` : `ended with exit status ${code}`, code === 0)

@@ -283,7 +283,9 @@ function membersOf(options: UpOptions): MemberOptions[] {
       ...flags,
     ]),
   )
-  return [balancer, ...rest]
+  // A load balancer waits before it forms a cluster. Started first, it spends that time while the
+  // servers start, and not while their first requests wait.
+  return [balancer, ...rest.map((server) => ({ ...server, after: balancer.name }))]
 }
 
 /** @returns whether all servers are there, and in each shard as many vote as shall. */

@@ -269,8 +269,8 @@ export class Seat {
         'this server has not joined a cluster yet: a new cluster needs a load balancer and two servers'
       )
     }
-    const { whyWaiting } = this.#presence
-    return `this server ${whyWaiting ?? LOADING}`
+    if (this.#isLoading) return `this server ${LOADING}`
+    return `this server ${this.#presence.whyWaiting ?? 'is still joining its cluster'}`
   }
 
   // ---------------------------------------------------------------- cluster

@@ -29,10 +29,10 @@ class Story {
   nowMs = 0
   readonly supervisor: Supervisor
 
-  constructor({ restart = true, refusal = null as Story['refusal'] } = {}) {
+  constructor({ restart = true, refusal = null as Story['refusal'], srv = {} } = {}) {
     this.refusal = refusal
     this.supervisor = new Supervisor(
-      ['lb', 'srv'].map((name) => ({ name, args: [name] })),
+      ['lb', 'srv'].map((name) => ({ name, args: [name], ...(name === 'srv' ? srv : {}) })),
       {
         io: {
           timers: this.timers,
@@ -105,6 +105,17 @@ test('one that ended in order, or that is not to be started again, stays down', 
     'srv ended with exit status 1',
   ])
   expect([story, other].map(({ timers }) => timers.waitingCount)).toEqual([0, 0])
+})
+
+test('a member that follows another one is started once, when that one has started', () => {
+  const story = new Story({ srv: { after: 'lb' } })
+  expect(story.count('srv')).toBe(0)
+  for (const name of ['lb', 'srv']) story.child(name).emit('message', STARTED)
+  story.supervisor.becomeReady()
+  story.child('lb').end(1)
+  story.timers.fire()
+  story.child('lb').emit('message', STARTED)
+  expect([story.count('lb'), story.count('srv')]).toEqual([2, 1])
 })
 
 test('all have started once each of them has said so', () => {
