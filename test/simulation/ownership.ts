@@ -40,7 +40,7 @@ export class Ownership {
   readonly #lostPlaces = new Map<string, number>()
   /** How many pieces have arrived. */
   takenCount = 0
-  onTaken = (_giver: string) => {}
+  onTaken = (_giver: string, _taker: string, _isFirst: boolean) => {}
   readonly #trace: (line: () => string) => void
 
   constructor(trace: (line: () => string) => void = () => {}) {
@@ -72,7 +72,7 @@ export class Ownership {
       this.#given.delete(giver)
       if (!taken[giver].isTaken) continue
       this.takenCount++
-      this.onTaken(giver)
+      this.onTaken(giver, origin, before !== undefined && rangesOf(before.state).length === 0)
       if (index === machine.appliedIndex) checkArrived(given, machine)
     }
     if (gift && gift.id !== before?.state.moves?.gift?.id) {

@@ -88,20 +88,22 @@ export class KnownKeys {
     }
   }
 
-  flush(): void {
+  /** @param servers One of these gets the request. */
+  flush(servers = this.#servers): void {
     this.#flushingCount++
     const before = this.#keys.map((key) => {
       key.possible.add(MISSING)
       return { key, upsets: ++key.upsets, count: key.isBusy ? key.count - 1 : key.count }
     })
-    this.#ask('flush_all\r\n', (reply) => {
+    const onReply = (reply: string) => {
       if (reply !== 'OK\r\n') return void this.#unknownFlushesMs.push(this.#world.nowMs)
       this.#flushingCount--
       for (const { key, count, upsets } of before) {
         if (key.upsets !== upsets) continue
         for (let value = 1; value <= count; value++) key.possible.delete(value)
       }
-    })
+    }
+    this.#ask('flush_all\r\n', onReply, servers)
   }
 
   /** Each `flush_all` that was given up before then has happened in all shards, or never will. */
@@ -177,10 +179,10 @@ export class KnownKeys {
   }
 
   /** @param onReply Gets nothing if there is no answer. */
-  #ask(request: string, onReply: (reply: string) => void): void {
+  #ask(request: string, onReply: (reply: string) => void, servers = this.#servers): void {
     const world = this.#world
-    const running = this.#servers.filter(({ server }) => server)
-    const { name } = world.pick(running.length > 0 ? running : this.#servers).host
+    const running = servers.filter(({ server }) => server)
+    const { name } = world.pick(running.length > 0 ? running : servers).host
     const startMs = world.nowMs
     let [text, isOver] = ['', false]
     const end = (reply: string) => {

@@ -96,8 +96,10 @@ export class MovingRun {
       flush: world.pick([0, 0.02, 0.2]),
       loss: world.pick([0, 0.03, 0.1]),
     }
-    this.#ownership.onTaken = (giver) => {
-      if (this.#hasFaults && world.chance(2 * this.#ratios.fault)) this.#turnBack(giver)
+    this.#ownership.onTaken = (giver, taker, isFirst) => {
+      if (!this.#hasFaults) return
+      if (world.chance(2 * this.#ratios.fault)) this.#turnBack(giver)
+      else if (isFirst || world.chance(0.03)) this.#flushWithout(taker)
     }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
@@ -310,6 +312,20 @@ export class MovingRun {
       lastsMs,
     )
     this.#world.after(10, () => this.#divide())
+  }
+
+  /** A shard is cut off before the others learn that it has imported keys, and a client sends `flush_all`. */
+  #flushWithout(taker: string): void {
+    const own = this.#serversOf(taker)
+    const others = this.#servers.filter((each) => !own.includes(each))
+    // Faults that overlap make most outcomes unknown, which would excuse any result.
+    if (this.#world.nowMs < this.#troubledUntilMs + 2_000) return
+    this.#count('flush at a step', 2_000)
+    this.#cut(own, others, 2_000)
+    this.#cut(others, own, 2_000)
+    this.#world.after(10, () => this.#keys.flush(others))
+    this.#world.after(1_300, () => this.#keys.writeAll())
+    this.#world.after(3_500, () => this.#keys.readAll())
   }
 
   #cut(senders: readonly ServerProcess[], others: readonly ServerProcess[], lastsMs: number): void {
