@@ -102,7 +102,7 @@ async function askServers(
       answering.add(id)
       if (!isStatusWanted) return
       const status = await fetchStatus(servers, [address], 'server', PATIENCE_MS)
-      if (isToldBy(id, status)) return void told.set(id, status)
+      if (isToldBy(member, status)) return void told.set(id, status)
       samples.delete(id)
       answering.delete(id)
       silences.set(id, 'another server answers at its address')
@@ -118,8 +118,9 @@ async function askServers(
  * A server tells its own term and nobody else's. One that was started without data may have the address
  * of a member that is gone.
  */
-function isToldBy(id: string, { members }: ClusterStatus): boolean {
-  return members.every((member) => (member.id === id) === (member.term !== null))
+function isToldBy(expected: MemberStatus, { cluster, members }: ClusterStatus): boolean {
+  if (cluster === null) return expected.cluster === null
+  return members.every((member) => (member.id === expected.id) === (member.term !== null))
 }
 
 /**

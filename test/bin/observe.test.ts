@@ -58,6 +58,18 @@ test('a server without data at the address of a voter that is gone is not taken 
   expect(whyNoneMayStop(observation)).toMatch(/00000003.* another server answers at its address/)
 })
 
+test('nor is a server that has not joined a cluster yet', async () => {
+  const unjoined = status({ cluster: null, leader: null, members: [] })
+  const address = { cip: HOST, cport: await listen(() => unjoined) }
+  const members = [
+    member(1, { ...address, alive: false }),
+    member(2, { ...address, cluster: null }),
+  ]
+  const asked = [{ host: HOST, port: await listen(() => status({ members })) }]
+  const observation = await observe({ asked, whom: 'load balancer', io, servers: io }, new Map())
+  expect([...observation.answering]).toEqual(['00000002'])
+})
+
 test('servers that speak no TLS yet are not taken for silent', async () => {
   const members: MemberStatus[] = []
   for (const at of [1, 2, 3]) {
