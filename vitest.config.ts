@@ -24,6 +24,7 @@ const WORKERS = 3
 /** They measure time, or take both cores themselves. */
 const ALONE = [
   'test/e2e/failover.test.ts',
+  'test/release/upgrade.test.ts',
   ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
   'test/{bench,fuzz,io,memcached-suite}/**/*.test.ts',
 ]

@@ -75,11 +75,14 @@ async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
   await onReplaced()
 }
 
-test.each([
+const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['e9968e6', 1, 'without'],
   ['e9968e6', 1, 'with'],
-  ['8ffca87', 2, 'without'],
-])(
+  ['8ffca87', 1, 'without'],
+]
+if (process.env.LONG) UPGRADES.push(['8ffca87', 2, 'without'])
+
+test.each(UPGRADES)(
   'release %s with %i shard(s) becomes this version %s a cluster key, under load, and nothing is lost',
   async (commit, shards, how) => {
     const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
