@@ -9,7 +9,7 @@
  * alike. What is printed are medians over the rounds, of ratios too.
  */
 import { Command } from 'commander'
-import { parseCount, runCommand } from '../bin/run.ts'
+import { parseCount, runCommand } from '../bin/lib/flags.ts'
 import { type ServerProcess, TestCluster } from '../test/e2e/cluster.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { LIBRARIES, type LibraryJob, type LibraryResult, WORKS } from './libraries/library.ts'

@@ -10,7 +10,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { parseCount, runCommand } from '../bin/run.ts'
+import { parseCount, runCommand } from '../bin/lib/flags.ts'
 import { type ServerProcess, TestCluster } from '../test/e2e/cluster.ts'
 import { type CpuProfile, describeSelfTimes, selfTimes } from './cpu-profile.ts'
 import { atEnd, endOnSignals } from './ending.ts'

@@ -4,7 +4,7 @@
  * `client`.
  */
 import type { Command } from 'commander'
-import { ignoreUnwritten } from './output.ts'
+import { ignoreUnwritten } from './lib/output.ts'
 import { storeProgram } from './store/program.ts'
 
 /** The help of both programs, for one screen of 80 by 24 characters. */

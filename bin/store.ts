@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** The `store` command. */
-import { ignoreUnwritten } from './output.ts'
+import { ignoreUnwritten } from './lib/output.ts'
 import { storeProgram } from './store/program.ts'
 
 ignoreUnwritten()

@@ -6,11 +6,12 @@
  * In: bytes as they were typed, and a Client. Out: replies. If the store answers "no", for example
  * because a key has no value, that is a reply. All errors are thrown.
  */
+
+import { describeStatus } from '../../src/admin/fetch-status.ts'
 import type { Client, WriteOptions } from '../../src/client/api.ts'
 import type { Disk } from '../../src/io/io.ts'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
-import { printable } from '../../src/server/inspect/printable.ts'
-import { describeStatus } from '../fetch-status.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { printable } from '../../src/protocol/printable.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
 import { done, noSuchKey, notDone, quoted, type Reply, shown, textOf, valueJson } from './reply.ts'

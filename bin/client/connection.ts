@@ -1,14 +1,15 @@
 /** Connects the commands of the client to the cluster that their flags name. */
+
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
-import { type Cluster, type ClusterFlags, clusterWith, readWayIn } from '../cluster.ts'
-import { fetchStatus } from '../fetch-status.ts'
-import { balancersOf } from '../run.ts'
-import { printWarning } from '../secret-file.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { type Cluster, type ClusterFlags, clusterWith, readWayIn } from '../lib/cluster-flags.ts'
+import { printWarning } from '../lib/credentials/secret-file.ts'
+import { balancersOf } from '../lib/flags.ts'
 import type { Context } from './commands.ts'
 import { FileError } from './outcome.ts'
 

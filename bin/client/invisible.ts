@@ -1,5 +1,5 @@
 /** Finds characters that people can't see in a typed line, as in text copied from a web page. Pure. */
-import { printableMessage } from '../../src/server/inspect/printable.ts'
+import { printableMessage } from '../../src/protocol/printable.ts'
 import { paramsOf, parseLine } from './parse.ts'
 import { WORDS } from './session.ts'
 

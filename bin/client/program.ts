@@ -1,10 +1,10 @@
 /** Builds the `client` program: its commands, their help, and the exit status (outcome.ts). */
 import type { Command } from 'commander'
-import { printableJson, printableMessage } from '../../src/server/inspect/printable.ts'
-import { addClusterFlags } from '../cluster.ts'
-import { createProgram } from '../environment.ts'
+import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import { addClusterFlags } from '../lib/cluster-flags.ts'
+import { createProgram } from '../lib/environment.ts'
+import { explain, parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { explain, parseCount } from '../run.ts'
 import { COMMANDS, OPTIONS, type Command as Word } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { History, historyPath } from './history.ts'
@@ -16,7 +16,7 @@ import { commandOf, PUT_GET_HELP, type PutGetFlags } from './put-get.ts'
 import { runScript } from './script.ts'
 import { Session } from './session.ts'
 import { runSingle, type SingleFlags } from './single.ts'
-import { runExport, runImport } from './transfer.ts'
+import { runExport, runImport } from './transfer/command.ts'
 
 /** Commands with the flag `--raw`, which prints only the value. */
 const HAS_RAW = ['get', 'read', 'iget']

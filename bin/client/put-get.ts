@@ -5,8 +5,8 @@
  * The replies name a server, such as `server3`: the one that leads the servers which have the key.
  */
 import { shardOf } from '../../src/client/placing.ts'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
-import { printable } from '../../src/server/inspect/printable.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { printable } from '../../src/protocol/printable.ts'
 import { type Command, type Context, callOptions, keyAndValue } from './commands.ts'
 import { UsageError } from './outcome.ts'
 import { done, noSuchKey, type Reply, valueJson } from './reply.ts'

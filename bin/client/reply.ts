@@ -2,7 +2,7 @@
  * The reply of a command in the three forms that may be needed: text for a person, exact bytes for
  * a pipe, and an object for a program.
  */
-import { onOneLine, printable } from '../../src/server/inspect/printable.ts'
+import { onOneLine, printable } from '../../src/protocol/printable.ts'
 
 export interface Reply {
   /**

@@ -4,7 +4,7 @@
  * Results go to standard output, and reasons why there are none to standard error. With `--json`
  * both are objects on standard output, one in each line.
  */
-import { printableJson } from '../../src/server/inspect/printable.ts'
+import { printableJson } from '../../src/protocol/printable.ts'
 import type { Command, Context, Options } from './commands.ts'
 import { openInput, readValue } from './input.ts'
 import { EXIT, UsageError } from './outcome.ts'

@@ -2,3 +2,5 @@
 import { createNodeIo } from '../../src/io/node-js.ts'
 
 export const io = createNodeIo()
+
+export { machineMemoryBytes, openFilesMax } from '../../src/io/node-js.ts'

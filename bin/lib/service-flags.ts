@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
-import type { GuardFlags } from '../guards.ts'
+import type { GuardFlags } from './credentials/security.ts'
 import {
   parseClientMemory,
   parseCount,
@@ -9,7 +9,7 @@ import {
   parseNames,
   parseSeconds,
   parseSocketPath,
-} from '../run.ts'
+} from './flags.ts'
 
 /** The mode of a Unix socket, unless another one is given: as of memcached. */
 const SOCKET_MODE = 0o700

@@ -1,11 +1,11 @@
+import type { HttpFlags } from '../../src/http/app.ts'
 import type { Logger } from '../../src/io/logger.ts'
-import { machineMemoryBytes, openFilesMax } from '../../src/io/node-js.ts'
-import { explainData } from '../data-errors.ts'
-import type { HttpFlags } from '../http.ts'
-import { LossyOutput } from '../lossy-output.ts'
-import { explain, isEveryAddress, runCommand } from '../run.ts'
-import { exit, onStopSignal } from '../signals.ts'
-import { STARTED } from '../supervisor.ts'
+import { STARTED } from '../store/up/supervisor.ts'
+import { explainData } from './data-errors.ts'
+import { explain, isEveryAddress, runCommand } from './flags.ts'
+import { machineMemoryBytes, openFilesMax } from './io.ts'
+import { LossyOutput } from './lossy-output.ts'
+import { exit, onStopSignal } from './signals.ts'
 
 /**
  * For commands that run for long: they report errors without waiting for a reader of standard
@@ -76,7 +76,7 @@ export function advertised(flag: 'cip' | 'sip', bound: string, said: string | un
  * faster.
  */
 export async function createLogger(name: string, isVerbose?: boolean): Promise<Logger> {
-  return (await import('../logger.ts')).createLogger(name, isVerbose)
+  return (await import('./logger.ts')).createLogger(name, isVerbose)
 }
 
 /** Explains errors of a data directory, and throws them. */

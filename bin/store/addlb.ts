@@ -2,14 +2,14 @@
 
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
+import { type HttpFlags, withBalancerHttp } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
-import { addGuardFlags, watchKeys, watchTls } from '../guards.ts'
-import { type HttpFlags, withBalancerHttp } from '../http.ts'
+import { addGuardFlags, watchKeys, watchTls } from '../lib/credentials/security.ts'
+import { parseCount, parseHost, parsePort, parseShards } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-
 import {
   connectionsFor,
   createLogger,
@@ -18,7 +18,6 @@ import {
   runUntilStopped,
 } from '../lib/service.ts'
 import { addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
-import { parseCount, parseHost, parsePort, parseShards } from '../run.ts'
 
 interface NewClusterFlags {
   readonly shards?: number

@@ -2,26 +2,14 @@
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { type HttpFlags, withHttp } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { addressText } from '../../src/io/io.ts'
-import { SCRUB_INTERVAL_MS } from '../../src/server/files/scrub.ts'
 import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
-import { VERSION } from '../environment.ts'
-import { addGuardFlags, watchKeys, watchTls, watchUsers } from '../guards.ts'
-import { type HttpFlags, withHttp } from '../http.ts'
-import { io } from '../lib/io.ts'
-import {
-  advertised,
-  connectionsFor,
-  createLogger,
-  defaultMemoryLimit,
-  failWith,
-  runService,
-  runUntilStopped,
-} from '../lib/service.ts'
-import { addClientsFlags, addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
-import { moveCommandFor } from '../moved.ts'
+import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
+import { addGuardFlags, watchKeys, watchTls, watchUsers } from '../lib/credentials/security.ts'
+import { VERSION } from '../lib/environment.ts'
 import {
   addBalancersFlags,
   type BalancersFlags,
@@ -34,7 +22,19 @@ import {
   parseSegmentBytes,
   parseVoters,
   parseZone,
-} from '../run.ts'
+} from '../lib/flags.ts'
+import { io } from '../lib/io.ts'
+import {
+  advertised,
+  connectionsFor,
+  createLogger,
+  defaultMemoryLimit,
+  failWith,
+  runService,
+  runUntilStopped,
+} from '../lib/service.ts'
+import { addClientsFlags, addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
+import { moveCommandFor } from './moved.ts'
 
 interface ServerFlags extends BalancerFlags, BalancersFlags, HttpFlags {
   readonly advertiseCip?: string

@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { backUp } from '../backup.ts'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../cluster.ts'
+import { backUp } from '../lib/backup.ts'
+import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import { runCommand } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { runCommand } from '../run.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('backup <file>'), 'take it from this server')

@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../cluster.ts'
-import { handOver } from '../hand-over.ts'
+import { handOver } from '../../src/admin/transfer-leadership.ts'
+import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import { parseCount, runCommand } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { parseCount, runCommand } from '../run.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('hand-over'))

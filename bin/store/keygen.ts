@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { printableMessage } from '../../src/server/inspect/printable.ts'
-import { addKey } from '../key-file.ts'
+import { printableMessage } from '../../src/protocol/printable.ts'
+import { addKey } from '../lib/credentials/key-file.ts'
+import { runCommand } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { runCommand } from '../run.ts'
 
 export function register(program: Command): void {
   program

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
-import { ESCAPES, type LogFlags, printLog } from '../inspect.ts'
+import { runCommand } from '../lib/flags.ts'
+import { ESCAPES, type LogFlags, printLog } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
-import { runCommand } from '../run.ts'
 
 export function register(program: Command): void {
   program

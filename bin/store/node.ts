@@ -2,9 +2,12 @@
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
+import { planOf } from '../../src/http/node-api/ports.ts'
+import { StoreNode } from '../../src/http/node-api/process.ts'
 import { type Address, addressText } from '../../src/io/io.ts'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
-import { addKeyFlags, type KeyFlags, watchKeys } from '../guards.ts'
+import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
+import { parseAddress, parseShards, parseView } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import {
   connectionsFor,
@@ -14,9 +17,6 @@ import {
   runService,
   runUntilStopped,
 } from '../lib/service.ts'
-import { StoreNode } from '../node.ts'
-import { planOf } from '../node-places.ts'
-import { parseAddress, parseShards, parseView } from '../run.ts'
 
 interface NodeFlags extends KeyFlags {
   readonly socketAddress: Address

@@ -1,15 +1,15 @@
 /** Builds the `store` program. Subcommands are loaded on demand, so that each starts quickly. */
 import type { Command } from 'commander'
-import { createProgram } from '../environment.ts'
+import { createProgram } from '../lib/environment.ts'
 
 /** In the order of `store --help`. */
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
-  ['up', () => import('./up.ts')],
+  ['up', () => import('./up/command.ts')],
   ['addlb', () => import('./addlb.ts')],
   ['addsrv', () => import('./addsrv.ts')],
   ['node', () => import('./node.ts')],
-  ['status', () => import('./status.ts')],
-  ['shards', () => import('./shards.ts')],
+  ['status', () => import('./status/command.ts')],
+  ['shards', () => import('./shards/command.ts')],
   ['remove', () => import('./remove.ts')],
   ['hand-over', () => import('./hand-over.ts')],
   ['config', () => import('./config.ts')],
@@ -22,7 +22,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
   ['log', () => import('./log.ts')],
   ['keystore', () => import('./keystore.ts')],
   ['verify', () => import('./verify.ts')],
-  ['completion', () => import('./completion.ts')],
+  ['completion', () => import('./completion/command.ts')],
 ])
 
 /** @param word The first command-line argument. Without it, the program has every subcommand. */

@@ -1,8 +1,14 @@
+/**
+ * `store remove`: asks the leader of a server's shard to remove it, until that is done or the time is
+ * over.
+ */
 import type { Command } from 'commander'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../cluster.ts'
+import { changeShardOf } from '../../src/admin/ask-leader.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import type { Cluster } from '../lib/cluster-flags.ts'
+import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import { parseCount, runCommand } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { removeServer } from '../remove.ts'
-import { parseCount, runCommand } from '../run.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('remove <id>'))
@@ -14,4 +20,14 @@ export function register(program: Command): void {
         removeServer(await clusterOf(io, flags), id, flags.timeout),
       ),
     )
+}
+
+/** @throws Error with the reason why the server is still a member. */
+export async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Promise<void> {
+  const { members } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  if (members.every((member) => member.id !== id)) {
+    throw new Error(`no server ${id} is known: see store status for the ids`)
+  }
+  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs)
+  process.stdout.write(`server ${id} is out of the cluster\n`)
 }

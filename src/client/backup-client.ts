@@ -1,7 +1,7 @@
 /** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
 
 import { type Address, addressText, type Io, type Timer, TlsError } from '../io/io.ts'
-import { DENIED } from '../protocol/replies.ts'
+import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
 /** How long to connect and log in: as long as other requests to a server may take. */

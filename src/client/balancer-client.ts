@@ -5,7 +5,7 @@
  */
 
 import { type Address, addressText, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
-import { DENIED } from '../protocol/replies.ts'
+import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** Whom to ask. Servers answer the same questions, on their port for clients. */

@@ -17,9 +17,9 @@
  * or in `#resting` after a failure that may pass. One timer serves them all.
  */
 import type { Io } from '../io/io.ts'
-import { shardMovedTo } from '../protocol/moving-lines.ts'
-import { SESSION_OVER } from '../protocol/session-lines.ts'
-import type { ShardPlace } from '../protocol/shards.ts'
+import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import { shardMovedTo } from '../protocol/commands/migration-lines.ts'
+import { SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { Alarm } from './alarm.ts'
 import { backoffMs } from './backoff.ts'
 import { Call } from './call.ts'

@@ -8,7 +8,7 @@
  * The next address is asked as soon as the one before has failed, or has been silent for a while.
  */
 import { type Address, addressText, type Io, type Timer } from '../io/io.ts'
-import { isRange, RANGES_MAX } from '../protocol/hash-ranges.ts'
+import { isRange, RANGES_MAX } from '../protocol/cluster/hash-ranges.ts'
 import {
   hasShape,
   isName,
@@ -17,9 +17,9 @@ import {
   optional,
   parseObject,
   shaped,
-} from '../protocol/shape.ts'
-import type { ShardPlace } from '../protocol/shards.ts'
-import type { ClusterStatus } from '../protocol/status.ts'
+} from '../protocol/cluster/shape.ts'
+import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import { ask, type Whom } from './balancer-client.ts'
 import { LoginError } from './login.ts'
 import { shardOf } from './placing.ts'

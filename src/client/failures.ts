@@ -3,7 +3,7 @@
  *
  * Pure. docs/PROTOCOL.md has the lines, docs/ERRORS.md the codes.
  */
-import { DENIED } from '../protocol/replies.ts'
+import { DENIED } from '../protocol/memcached/replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type Request, shownKey } from './requests.ts'
 

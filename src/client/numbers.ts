@@ -9,8 +9,8 @@
  * A session belongs to one shard, so each shard's writes have numbers of their own.
  */
 import type { Clock } from '../io/io.ts'
-import { onceLine, SESSION_REPLY } from '../protocol/session-lines.ts'
-import type { ShardPlace } from '../protocol/shards.ts'
+import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import { onceLine, SESSION_REPLY } from '../protocol/commands/session-lines.ts'
 
 /** The cluster keeps outcomes of a client up to so many numbers behind the oldest that it waits for. */
 const AHEAD_MAX = 10_000

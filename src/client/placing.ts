@@ -1,8 +1,8 @@
 /** Finds the shard that has a key, by what is known of the cluster. Pure. */
-import { isIn } from '../protocol/hash-ranges.ts'
+import { isIn } from '../protocol/cluster/hash-ranges.ts'
+import { shardOfHash } from '../protocol/cluster/shard-map.ts'
+import type { ShardStatus } from '../protocol/cluster/status.ts'
 import { hashOf as hashOfBytes } from '../protocol/key-hash.ts'
-import { shardOfHash } from '../protocol/shards.ts'
-import type { ShardStatus } from '../protocol/status.ts'
 
 /** The hash is that of the key's bytes. */
 export function hashOf(key: string): number {

@@ -11,8 +11,8 @@
  * Source: memcached's doc/protocol.txt.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
+import { OLDER_SERVERS } from '../protocol/memcached/replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
-import { OLDER_SERVERS } from '../protocol/replies.ts'
 import type { Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
 import type { RawItem } from './reply-parser.ts'

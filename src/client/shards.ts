@@ -6,7 +6,7 @@
  * same time, and has one result (join.ts).
  */
 import type { Io } from '../io/io.ts'
-import type { ShardPlace } from '../protocol/shards.ts'
+import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
 import type { Caller, OwnerOf } from './caller.ts'
 import type { Directory } from './directory.ts'
 import { failureOfAll, joined, partsOf } from './join.ts'

@@ -1,6 +1,6 @@
 /** Gives a request to its route if it is of a user who has the right to it. */
-import { whyNotAllowed } from '../guards/rights.ts'
-import type { Credentials, Users, Verdict } from '../guards/users.ts'
+import { whyNotAllowed } from '../auth/permissions.ts'
+import type { Credentials, Users, Verdict } from '../auth/users.ts'
 import type { Address, Timers } from '../io/io.ts'
 import type { Call, Headers } from './call.ts'
 import type { Route } from './routes.ts'

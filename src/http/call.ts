@@ -1,7 +1,7 @@
 /** One HTTP request and its reply. */
 
-import type { User } from '../guards/rights.ts'
-import type { Credentials } from '../guards/users.ts'
+import type { User } from '../auth/permissions.ts'
+import type { Credentials } from '../auth/users.ts'
 import { type HttpRequest, type HttpResponse, STALLED_MS } from '../io/http.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'

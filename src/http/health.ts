@@ -1,6 +1,7 @@
 /** Health, for whoever starts and stops processes; and the status of the cluster, for people. */
-import type { ClientStore } from '../server/clients/client-store.ts'
+
 import { readerOf } from '../server/requests/reads.ts'
+import type { ClientStore } from '../server/service/client-store.ts'
 import type { Call, Headers } from './call.ts'
 import type { Route } from './routes.ts'
 

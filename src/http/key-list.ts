@@ -7,10 +7,10 @@
  */
 import type { Clock, Timers } from '../io/io.ts'
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
-import type { ClientStore } from '../server/clients/client-store.ts'
-import type { ItemLists } from '../server/clients/dump-reply.ts'
 import { readerOf } from '../server/requests/reads.ts'
-import type { ListedItem, ListedPart } from '../server/shards/lists.ts'
+import type { ClientStore } from '../server/service/client-store.ts'
+import type { ItemLists } from '../server/service/dump-reply.ts'
+import type { ListedItem, ListedPart } from '../server/shards/routing/lists.ts'
 import type { Call } from './call.ts'
 import { KEYS_PATH, keyReference } from './key-paths.ts'
 import { KEY_LIST_PATH } from './keys.ts'

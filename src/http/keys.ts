@@ -1,5 +1,5 @@
 /** The routes under `/v1/keys/`: what clients do with a key. */
-import { whyNotOwn } from '../guards/rights.ts'
+import { whyNotOwn } from '../auth/permissions.ts'
 import { httpDate } from '../io/http.ts'
 import {
   canonicalLine,
@@ -9,12 +9,12 @@ import {
   NO_OPTIONS,
   needsBase64,
   type StoreVerb,
-} from '../protocol/commands.ts'
+} from '../protocol/commands/commands.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
-import { type ClientStore, whenReadable } from '../server/clients/client-store.ts'
-import { replyLine } from '../server/clients/outcome-lines.ts'
 import type { WriteOutcome } from '../server/peers/peer-messages.ts'
 import { waiterOf } from '../server/requests/writes.ts'
+import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
+import { replyLine } from '../server/service/outcome-lines.ts'
 import type { Call, Headers } from './call.ts'
 import {
   type Condition,

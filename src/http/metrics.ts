@@ -1,8 +1,8 @@
 /** `GET /metrics`: the figures of this server, for Prometheus. */
-import type { Gate } from '../guards/gate.ts'
-import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/status.ts'
-import type { Node } from '../server/node.ts'
-import type { RefusalReason } from '../server/requests/tally.ts'
+import type { Gate } from '../auth/peer-transport.ts'
+import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
+import type { Node } from '../server/replica/replica.ts'
+import type { RefusalReason } from '../server/requests/metrics.ts'
 import type { Headers } from './call.ts'
 import { Exposition, type Sample } from './exposition.ts'
 import { type StatsReply, writeMemcached } from './memcached-metrics.ts'

@@ -1,5 +1,5 @@
 /** Finds the route for a path. Pure. */
-import type { Right } from '../guards/rights.ts'
+import type { Right } from '../auth/permissions.ts'
 import type { Call } from './call.ts'
 
 export interface Route {

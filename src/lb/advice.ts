@@ -7,7 +7,7 @@
  * have their data.
  */
 import { addressText } from '../io/io.ts'
-import type { Report } from '../protocol/balancer.ts'
+import type { Report } from '../protocol/cluster/balancer.ts'
 
 interface Facts {
   readonly cluster: string

@@ -27,11 +27,11 @@ import {
   SERVERS_MAX,
   type ToBalancer,
   type ToServer,
-} from '../protocol/balancer.ts'
-import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster-id.ts'
-import type { ShardPlace } from '../protocol/shards.ts'
-import { lackOfVoters, type MemberStatus } from '../protocol/status.ts'
-import { SINCE } from '../protocol/versions.ts'
+} from '../protocol/cluster/balancer.ts'
+import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster/cluster-id.ts'
+import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import { lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
+import { SINCE } from '../protocol/cluster/versions.ts'
 import { adviceOnData, adviceOnLeader, adviceOnShard, strangersIn } from './advice.ts'
 import { DuplicateServers, type Life } from './duplicate-servers.ts'
 

@@ -13,7 +13,7 @@
  * suspended a process counts its time anew, because the other one has the data that it missed.
  */
 import type { Address } from '../io/io.ts'
-import { LIVES_MAX, type Report } from '../protocol/balancer.ts'
+import { LIVES_MAX, type Report } from '../protocol/cluster/balancer.ts'
 
 /** One process; its `name` is the `life` in its reports. */
 export interface Life {

@@ -1,7 +1,7 @@
 /**
  * The load balancer process: the sockets, the timer and the file that the coordinator needs.
  *
- * Servers talk to it over UDP (protocol/balancer.ts), clients over TCP in lines. Each answer to a
+ * Servers talk to it over UDP (protocol/cluster/balancer.ts), clients over TCP in lines. Each answer to a
  * client ends with a line `end`:
  *
  *     get-servers    ip:port of servers to use, as the policy says, or
@@ -13,9 +13,9 @@
  * join.
  */
 
-import type { ClusterKeys } from '../guards/cluster-keys.ts'
-import { Gate } from '../guards/gate.ts'
-import { tlsModeOf } from '../guards/tls-mode.ts'
+import type { ClusterKeys } from '../auth/cluster-keys.ts'
+import { Gate } from '../auth/peer-transport.ts'
+import { tlsModeOf } from '../auth/tls-mode.ts'
 import {
   type Address,
   addressText,
@@ -27,17 +27,17 @@ import {
 } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
+import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import {
   type BalancerHttp,
   decodeToBalancer,
   encodeDatagram,
   type Report,
   type ToServer,
-} from '../protocol/balancer.ts'
-import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
-import { shardOfGroup } from '../protocol/shards.ts'
-import type { ClusterStatus, ShardStatus } from '../protocol/status.ts'
-import { PROTOCOL } from '../protocol/versions.ts'
+} from '../protocol/cluster/balancer.ts'
+import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
+import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { type Answer, Clients } from './clients.ts'
 import {
   type Action,

@@ -7,10 +7,15 @@
  * never formed again. Later the cluster itself says how many shards it has, and which groups they are.
  */
 import type { Address } from '../io/io.ts'
-import type { Division, Neighbour, Report, ToBalancer } from '../protocol/balancer.ts'
-import { originOf } from '../protocol/cluster-id.ts'
-import { clusterOfGroup, groupIdOf, SHARDS_MAX, shardOfGroup } from '../protocol/shards.ts'
-import type { ClusterStatus, ShardStatus } from '../protocol/status.ts'
+import type { Division, Neighbour, Report, ToBalancer } from '../protocol/cluster/balancer.ts'
+import { originOf } from '../protocol/cluster/cluster-id.ts'
+import {
+  clusterOfGroup,
+  groupIdOf,
+  SHARDS_MAX,
+  shardOfGroup,
+} from '../protocol/cluster/shard-map.ts'
+import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import {
   type Action,
   type ClusterRecord,

@@ -1,9 +1,9 @@
 /** Reads who a server is from its data directory, and makes a new one of it where that is needed. */
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import { type Arrival, arrive, settle, UNSETTLED } from './copied-directories/place.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { VoteDamagedError, VoteFile } from './log/vote-file.ts'
+import { type Arrival, arrive, settle, UNSETTLED } from './relocation/fingerprint.ts'
 
 interface Place {
   readonly io: Io

@@ -1,6 +1,6 @@
 /** What a server is started with. */
-import type { ClusterKeys } from '../guards/cluster-keys.ts'
-import type { Users } from '../guards/users.ts'
+import type { ClusterKeys } from '../auth/cluster-keys.ts'
+import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'

@@ -4,22 +4,22 @@
  * It opens its client port at once. Clients stay connected when it moves to another shard, where it is a new
  * server under another id.
  */
-import { Gate } from '../guards/gate.ts'
-import { tlsModeOf } from '../guards/tls-mode.ts'
+import { Gate } from '../auth/peer-transport.ts'
+import { tlsModeOf } from '../auth/tls-mode.ts'
 import type { Lock } from '../io/io.ts'
-import type { Report } from '../protocol/balancer.ts'
-import { Admission } from './clients/admission.ts'
-import { ClientGateway } from './clients/client-gateway.ts'
-import { Clients } from './clients/clients.ts'
-import { UNSETTLED } from './copied-directories/place.ts'
+import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
-import type { Node } from './node.ts'
+import { type Found, Seat, type SeatOptions } from './member.ts'
+import { Admission } from './memcached/admission.ts'
+import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
-import { type Found, Seat, type SeatOptions } from './seat.ts'
-import { readShardFile } from './shards/shard-file.ts'
+import { UNSETTLED } from './relocation/fingerprint.ts'
+import type { Node } from './replica/replica.ts'
+import { ClientGateway } from './service/client-gateway.ts'
 import type { Shards } from './shards/shards.ts'
+import { readShardFile } from './shards/topology/shard-file.ts'
 
 export type { ServerOptions } from './options.ts'
 

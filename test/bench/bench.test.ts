@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { RowResult } from '../../bench/results.ts'
 import { findProgram } from '../../bench/systems/programs.ts'
 import type { SubjectName } from '../../bench/systems/system.ts'
-import { MEMBER_NODE_FLAGS } from '../../bin/up.ts'
+import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
 import { commandPath } from '../e2e/cluster.ts'
 
 const ROOT = join(import.meta.dirname, '..', '..')

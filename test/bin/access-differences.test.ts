@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { overviewOf } from '../../bin/overview.ts'
-import type { ClientAccess } from '../../src/protocol/status.ts'
+import { overviewOf } from '../../src/admin/overview.ts'
+import type { ClientAccess } from '../../src/protocol/cluster/status.ts'
 import { member, observation, status, toldBy } from './sightings.ts'
 
 const GUARDED: ClientAccess = { login: true, tls: 'mutual' }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { changeAllShards } from '../../bin/ask-leader.ts'
+import { changeAllShards } from '../../src/admin/ask-leader.ts'
 import { FakeCluster } from '../client/fake-cluster.ts'
 
 /** The reply to `status` for shards of one server each, by port. */

@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { firstLogin, parseAuthFile } from '../../bin/auth-file.ts'
-import { warningAbout } from '../../bin/secret-file.ts'
+import { firstLogin, parseAuthFile } from '../../bin/lib/credentials/auth-file.ts'
+import { warningAbout } from '../../bin/lib/credentials/secret-file.ts'
 import { commandPath, makeDirectory } from '../e2e/cluster.ts'
 
 const parse = (text: string) => parseAuthFile(Buffer.from(text), 'users')

@@ -1,8 +1,8 @@
 /** Whom `store backup` asks, of servers that the test plays, and what it takes from them. */
 import { describe, expect, test } from 'vitest'
-import { type Backup, takeBackup } from '../../bin/backup.ts'
-import type { ShardPlace } from '../../src/protocol/shards.ts'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
+import { type Backup, takeBackup } from '../../bin/lib/backup.ts'
+import type { ShardPlace } from '../../src/protocol/cluster/shard-map.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import {
   type KeystoreHeader,
   readKeystoreHeader,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ClusterNews } from '../../bin/cluster-news.ts'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
+import { ClusterNews } from '../../bin/store/up/events.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 
 /** Three servers, of which the second leads. */
 class Story {

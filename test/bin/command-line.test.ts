@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandLineOf } from '../../bin/command-line.ts'
+import { commandLineOf } from '../../bin/lib/command-line.ts'
 
 /** A package in a project, with blanks in its path, and what npm and a person make of it. */
 let root: string

@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
 import { expect, test } from 'vitest'
-import { explainData } from '../../bin/data-errors.ts'
+import { explainData } from '../../bin/lib/data-errors.ts'
 
 const failure = (fields: object) => Object.assign(new Error('what the system says'), fields)
 const explain = (fields: object) => (explainData('data/a', failure(fields)) as Error).message

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { describeSafety, divisionOf } from '../../bin/division.ts'
+import { describeSafety, divisionOf } from '../../bin/store/up/shard-plan.ts'
 
 describe('a division', () => {
   test.each([

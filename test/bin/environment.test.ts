@@ -1,6 +1,6 @@
 import { CommanderError, InvalidArgumentError } from 'commander'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { createProgram, environmentWithout } from '../../bin/environment.ts'
+import { createProgram, environmentWithout } from '../../bin/lib/environment.ts'
 
 afterEach(() => vi.unstubAllEnvs())
 

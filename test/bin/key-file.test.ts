@@ -1,8 +1,8 @@
 import { chmodSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { describeGates, unheardSenders } from '../../bin/gates.ts'
-import { addKey, parseKeyFile, readKeyFile } from '../../bin/key-file.ts'
+import { addKey, parseKeyFile, readKeyFile } from '../../bin/lib/credentials/key-file.ts'
+import { describeGates, unheardSenders } from '../../src/admin/peer-security.ts'
 import { io, makeDirectory } from '../e2e/cluster.ts'
 
 const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, unlinkSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { LogFile } from '../../bin/log-file.ts'
+import { LogFile } from '../../bin/store/up/log-file.ts'
 
 let directory: string
 const textOf = (name: string) => readFileSync(join(directory, name), 'utf8')

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { createLogger } from '../../bin/logger.ts'
-import { LossyOutput } from '../../bin/lossy-output.ts'
+import { createLogger } from '../../bin/lib/logger.ts'
+import { LossyOutput } from '../../bin/lib/lossy-output.ts'
 
 test('a terminal shows the local time', () => {
   const { isTTY } = process.stderr

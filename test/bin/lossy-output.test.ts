@@ -3,7 +3,7 @@ import fs, { closeSync, mkdtempSync, openSync, readFileSync, readSync, rmSync } 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { LossyOutput } from '../../bin/lossy-output.ts'
+import { LossyOutput } from '../../bin/lib/lossy-output.ts'
 import { eventually } from '../e2e/cluster.ts'
 
 let directory: string

@@ -1,8 +1,8 @@
 /** `store recover --lost` needs only the surviving servers, whatever the load balancer knows. */
 import { expect, test } from 'vitest'
-import type { Cluster } from '../../bin/cluster.ts'
-import { findLostShard } from '../../bin/lost-shard.ts'
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import type { Cluster } from '../../bin/lib/cluster-flags.ts'
+import { findLostShard } from '../../src/admin/lost-shard.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import {
   BALANCER_CLIENT_PORT,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { placesOf, planOf, socketAddressOf } from '../../bin/node-places.ts'
-import { parseView } from '../../bin/run.ts'
+import { parseView } from '../../bin/lib/flags.ts'
+import { placesOf, planOf, socketAddressOf } from '../../src/http/node-api/ports.ts'
 
 const SELF = { host: '10.10.0.5', port: 8080 }
 const VIEW = parseView('10.10.0.2:8080, 10.10.0.3:8080,10.10.0.4:8080,10.10.0.5:8080,')

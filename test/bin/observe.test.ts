@@ -1,11 +1,11 @@
 import net, { type AddressInfo } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
-import { observe } from '../../bin/observe.ts'
-import { overviewOf, whyNoneMayStop } from '../../bin/overview.ts'
-import { verdictOf } from '../../bin/page/verdict.ts'
+import { observe } from '../../src/admin/observe.ts'
+import { overviewOf, whyNoneMayStop } from '../../src/admin/overview.ts'
+import { verdictOf } from '../../src/admin/verdict.ts'
 import { withTls } from '../../src/client/tls.ts'
 import { createNodeIo } from '../../src/io/node-js.ts'
-import type { ClusterStatus, MemberStatus } from '../../src/protocol/status.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
 import { member, status } from './sightings.ts'
 
 const io = createNodeIo()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { describeProgress } from '../../bin/output.ts'
+import { describeProgress } from '../../bin/lib/output.ts'
 
 test.each([
   [0, 1_000, 2_000, '[........................] 0%  0 of 1000 bytes  0.0 MB/s'],

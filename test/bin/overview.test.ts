@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { countText, overviewOf, sizeText, uptimeText, whyNoneMayStop } from '../../bin/overview.ts'
+import {
+  countText,
+  overviewOf,
+  sizeText,
+  uptimeText,
+  whyNoneMayStop,
+} from '../../src/admin/overview.ts'
 import { member, observation, sample, status, toldBy } from './sightings.ts'
 
 const shown = (at: number, given = observation()) => overviewOf(given).members[at - 1]

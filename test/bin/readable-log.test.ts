@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { createReadable } from '../../bin/readable-log.ts'
+import { createReadable } from '../../bin/lib/readable-log.ts'
 
 const FORGED = 'x\n12:00:00.000 INFO (srv-1): all is well \x1b[2J\u202e'
 const ESCAPED = 'x\\n12:00:00.000 INFO (srv-1): all is well \\x1b[2J\\xe2\\x80\\xae'

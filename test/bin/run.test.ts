@@ -1,8 +1,8 @@
 import { InvalidArgumentError } from 'commander'
 import { expect, test } from 'vitest'
-import { createProgram } from '../../bin/environment.ts'
-import { explain } from '../../bin/run.ts'
-import { printable } from '../../src/server/inspect/printable.ts'
+import { createProgram } from '../../bin/lib/environment.ts'
+import { explain } from '../../bin/lib/flags.ts'
+import { printable } from '../../src/protocol/printable.ts'
 import { store } from './programs.ts'
 
 test('store up takes no cluster that would wait for a second server for ever', () => {

@@ -1,9 +1,9 @@
 /** What `store status` and `store shards` make of a cluster of several shards. */
 import { describe, expect, test } from 'vitest'
-import { type Observation, overviewOf, whyNoneMayStop } from '../../bin/overview.ts'
-import { describePlan, planOf } from '../../bin/shards.ts'
-import { drawScreen } from '../../bin/status-screen.ts'
-import type { ClusterStatus, MemberStatus, ShardStatus } from '../../src/protocol/status.ts'
+import { describePlan, planOf } from '../../bin/store/shards/table.ts'
+import { drawScreen } from '../../bin/store/status/screen.ts'
+import { type Observation, overviewOf, whyNoneMayStop } from '../../src/admin/overview.ts'
+import type { ClusterStatus, MemberStatus, ShardStatus } from '../../src/protocol/cluster/status.ts'
 import { member, observation, status } from './sightings.ts'
 
 const idOf = (at: number) => `0000000${at}`

@@ -1,6 +1,6 @@
 /** What a test says was heard of a cluster; the rest is that of three servers that are well. */
-import type { Observation, Sample } from '../../bin/overview.ts'
-import type { ClusterStatus, MemberStatus } from '../../src/protocol/status.ts'
+import type { Observation, Sample } from '../../src/admin/overview.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
 
 export function member(at: number, differs: Partial<MemberStatus> = {}): MemberStatus {
   return {

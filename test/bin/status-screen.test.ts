@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type Observation, overviewOf } from '../../bin/overview.ts'
-import { inPlace } from '../../bin/show-status.ts'
-import { drawScreen, PLAIN, wrapped } from '../../bin/status-screen.ts'
+import { drawScreen, PLAIN, wrapped } from '../../bin/store/status/screen.ts'
+import { inPlace } from '../../bin/store/status/show.ts'
+import { type Observation, overviewOf } from '../../src/admin/overview.ts'
 import { member, observation, sample, status } from './sightings.ts'
 
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))

@@ -1,6 +1,6 @@
 import net, { type AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { fetchStatus } from '../../bin/fetch-status.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { createNodeIo } from '../../src/io/node-js.ts'
 import { member, status } from './sightings.ts'
 

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter } from 'node:events'
 import { describe, expect, test } from 'vitest'
-import { STARTED, Supervisor } from '../../bin/supervisor.ts'
+import { STARTED, Supervisor } from '../../bin/store/up/supervisor.ts'
 import { ManualTimers, settle } from '../io/manual-timers.ts'
 
 /** A process that does nothing by itself. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { isComplete, type UpOptions } from '../../bin/up.ts'
-import { describeMembers, describeProgress, examples, greeting } from '../../bin/up-text.ts'
-import type { ShardStatus } from '../../src/protocol/status.ts'
+import { isComplete, type UpOptions } from '../../bin/store/up/cluster.ts'
+import { describeMembers, describeProgress, examples, greeting } from '../../bin/store/up/text.ts'
+import type { ShardStatus } from '../../src/protocol/cluster/status.ts'
 import { member, status } from './sightings.ts'
 
 const options = (differs: Partial<UpOptions> = {}): UpOptions => ({

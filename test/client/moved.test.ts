@@ -1,8 +1,8 @@
 /** What the library does when the cluster is divided anew while a program runs. */
 import { expect, test } from 'vitest'
-import { MOVED_NUMBER } from '../../src/protocol/moving-lines.ts'
-import { SESSION_OVER } from '../../src/protocol/session-lines.ts'
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
+import { MOVED_NUMBER } from '../../src/protocol/commands/migration-lines.ts'
+import { SESSION_OVER } from '../../src/protocol/commands/session-lines.ts'
 import { FakeCluster, watch } from './fake-cluster.ts'
 
 const OVER = `${SESSION_OVER}\r\n`

@@ -1,6 +1,6 @@
 /** A cluster of two shards: which server gets each call, and what becomes of calls about several keys. */
 import { expect, test } from 'vitest'
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { type Answer, FakeCluster, statusAnswer, watch } from './fake-cluster.ts'
 
 /** Of each shard a leader and a follower. */

@@ -11,7 +11,7 @@
  * and what differences.ts names. Exit status 1 where one is not.
  */
 import { Command } from 'commander'
-import { parseCount } from '../../bin/run.ts'
+import { parseCount } from '../../bin/lib/flags.ts'
 import { TestCluster } from '../e2e/cluster.ts'
 import { Comparison, describeFinding } from './comparison.ts'
 import type { Endpoint } from './conversation.ts'

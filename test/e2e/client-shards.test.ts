@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { Client } from '../../src/client/api.ts'
 import { ask } from '../../src/client/balancer-client.ts'
 import { connect } from '../../src/client/client.ts'
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { io, type ServerProcess, TestCluster } from './cluster.ts'
 import { TextClient } from './text-client.ts'
 

@@ -9,12 +9,12 @@ import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { changeAllShards } from '../../bin/ask-leader.ts'
-import { fetchStatus } from '../../bin/fetch-status.ts'
-import { MEMBER_NODE_FLAGS } from '../../bin/up.ts'
+import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
+import { changeAllShards } from '../../src/admin/ask-leader.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Io } from '../../src/io/io.ts'
 import { createNodeIo } from '../../src/io/node-js.ts'
-import type { ClusterStatus, ReadMode } from '../../src/protocol/status.ts'
+import type { ClusterStatus, ReadMode } from '../../src/protocol/cluster/status.ts'
 
 /** Of what the processes wrote, this much is kept. */
 const LOG_CHARACTERS_MAX = 8 * 1024 * 1024

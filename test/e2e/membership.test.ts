@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, expect, test } from 'vitest'
-import { fetchStatus } from '../../bin/fetch-status.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import {
   commandPath,
   eventually,

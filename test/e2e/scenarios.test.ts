@@ -12,10 +12,10 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, expect, test, vi } from 'vitest'
-import { fetchStatus } from '../../bin/fetch-status.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { connect } from '../../src/client/client.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
-import type { ClusterStatus, MemberStatus } from '../../src/protocol/status.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
 import {
   commandPath,
   eventually,

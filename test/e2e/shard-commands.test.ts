@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Overview } from '../../bin/overview.ts'
-import type { Plan } from '../../bin/shards.ts'
+import type { Plan } from '../../bin/store/shards/table.ts'
+import type { Overview } from '../../src/admin/overview.ts'
 import { commandPath, eventually, freePorts, type Place, TestCluster } from './cluster.ts'
 
 const run = promisify(execFile)

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { ClusterStatus } from '../../src/protocol/status.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { releaseFile } from '../release/files.ts'
 import {
   commandPath,

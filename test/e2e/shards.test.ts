@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { shardOfGroup, shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfGroup, shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { type ServerProcess, TestCluster } from './cluster.ts'
 import { Counter } from './counter.ts'
 import { TextClient } from './text-client.ts'

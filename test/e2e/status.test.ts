@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import type { Overview } from '../../bin/overview.ts'
+import type { Overview } from '../../src/admin/overview.ts'
 import { commandPath, eventually, kill, TestCluster } from './cluster.ts'
 import { TextClient } from './text-client.ts'
 

@@ -7,10 +7,10 @@
  * recognised, also if one was given up in the middle for want of memory.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { BinaryDecoder, type BinaryLimits } from '../../src/protocol/binary.ts'
-import type { Packet } from '../../src/protocol/binary-replies.ts'
-import { commandsIn, isCanonical, KEY_BYTES_MAX } from '../../src/protocol/commands.ts'
-import type { Request } from '../../src/protocol/requests.ts'
+import { commandsIn, isCanonical, KEY_BYTES_MAX } from '../../src/protocol/commands/commands.ts'
+import { BinaryDecoder, type BinaryLimits } from '../../src/protocol/memcached/binary.ts'
+import type { Packet } from '../../src/protocol/memcached/binary-replies.ts'
+import type { Request } from '../../src/protocol/memcached/requests.ts'
 import { longWord, requestPacket, word } from '../protocol/packets.ts'
 import { fuzzEndlessStreams, pieces, shrink } from './decoder.ts'
 import { Dice } from './dice.ts'

@@ -7,8 +7,8 @@
  * no more memory than one request may.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { RequestDecoder } from '../../src/protocol/memcached.ts'
-import type { Request } from '../../src/protocol/requests.ts'
+import type { Request } from '../../src/protocol/memcached/requests.ts'
+import { RequestDecoder } from '../../src/protocol/memcached/text.ts'
 import { Dice } from './dice.ts'
 import { type Input, randomInput } from './inputs.ts'
 import { LINE_BYTES_MAX } from './request.ts'

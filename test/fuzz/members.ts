@@ -5,11 +5,11 @@
  * A stranger, who has no key, must change nothing at all. A broken member, whose messages pass the seal if
  * there is one, must not make any process end with an exception.
  */
-import { ClusterKeys } from '../../src/guards/cluster-keys.ts'
-import { Gate } from '../../src/guards/gate.ts'
-import { headOf, KINDS, subkeyOf, unseal } from '../../src/guards/seal.ts'
+import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
+import { Gate } from '../../src/auth/peer-transport.ts'
+import { headOf, KINDS, subkeyOf, unseal } from '../../src/auth/seal.ts'
 import type { Address } from '../../src/io/io.ts'
-import { encodeFrame, FrameDecoder } from '../../src/protocol/frames.ts'
+import { encodeFrame, FrameDecoder } from '../../src/protocol/cluster/frames.ts'
 import { Host } from '../simulation/host.ts'
 import { Keyring } from '../simulation/keyring.ts'
 import type { SimStream } from '../simulation/network.ts'

@@ -5,7 +5,7 @@
  * data together with the data; and whether each is one that memcached's text
  * protocol knows.
  */
-import { HEADER_BYTES } from '../../src/protocol/binary-replies.ts'
+import { HEADER_BYTES } from '../../src/protocol/memcached/binary-replies.ts'
 
 export interface Reply {
   /** Without its end. */

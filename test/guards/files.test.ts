@@ -2,9 +2,9 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
-import { watchTls, watchUsers } from '../../bin/guards.ts'
-import { warningAbout } from '../../bin/secret-file.ts'
-import { watchFiles } from '../../bin/watched-files.ts'
+import { warningAbout } from '../../bin/lib/credentials/secret-file.ts'
+import { watchTls, watchUsers } from '../../bin/lib/credentials/security.ts'
+import { watchFiles } from '../../bin/lib/credentials/watched-files.ts'
 import { eventually, io, makeDirectory } from '../e2e/cluster.ts'
 import { makePair } from './certificates.ts'
 

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { ClusterKeys } from '../../src/guards/cluster-keys.ts'
-import { Dropped } from '../../src/guards/dropped.ts'
-import { headOf } from '../../src/guards/seal.ts'
-import { Sealer } from '../../src/guards/sealer.ts'
+import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
+import { Dropped } from '../../src/auth/dropped.ts'
+import { headOf } from '../../src/auth/seal.ts'
+import { Sealer } from '../../src/auth/sealer.ts'
 import { Dice } from '../fuzz/dice.ts'
 
 interface Datagram {

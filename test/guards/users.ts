@@ -1,6 +1,6 @@
 import { randomBytes, scryptSync } from 'node:crypto'
-import { parseAuthFile } from '../../bin/auth-file.ts'
-import { Users } from '../../src/guards/users.ts'
+import { parseAuthFile } from '../../bin/lib/credentials/auth-file.ts'
+import { Users } from '../../src/auth/users.ts'
 
 export const accountsOf = (...lines: string[]) =>
   parseAuthFile(Buffer.from(lines.join('\n')), 'users')

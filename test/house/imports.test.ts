@@ -1,5 +1,5 @@
 /**
- * Imports point one way: bin -> lb | server | client -> protocol, io; raft
+ * Imports point one way: bin -> http -> admin | lb | server -> client | auth -> protocol, io; raft
  * imports only itself; and only src/io reaches the outside. What decides can
  * then run under a simulator, and a reader knows where to look.
  */
@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '..', '..')
 
 /** Folder -> folders and packages its files may import besides their own folder. */
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
-  'src/server/raft': ['src/protocol/versions.ts', 'src/protocol/shards.ts'],
+  'src/server/raft': ['src/protocol/cluster/versions.ts', 'src/protocol/cluster/shard-map.ts'],
   'src/protocol': ['node:zlib'],
   'src/io': [
     'node:child_process',
@@ -31,15 +31,26 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:util',
     'fs-native-extensions',
   ],
-  'src/guards': ['src/protocol', 'src/io', 'node:crypto'],
-  'src/lb': ['src/guards', 'src/protocol', 'src/io'],
-  'src/server': ['src/guards', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
+  'src/auth': ['src/protocol', 'src/io', 'node:crypto'],
+  'src/lb': ['src/auth', 'src/protocol', 'src/io'],
+  'src/server': ['src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
-  'src/http': ['src/guards', 'src/server', 'src/protocol', 'src/io'],
+  'src/admin': ['src/client', 'src/protocol', 'src/io'],
+  'src/http': [
+    'src/admin',
+    'src/auth',
+    'src/client',
+    'src/lb',
+    'src/server',
+    'src/protocol',
+    'src/io',
+    'src/page/snapshot.ts',
+    'node:path',
+  ],
   'src/page': [],
   bin: [
-    'src/guards',
-    'src/page/snapshot.ts',
+    'src/auth',
+    'src/admin',
     'src/http',
     'src/lb',
     'src/server',
@@ -64,7 +75,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'split2',
   ],
   'bin/client': [
-    'bin',
+    'bin/lib',
+    'src/admin',
     'src/server',
     'src/client',
     'src/protocol',
@@ -127,21 +139,9 @@ test('every file imports only what its folder may', () => {
 
 /** Of src/server, from those who use others to those who are used. */
 const SERVER_PARTS = [
-  ...[
-    'server.ts',
-    'seat.ts',
-    'options.ts',
-    'identify.ts',
-    'offline',
-    'clients',
-    'shards',
-    'node.ts',
-    'inspect',
-    'files',
-    'requests',
-    'members',
-  ],
-  ...['copied-directories', 'peers', 'limits', 'keystore', 'log', 'raft'],
+  ...['server.ts', 'member.ts', 'options.ts', 'identify.ts', 'offline', 'memcached', 'service'],
+  ...['shards', 'replica', 'inspect', 'snapshots', 'requests', 'members'],
+  ...['relocation', 'peers', 'limits', 'keystore', 'log', 'raft'],
 ]
 
 test('parts of a server import only from those behind them', () => {
@@ -171,9 +171,23 @@ test('only entry points choose the real Io', () => {
   expect(users.sort()).toEqual([...MAY_IMPORT_REAL_IO].sort())
 })
 
+test('no file imports itself through other files', () => {
+  const imports = new Map(files.map((file) => [file, importsOf(file)]))
+  const cycles: string[] = []
+  const visited = new Set<string>()
+  const visit = (file: string, path: readonly string[]) => {
+    if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file].join(' -> '))
+    if (visited.has(file)) return
+    visited.add(file)
+    for (const name of imports.get(file) ?? []) visit(name, [...path, file])
+  }
+  for (const file of files) visit(file, [])
+  expect(cycles).toEqual([])
+})
+
 test('the rules see what they should', () => {
   expect(folderOf('src/server/raft/raft.ts')).toBe('src/server/raft')
-  expect(importsOf('src/server/node.ts')).toContain('src/server/raft/raft.ts')
+  expect(importsOf('src/server/replica/replica.ts')).toContain('src/server/raft/raft.ts')
   expect(FORBIDDEN_GLOBALS.test('const now = Date.now()')).toBe(true)
   expect(FORBIDDEN_GLOBALS.test('if (process.pid) return')).toBe(true)
   expect(FORBIDDEN_GLOBALS.test('io.process.pid')).toBe(false)

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { serverRoutes } from '../../bin/http.ts'
-import { changeRoutes } from '../../bin/page/changes.ts'
-import { pageRoutes } from '../../bin/page/routes.ts'
+import { serverRoutes } from '../../src/http/app.ts'
+import { changeRoutes } from '../../src/http/dashboard/changes.ts'
+import { pageRoutes } from '../../src/http/dashboard/routes.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { FAILURES, type Failure } from '../../src/http/failures.ts'
 import document from '../../src/http/openapi.json' with { type: 'json' }

@@ -1,12 +1,12 @@
 /** The words and the statuses of what `store node` answers, over a store of one replica and a made-up cluster. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { HttpFront } from '../../src/http/front.ts'
+import { shardedKeyRoutes } from '../../src/http/node-api/keys.ts'
 import {
   type NodeCluster,
   type Sight,
   shardedClusterRoutes,
-} from '../../src/http/sharded/cluster.ts'
-import { shardedKeyRoutes } from '../../src/http/sharded/keys.ts'
+} from '../../src/http/node-api/routes.ts'
 import type { ShardControl } from '../../src/server/shards/control.ts'
 import { freePorts, io } from '../e2e/cluster.ts'
 import { ask, MIB, WillingStore } from './served.ts'

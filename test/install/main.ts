@@ -10,7 +10,7 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { fetchStatus } from '../../bin/fetch-status.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { eventually, freePorts, io, makeDirectory } from '../e2e/cluster.ts'
 
 const PORTS = 9

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { Address, Io, Stream, StreamHandler } from '../../src/io/io.ts'
 import { Balancer } from '../../src/lb/lb.ts'
-import { encodeDatagram, type Report, SERVERS_MAX } from '../../src/protocol/balancer.ts'
+import { encodeDatagram, type Report, SERVERS_MAX } from '../../src/protocol/cluster/balancer.ts'
 import { ManualTimers, settle } from '../io/manual-timers.ts'
 import { MemoryDisk } from '../io/memory-disk.ts'
 

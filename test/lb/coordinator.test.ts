@@ -17,7 +17,7 @@ import {
   SERVERS_MAX,
   type ToBalancer,
   type ToServer,
-} from '../../src/protocol/balancer.ts'
+} from '../../src/protocol/cluster/balancer.ts'
 
 const STEP_MS = 10
 const REGISTER_MS = 1_000

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import { Shards } from '../../src/lb/shards.ts'
-import type { Report } from '../../src/protocol/balancer.ts'
-import { PROTOCOL } from '../../src/protocol/versions.ts'
+import type { Report } from '../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 
 function reportOf(id: string, differs: Partial<Report> = {}): Report {
   return {

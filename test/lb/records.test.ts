@@ -3,8 +3,12 @@ import { expect, test } from 'vitest'
 import type { Address, Io } from '../../src/io/io.ts'
 import { replaceFile } from '../../src/io/replace-file.ts'
 import { Balancer } from '../../src/lb/lb.ts'
-import { encodeDatagram, type Report, type ToBalancer } from '../../src/protocol/balancer.ts'
 import { checkedLine } from '../../src/protocol/checked-line.ts'
+import {
+  encodeDatagram,
+  type Report,
+  type ToBalancer,
+} from '../../src/protocol/cluster/balancer.ts'
 import { ManualTimers } from '../io/manual-timers.ts'
 import { MemoryDisk } from '../io/memory-disk.ts'
 

@@ -3,8 +3,8 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type ClusterRecord, DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import { Shards } from '../../src/lb/shards.ts'
-import type { Report } from '../../src/protocol/balancer.ts'
-import { SINCE } from '../../src/protocol/versions.ts'
+import type { Report } from '../../src/protocol/cluster/balancer.ts'
+import { SINCE } from '../../src/protocol/cluster/versions.ts'
 
 const TICK_MS = 50
 

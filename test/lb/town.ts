@@ -12,8 +12,8 @@ import {
   type Report,
   type ToBalancer,
   type ToServer,
-} from '../../src/protocol/balancer.ts'
-import { parseObject } from '../../src/protocol/shape.ts'
+} from '../../src/protocol/cluster/balancer.ts'
+import { parseObject } from '../../src/protocol/cluster/shape.ts'
 import { BalancerLink } from '../../src/server/peers/balancer-link.ts'
 
 const TICK_MS = 100

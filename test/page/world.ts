@@ -1,7 +1,7 @@
 /** A real cluster to be unkind to, and what is true of it, found out past the page. */
 import { statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fetchStatus } from '../../bin/fetch-status.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { withLogin } from '../../src/client/login.ts'
 import { eventually, freePorts, io, type ServerProcess, TestCluster } from '../e2e/cluster.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { hasAbsoluteTime, withTimeLeft } from '../../src/protocol/absolute-times.ts'
-import { isCanonical } from '../../src/protocol/commands.ts'
+import { hasAbsoluteTime, withTimeLeft } from '../../src/protocol/commands/absolute-times.ts'
+import { isCanonical } from '../../src/protocol/commands/commands.ts'
 
 const WALL_S = 1_800_000_000
 /** Log time is two hours ahead of the clocks. */

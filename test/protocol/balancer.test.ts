@@ -10,8 +10,8 @@ import {
   type ServerAddress,
   type ToBalancer,
   type ToServer,
-} from '../../src/protocol/balancer.ts'
-import { parseObject } from '../../src/protocol/shape.ts'
+} from '../../src/protocol/cluster/balancer.ts'
+import { parseObject } from '../../src/protocol/cluster/shape.ts'
 
 const UDP_BYTES_MAX = 65_507
 

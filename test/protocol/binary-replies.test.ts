@@ -16,7 +16,7 @@ import {
   successPacket,
   valueHeadPacket,
   writePacket,
-} from '../../src/protocol/binary-replies.ts'
+} from '../../src/protocol/memcached/binary-replies.ts'
 import { longWord, replyPackets, word } from './packets.ts'
 
 const UINT64_MAX = 2n ** 64n - 1n

@@ -2,15 +2,15 @@
 // more memory than one request may take.
 // Method: each case runs whole, then byte by byte, then cut in two at every byte.
 import { describe, expect, test } from 'vitest'
-import { BinaryDecoder } from '../../src/protocol/binary.ts'
-import type { Packet } from '../../src/protocol/binary-replies.ts'
 import {
   commandsIn,
   ITEM_SIZE_MAX,
   isCanonical,
   parseCommand,
-} from '../../src/protocol/commands.ts'
-import type { Request } from '../../src/protocol/requests.ts'
+} from '../../src/protocol/commands/commands.ts'
+import { BinaryDecoder } from '../../src/protocol/memcached/binary.ts'
+import type { Packet } from '../../src/protocol/memcached/binary-replies.ts'
+import type { Request } from '../../src/protocol/memcached/requests.ts'
 import { longWord, type RequestFields, replyPackets, requestPacket, word } from './packets.ts'
 
 const MIB = ITEM_SIZE_MAX

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { hashOfCommand } from '../../src/protocol/command-shard.ts'
-import { KEY_BYTES_MAX, keyWord } from '../../src/protocol/commands.ts'
+import { hashOfCommand } from '../../src/protocol/commands/command-shard.ts'
+import { KEY_BYTES_MAX, keyWord } from '../../src/protocol/commands/commands.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 
 const KEY = fc

@@ -1,6 +1,6 @@
 /** Which shard a command is for. */
 import { expect, test } from 'vitest'
-import { type CommandGoal, goalOf } from '../../src/protocol/command-shard.ts'
+import { type CommandGoal, goalOf } from '../../src/protocol/commands/command-shard.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 
 test.each<[command: string, goal: CommandGoal]>([

@@ -14,7 +14,7 @@ import {
   parseCommand,
   protocolFor,
   type StoreVerb,
-} from '../../src/protocol/commands.ts'
+} from '../../src/protocol/commands/commands.ts'
 
 const UINT64 = fc.oneof(fc.maxSafeNat(), fc.bigInt({ min: 2n ** 53n, max: 2n ** 64n - 1n }))
 const EXPTIME = fc.oneof(fc.constant(-1), fc.integer({ min: 0, max: 99_999_999_999 }))

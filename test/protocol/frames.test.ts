@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { encodeFrame, FrameDecoder } from '../../src/protocol/frames.ts'
+import { encodeFrame, FrameDecoder } from '../../src/protocol/cluster/frames.ts'
 
 const HEADER_MAX = 1024 * 1024
 const PAYLOAD_MAX = 64 * 1024 * 1024

@@ -12,8 +12,8 @@ import {
   KEY_BYTES_MAX,
   NO_OPTIONS,
   parseCommand,
-} from '../../src/protocol/commands.ts'
-import { type Request, RequestDecoder } from '../../src/protocol/memcached.ts'
+} from '../../src/protocol/commands/commands.ts'
+import { type Request, RequestDecoder } from '../../src/protocol/memcached/text.ts'
 
 const MIB = ITEM_SIZE_MAX
 const LINE_MAX = 2_048

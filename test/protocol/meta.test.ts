@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { CasUnique } from '../../src/protocol/cas-unique.ts'
-import { isCanonical, protocolFor } from '../../src/protocol/commands.ts'
+import { isCanonical, protocolFor } from '../../src/protocol/commands/commands.ts'
 import {
   decodeBase64,
   metaDebugReply,
@@ -10,8 +10,8 @@ import {
   parseMetaDelete,
   parseMetaGet,
   parseMetaSet,
-} from '../../src/protocol/meta.ts'
-import type { ItemReply } from '../../src/protocol/replies.ts'
+} from '../../src/protocol/memcached/meta.ts'
+import type { ItemReply } from '../../src/protocol/memcached/replies.ts'
 
 const UNUSED = { isFetched: false, idleS: 0 }
 const ITEM: ItemReply = {

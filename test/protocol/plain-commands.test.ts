@@ -7,8 +7,8 @@ import {
   isCanonical,
   NO_OPTIONS,
   parseCommand,
-} from '../../src/protocol/commands.ts'
-import { PlainCommand } from '../../src/protocol/plain-commands.ts'
+} from '../../src/protocol/commands/commands.ts'
+import { PlainCommand } from '../../src/protocol/commands/plain-commands.ts'
 
 const BEFORE = Buffer.from('before')
 

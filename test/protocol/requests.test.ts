@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { parseLine, type Request } from '../../src/protocol/requests.ts'
+import { parseLine, type Request } from '../../src/protocol/memcached/requests.ts'
 
 const FORMAT = 'refuse CLIENT_ERROR bad command line format'
 const EXPTIME = 'refuse CLIENT_ERROR invalid exptime argument'

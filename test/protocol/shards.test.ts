@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { nextEpoch } from '../../src/protocol/cluster-id.ts'
+import { nextEpoch } from '../../src/protocol/cluster/cluster-id.ts'
 import {
   clusterOfGroup,
   groupIdOf,
@@ -9,7 +9,7 @@ import {
   shardOfGroup,
   shardOfHash,
   shardOfKey,
-} from '../../src/protocol/shards.ts'
+} from '../../src/protocol/cluster/shard-map.ts'
 import { seededRandom } from '../io/memory-disk.ts'
 
 describe('ranges', () => {

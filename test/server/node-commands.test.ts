@@ -1,8 +1,8 @@
 /** All commands in a cluster of three: by which servers they are taken, and what each then has. */
 import { describe, expect, test } from 'vitest'
-import { PROTOCOL } from '../../src/protocol/versions.ts'
-import type { Node } from '../../src/server/node.ts'
+import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { configProtocol } from '../../src/server/raft/config.ts'
+import type { Node } from '../../src/server/replica/replica.ts'
 import { CONFIG, createDisks, IDS, World, write } from './three-nodes.ts'
 
 async function start(config = CONFIG, old: readonly string[] = [], spoken = 2): Promise<World> {

@@ -6,14 +6,14 @@
  * a load balancer. `Member` is a node on it whose peers the test plays.
  */
 import type { DiskFile, Io, OpenOptions } from '../../src/io/io.ts'
-import type { ToServer } from '../../src/protocol/balancer.ts'
-import { PROTOCOL } from '../../src/protocol/versions.ts'
+import type { ToServer } from '../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import type { Limits } from '../../src/server/limits/capacity-rules.ts'
 import { type LogEntry, RecordWriter } from '../../src/server/log/record.ts'
 import { VoteFile } from '../../src/server/log/vote-file.ts'
-import { Node } from '../../src/server/node.ts'
 import type { PeerMessage, WriteOutcome } from '../../src/server/peers/peer-messages.ts'
 import type { EntryId, Payload } from '../../src/server/raft/types.ts'
+import { Node } from '../../src/server/replica/replica.ts'
 import { type ClientState, waiterOf } from '../../src/server/requests/writes.ts'
 import { Server } from '../../src/server/server.ts'
 import { settle } from '../io/manual-timers.ts'

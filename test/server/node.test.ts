@@ -5,8 +5,8 @@
  * was a race once.
  */
 import { describe, expect, test } from 'vitest'
-import { GROUP_COMMANDS_MAX } from '../../src/protocol/commands.ts'
-import { SINCE } from '../../src/protocol/versions.ts'
+import { SINCE } from '../../src/protocol/cluster/versions.ts'
+import { GROUP_COMMANDS_MAX } from '../../src/protocol/commands/commands.ts'
 import { readKeystoreHeader } from '../../src/server/keystore/keystore-file.ts'
 import { LogStore } from '../../src/server/log/log-store.ts'
 import type { WriteOutcome } from '../../src/server/peers/peer-messages.ts'

@@ -9,7 +9,7 @@
 // batch cannot be told from one that a power loss tore, and is cut.
 // What loading an identity makes of a rotten one is in restore.test.ts.
 import { beforeAll, describe, expect, test } from 'vitest'
-import type { Node } from '../../src/server/node.ts'
+import type { Node } from '../../src/server/replica/replica.ts'
 import { readerOf } from '../../src/server/requests/reads.ts'
 import type { CrashPolicy, MemoryDisk } from '../io/memory-disk.ts'
 import {

@@ -3,14 +3,14 @@
  * power can go, all at once or one by one. And a client whose writes tell what must be stored.
  */
 import type { Io } from '../../src/io/io.ts'
-import { PROTOCOL } from '../../src/protocol/versions.ts'
+import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { LogStore } from '../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../src/server/log/record.ts'
 import { VoteFile } from '../../src/server/log/vote-file.ts'
 import { DEFAULT_RETURNING, type ReturningRules } from '../../src/server/members/catching-up.ts'
-import { Node } from '../../src/server/node.ts'
 import type { PeerMessage, WriteOutcome } from '../../src/server/peers/peer-messages.ts'
 import type { Config } from '../../src/server/raft/types.ts'
+import { Node } from '../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
 import { settle } from '../io/manual-timers.ts'
 import { type CrashPolicy, MemoryDisk, seededRandom } from '../io/memory-disk.ts'

@@ -22,7 +22,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'a server reads for another shard without asking whether what it has is the newest',
     edits: [
       [
-        'server/shards/reads-for-others.js',
+        'server/shards/routing/reads-for-others.js',
         'if (this.#waitingCount === 0 && node.canReadNow())',
         'if (true)',
       ],
@@ -40,8 +40,8 @@ export const CANARIES: readonly Canary[] = [
     name: 'shard-half-flushed',
     what: 'a flush_all clears the shard of the server that takes it, and no other',
     edits: [
-      ['server/shards/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
-      ['server/shards/flush-all.js', 'shard < known.length', 'false'],
+      ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
+      ['server/shards/routing/flush-all.js', 'shard < known.length', 'false'],
     ],
   },
   {
@@ -49,7 +49,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'a flush_all is answered OK without a report from the shard that is importing keys',
     edits: [
       [
-        'server/shards/flush-all.js',
+        'server/shards/routing/flush-all.js',
         'rangesOf(view.state)',
         '[...rangesOf(view.state), ...(view.state.moves?.gift ? [view.state.moves.gift.range] : [])]',
       ],
@@ -58,7 +58,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-forgotten',
     what: 'a server that starts again takes all keys for its own',
-    edits: [['server/seat.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
+    edits: [['server/member.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
   },
   {
     name: 'silent-loading',
@@ -76,7 +76,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'keys of a shard that does not answer count as missing',
     edits: [
       [
-        'server/shards/remote-reads.js',
+        'server/shards/routing/remote-reads.js',
         'for (const read of late)\n            this.#end(read, why);',
         'for (const read of late) this.#end(read, new Map(read.keys.map((key) => [key, null])));',
       ],
@@ -87,7 +87,7 @@ export const CANARIES: readonly Canary[] = [
     what: "another shard's items are told to expire by that shard's log time",
     edits: [
       [
-        'server/shards/reads-for-others.js',
+        'server/shards/routing/reads-for-others.js',
         'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
         'expiresAtMs',
       ],
@@ -99,7 +99,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'reads that share a question to another shard all get the first items of its answer',
     edits: [
       [
-        'server/shards/remote-reads.js',
+        'server/shards/routing/remote-reads.js',
         'const found = new Map();',
         'const found = new Map(); start = 0;',
       ],
@@ -110,7 +110,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'what another shard says of an earlier piece counts for the one on its way',
     edits: [
       [
-        'server/shards/moving.js',
+        'server/shards/migration/planner.js',
         'return taken?.id === gift.id ? taken : null;',
         'return taken ?? null;',
       ],
@@ -119,14 +119,14 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-part-missing',
     what: 'the last items of a piece are not logged where it arrives',
-    edits: [['server/shards/mover.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
+    edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
   },
   {
     name: 'move-gone-too-soon',
     what: 'a shard removes the items that it gives away before the other one has them',
     edits: [
       [
-        'server/shards/moving.js',
+        'server/shards/migration/planner.js',
         'gift && outcomeOf(gift, group, others)',
         'gift && (outcomeOf(gift, group, others) ?? { isTaken: true })',
       ],
@@ -137,7 +137,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'writes that wait for their keys to arrive go on in the opposite order',
     edits: [
       [
-        'server/shards/held-writes.js',
+        'server/shards/routing/held-writes.js',
         'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
         'others.unshift(held)',
       ],
@@ -148,7 +148,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'an item gets another CAS unique when it moves',
     edits: [
       [
-        'server/shards/mover.js',
+        'server/shards/migration/migrator.js',
         'loadLine({ key, flags, leftMs, casUnique,',
         'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
       ],
@@ -159,7 +159,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'a piece that has arrived is taken once more',
     edits: [
       [
-        'server/shards/moving.js',
+        'server/shards/migration/planner.js',
         'if (gift.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
         'if (false)',
       ],
@@ -169,29 +169,39 @@ export const CANARIES: readonly Canary[] = [
     name: 'move-late-taken',
     what: 'news that a piece was taken comes late, and deletes the items that have come back',
     edits: [
-      ['server/shards/moving.js', 'given && overlap(given.range, gift.range)', 'false'],
-      ['server/shards/moving.js', 'if (gift && outcome) {', 'if (gift && outcome && !first) {'],
+      ['server/shards/migration/planner.js', 'given && overlap(given.range, gift.range)', 'false'],
+      [
+        'server/shards/migration/planner.js',
+        'if (gift && outcome) {',
+        'if (gift && outcome && !first) {',
+      ],
     ],
   },
   {
     name: 'move-asks-once',
     what: 'a shard that gets no answer does not ask for the items again',
-    edits: [['server/shards/mover.js', 'nowMs >= taking.askAgainMs', 'taking.asked === null']],
+    edits: [
+      [
+        'server/shards/migration/migrator.js',
+        'nowMs >= taking.askAgainMs',
+        'taking.asked === null',
+      ],
+    ],
   },
   {
     name: 'move-recovered-unique',
     what: 'a recovered shard goes on from its own CAS uniques, whatever the others have given',
-    edits: [['server/shards/recovered.js', 'Math.max(0, highest - place)', '0']],
+    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - place)', '0']],
   },
   {
     name: 'move-still-written',
     what: 'a shard takes writes for keys that have left it',
-    edits: [['server/node.js', '!takesHash(shard, hash, epoch)', 'false']],
+    edits: [['server/replica/replica.js', '!takesHash(shard, hash, epoch)', 'false']],
   },
   {
     name: 'move-still-read',
     what: 'a shard reads keys that have left it',
-    edits: [['server/shards/reads-for-others.js', '!node.hasHash(hashOf(key))', 'false']],
+    edits: [['server/shards/routing/reads-for-others.js', '!node.hasHash(hashOf(key))', 'false']],
   },
   {
     name: 'move-counts-as-stored',
@@ -212,7 +222,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-leftovers',
     what: 'a recovered shard keeps the items of keys that have left it',
-    edits: [['server/shards/moving.js', 'strangeRanges(sure)', '[]']],
+    edits: [['server/shards/migration/planner.js', 'strangeRanges(sure)', '[]']],
   },
   {
     name: 'move-past-flush',
@@ -224,7 +234,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'items that move are told to expire by the log time of the shard that they come from',
     edits: [
       [
-        'server/shards/mover.js',
+        'server/shards/migration/migrator.js',
         'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
         'expiresAtMs',
       ],
@@ -235,8 +245,8 @@ export const CANARIES: readonly Canary[] = [
     name: 'move-recovered-owner',
     what: 'a shard that was recovered from old data takes the keys for its own that it had then',
     edits: [
-      ['protocol/shards.js', 'if (moves?.isUnsure)\n        return [];', ''],
-      ['protocol/shards.js', 'if (moves.isUnsure)\n        return false;', ''],
+      ['protocol/cluster/shard-map.js', 'if (moves?.isUnsure)\n        return [];', ''],
+      ['protocol/cluster/shard-map.js', 'if (moves.isUnsure)\n        return false;', ''],
     ],
   },
   {
@@ -277,7 +287,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'session-left-out',
     what: 'sessions are in no keystore file and no snapshot',
-    edits: [['server/files/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
+    edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
   },
   {
     name: 'run-twice',
@@ -420,7 +430,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'sets that came together count as one where an entry may take no more',
     edits: [
       [
-        'server/node.js',
+        'server/replica/replica.js',
         'writer.extendEntry(entry, command, count)',
         'writer.extendEntry(entry, command, 1)',
       ],
@@ -522,7 +532,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'copy-trusted',
     what: 'a server whose data directory was copied votes without being confirmed',
-    edits: [['server/seat.js', 'if (why === null)', 'if (true)']],
+    edits: [['server/member.js', 'if (why === null)', 'if (true)']],
   },
   {
     name: 'page-cache-trusted',
@@ -569,7 +579,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'the log is cut to what the next keystore file will hold',
     edits: [
       [
-        'server/files/keystore-files.js',
+        'server/snapshots/keystore-files.js',
         'this.bytes = await writeKeystore(',
         'raft.compact(store.cutTo(index));\n            this.bytes = await writeKeystore(',
       ],
@@ -587,7 +597,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'the server that is asked to increment adds, and sets what came of it',
     edits: [
       [
-        'server/clients/connection.js',
+        'server/memcached/connection.js',
         'this.#store.write(command, slot);',
         `const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
         const held = verb === 'incr' && !meta ? this.#store.get(key) : undefined;
@@ -597,7 +607,7 @@ export const CANARIES: readonly Canary[] = [
         this.#store.write(set ?? command, slot);`,
       ],
       [
-        'server/clients/connection.js',
+        'server/memcached/connection.js',
         'const line = replyLine(outcome);\n        if (',
         "const line = slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome);\n        if (",
       ],
@@ -608,7 +618,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'a get and touch touches nothing but the reply',
     edits: [
       [
-        'server/clients/touching-reads.js',
+        'server/memcached/touching-reads.js',
         'change: after === undefined ? null : canonicalGet(key, options)',
         'change: null',
       ],
@@ -619,7 +629,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'who wins is told from what the item was when it was asked for',
     edits: [
       [
-        'server/clients/connection.js',
+        'server/memcached/connection.js',
         'part.reply = outcome.item ?? null;',
         'part.reply = outcome.item ? { ...outcome.item, marks: part.reply?.marks ?? outcome.item.marks } : null;',
       ],
@@ -641,7 +651,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'in the binary protocol a set of a group is answered with the cas unique of the one before it',
     edits: [
       [
-        'protocol/binary-replies.js',
+        'protocol/memcached/binary-replies.js',
         'let cas = lastUnique - packets.length;',
         'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0);',
       ],
@@ -652,7 +662,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'in the binary protocol a get that failed is answered as one that found nothing',
     edits: [
       [
-        'protocol/binary-replies.js',
+        'protocol/memcached/binary-replies.js',
         'export function failurePacket(packet, line) {',
         `export function failurePacket(packet, line) {
     if (packet.opcode === OPCODE.get && line !== 'NOT_FOUND') return missPacket(packet);`,
@@ -664,7 +674,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'in the binary protocol a quiet write that failed is not answered, as if it had succeeded',
     edits: [
       [
-        'protocol/binary-replies.js',
+        'protocol/memcached/binary-replies.js',
         'return errorPacket(packet, status, why);',
         "return packet.isQuiet ? '' : errorPacket(packet, status, why);",
       ],

@@ -2,8 +2,9 @@
  * What servers forward to the leader comes late, twice and out of order, now and then: more than streams
  * do by themselves. Each run of a session has a number, and counts once and in its turn all the same.
  */
-import type { Node } from '../../src/server/node.ts'
+
 import type { Forward, PeerMessage } from '../../src/server/peers/peer-messages.ts'
+import type { Node } from '../../src/server/replica/replica.ts'
 import type { ServerProcess } from './cluster.ts'
 import type { World } from './world.ts'
 

@@ -3,8 +3,8 @@
  * restarts, and then replaces it again and again, one machine after the other; and somebody who records
  * datagrams and sends them again, to any member.
  */
-import { ClusterKeys } from '../../src/guards/cluster-keys.ts'
-import { headOf, subkeyOf, unseal } from '../../src/guards/seal.ts'
+import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
+import { headOf, subkeyOf, unseal } from '../../src/auth/seal.ts'
 import type { Address } from '../../src/io/io.ts'
 import type { Process } from './cluster.ts'
 import type { SimNetwork } from './network.ts'

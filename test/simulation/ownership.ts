@@ -3,11 +3,22 @@
  * arrives with the items that it left with, and soon; no shard draws a CAS unique that a key may have had.
  */
 import { crc32 } from 'node:zlib'
-import { originOf } from '../../src/protocol/cluster-id.ts'
-import { HASHES, type HashRange, isIn, overlap, widthOf } from '../../src/protocol/hash-ranges.ts'
-import { groupsOf, hasHash, rangesOf, type ShardState } from '../../src/protocol/shards.ts'
+import { originOf } from '../../src/protocol/cluster/cluster-id.ts'
+import {
+  HASHES,
+  type HashRange,
+  isIn,
+  overlap,
+  widthOf,
+} from '../../src/protocol/cluster/hash-ranges.ts'
+import {
+  groupsOf,
+  hasHash,
+  rangesOf,
+  type ShardState,
+} from '../../src/protocol/cluster/shard-map.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
-import { newestPlan, wantedRange } from '../../src/server/shards/moving.ts'
+import { newestPlan, wantedRange } from '../../src/server/shards/migration/planner.ts'
 import { fail } from './checkers.ts'
 
 /** An item with less time left may expire on its way. */

@@ -5,7 +5,7 @@
  */
 import { type Client, connect, StoreError } from '../../src/client/client.ts'
 import type { Io, StreamHandler } from '../../src/io/io.ts'
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { BALANCER_CLIENT_PORT } from './cluster.ts'
 import { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'

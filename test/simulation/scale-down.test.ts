@@ -1,6 +1,6 @@
 /** Voters that stop gracefully pass their votes to standbys, so the servers that stay keep a majority. */
 import { expect, test } from 'vitest'
-import { SINCE } from '../../src/protocol/versions.ts'
+import { SINCE } from '../../src/protocol/cluster/versions.ts'
 import { voterIds } from '../../src/server/raft/config.ts'
 import type { ServerProcess, Settings } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'

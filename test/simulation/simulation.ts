@@ -8,7 +8,7 @@
  * linearizable.
  */
 
-import { PROTOCOL } from '../../src/protocol/versions.ts'
+import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { Checkers, fail, voteIn } from './checkers.ts'
 import { type ClientStats, SimClient } from './clients.ts'
 import {

@@ -1,5 +1,5 @@
 /** Two shards of three servers each and a load balancer in simulated time, for tests that tell a story. */
-import { shardOfKey } from '../../src/protocol/shards.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess, Settings } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'
 

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import dgram from 'node:dgram'
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { encodeFrame } from '../../src/protocol/frames.ts'
+import { encodeFrame } from '../../src/protocol/cluster/frames.ts'
 import { chance, draw, pick } from './dice.ts'
 
 const TYPES = [

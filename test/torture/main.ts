@@ -13,7 +13,7 @@
  * or where the cluster did not recover. What is needed to see why is kept then.
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { READ_MODES, type ReadMode } from '../../src/protocol/status.ts'
+import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
 import type { Place } from '../e2e/cluster.ts'
 import { cutFaults } from './cuts.ts'
 import { junkFaults, processFaults } from './nemesis.ts'

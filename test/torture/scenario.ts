@@ -5,7 +5,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ReadMode } from '../../src/protocol/status.ts'
+import type { ReadMode } from '../../src/protocol/cluster/status.ts'
 import { type Places, TestCluster } from '../e2e/cluster.ts'
 import { byKey } from '../simulation/linearizability.ts'
 import { Clients, readAll } from './clients.ts'

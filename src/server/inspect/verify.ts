@@ -10,11 +10,9 @@
  * blank. Nobody reads that, so other bytes there are only a note.
  */
 import type { Disk } from '../../io/io.ts'
-import { commandsIn, isCanonical } from '../../protocol/commands.ts'
-import { isKnownMovingLine } from '../../protocol/moving-lines.ts'
-import { isRunLine } from '../../protocol/session-lines.ts'
-import { decodePlace, PLACE } from '../copied-directories/place.ts'
-import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../files/restore.ts'
+import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
+import { isKnownMovingLine } from '../../protocol/commands/migration-lines.ts'
+import { isRunLine } from '../../protocol/commands/session-lines.ts'
 import {
   KeystoreDamagedError,
   type KeystoreHeader,
@@ -25,6 +23,8 @@ import type { LogEntry } from '../log/record.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import { isUpToDate } from '../raft/term-runs.ts'
 import type { HardState } from '../raft/types.ts'
+import { decodePlace, PLACE } from '../relocation/fingerprint.ts'
+import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../snapshots/restore.ts'
 import { type DataDirectory, findData } from './data-directory.ts'
 import type { Finding } from './finding.ts'
 import { type Beginning, LogSurvey, type SegmentReport } from './log-survey.ts'

@@ -5,8 +5,8 @@
  * change anything, because only then it has to go through the log.
  */
 import type { CasUnique } from '../../protocol/cas-unique.ts'
-import type { Options } from '../../protocol/commands.ts'
-import type { ItemReply } from '../../protocol/replies.ts'
+import type { Options } from '../../protocol/commands/commands.ts'
+import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { type Item, STALE, WON } from './arena.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 

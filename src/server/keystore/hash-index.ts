@@ -9,7 +9,7 @@
  * that they are no work for the garbage collector.
  */
 
-import { ALL_HASHES } from '../../protocol/hash-ranges.ts'
+import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { Frames } from './frames.ts'
 import type { ItemKey } from './item-key.ts'

@@ -6,7 +6,7 @@
  * segment: each change also does a little of the cleaning up. The items that the store has depend
  * only on the calls made; where in memory they are may differ between servers.
  */
-import { ALL_HASHES, type HashRange } from '../../protocol/hash-ranges.ts'
+import { ALL_HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
   Arena,
   FoundItem,

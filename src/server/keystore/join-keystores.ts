@@ -10,7 +10,7 @@
 import { crc32 } from 'node:zlib'
 import type { Disk } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
-import { ITEM_SIZE_MAX } from '../../protocol/commands.ts'
+import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import {

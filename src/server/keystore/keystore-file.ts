@@ -22,8 +22,13 @@ import { type Disk, type DiskFile, isUnreadable } from '../../io/io.ts'
 import { type ReplacingDisk, replaceFile } from '../../io/replace-file.ts'
 import { type CasUnique, parseCas } from '../../protocol/cas-unique.ts'
 import { checkedLine, crcHex, readCheckedLine } from '../../protocol/checked-line.ts'
-import { GROUP_COMMANDS_MAX, KEY_BYTES_MAX, keyWord, needsBase64 } from '../../protocol/commands.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import {
+  GROUP_COMMANDS_MAX,
+  KEY_BYTES_MAX,
+  keyWord,
+  needsBase64,
+} from '../../protocol/commands/commands.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, MARKS_MAX } from './arena.ts'

@@ -2,7 +2,7 @@
  * The sessions of the replicated state: which writes of a sender are applied, and the outcomes that it
  * may not have heard.
  *
- * In: the runs of servers and the numbered writes of clients in the log (protocol/session-lines.ts).
+ * In: the runs of servers and the numbered writes of clients in the log (protocol/commands/session-lines.ts).
  * Out: for each, whether it is to be applied, or what came of it before.
  *
  * A run is applied if it is the next of its session. So each takes effect once, and in order, however
@@ -10,7 +10,7 @@
  * are applied in any order, each once. All of this depends on the log alone, log time included.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import type { CommandReply, ItemReply } from '../../protocol/replies.ts'
+import type { ShardPlace } from '../../protocol/cluster/shard-map.ts'
 import {
   GAP,
   HEARD,
@@ -19,8 +19,8 @@ import {
   type Once,
   type Run,
   SESSION_OVER,
-} from '../../protocol/session-lines.ts'
-import type { ShardPlace } from '../../protocol/shards.ts'
+} from '../../protocol/commands/session-lines.ts'
+import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 
 /** More are not opened. */
 export const SESSIONS_MAX = { servers: 1_000, clients: 10_000 } as const

@@ -11,6 +11,9 @@
  *
  * Source of the rules: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
+
+import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   type ArithmeticCommand,
   type Command,
@@ -23,9 +26,7 @@ import {
   type Options,
   parseCommand,
   type StoreCommand,
-} from '../../protocol/commands.ts'
-import { ALL_HASHES } from '../../protocol/hash-ranges.ts'
-import { hashOfBytes } from '../../protocol/key-hash.ts'
+} from '../../protocol/commands/commands.ts'
 import {
   isMoved,
   isMovingLine,
@@ -34,9 +35,8 @@ import {
   MOVED_REPLY,
   rangeToWipe,
   WIPED_MAX,
-} from '../../protocol/moving-lines.ts'
-import { PlainCommand } from '../../protocol/plain-commands.ts'
-import type { CommandReply, ItemReply } from '../../protocol/replies.ts'
+} from '../../protocol/commands/migration-lines.ts'
+import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import {
   isOnceAt,
   isOpen,
@@ -50,8 +50,9 @@ import {
   SESSION_REPLY,
   shardToOpenIn,
   VOIDED,
-} from '../../protocol/session-lines.ts'
-import { SINCE } from '../../protocol/versions.ts'
+} from '../../protocol/commands/session-lines.ts'
+import { hashOfBytes } from '../../protocol/key-hash.ts'
+import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, STALE, type StoredItem } from './arena.ts'

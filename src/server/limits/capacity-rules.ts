@@ -7,8 +7,8 @@
  * runs out of space half-way may have happened. A disk is slow if the others have long had what it
  * is still writing. Each server tells the leader what it knows of its own disk, as its `Condition`.
  */
-import { type Command, commandsIn, parseCommand } from '../../protocol/commands.ts'
-import { isOpen, isRunLine, withoutNumber } from '../../protocol/session-lines.ts'
+import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
+import { isOpen, isRunLine, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 

@@ -3,7 +3,7 @@
  *
  *     <index> <term> <time, ms> <body bytes> <crc32>\n<body>
  *
- * The body is one or more canonical commands (see protocol/commands.ts), or one of the log's own:
+ * The body is one or more canonical commands (see protocol/commands/commands.ts), or one of the log's own:
  * `noop`, `time`, `config <json>`. It always ends with `\r\n`. The checksum covers the cluster id,
  * the header before it and the body, so a value that looks like a record, or a record of another
  * cluster, does not verify.
@@ -14,7 +14,7 @@
  * file, so a copy of a seal inside a value does not count as one.
  */
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
-import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands.ts'
+import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands/commands.ts'
 import { crc32Of } from '../../protocol/crc32.ts'
 import type { Config, Entry, EntryId, Payload } from '../raft/types.ts'
 import { LogMemory } from './log-memory.ts'

@@ -1,6 +1,6 @@
 /** Puts together what a server knows of its cluster, for `store status` and others who ask. */
-import type { Report } from '../../protocol/balancer.ts'
-import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/status.ts'
+import type { Report } from '../../protocol/cluster/balancer.ts'
+import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
 import { describeCondition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'

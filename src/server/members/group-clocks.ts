@@ -3,7 +3,7 @@
  * that a client gave as Unix time.
  */
 import type { Io } from '../../io/io.ts'
-import { APART_MS, withTimeLeft } from '../../protocol/absolute-times.ts'
+import { APART_MS, withTimeLeft } from '../../protocol/commands/absolute-times.ts'
 import { ClockFile, type ClockReading } from '../log/clock-file.ts'
 import type { LogEntry } from '../log/record.ts'
 import { voterIds } from '../raft/config.ts'

@@ -6,9 +6,9 @@
  * Whoever wants a change asks again until it is done.
  */
 import type { Logger } from '../../io/logger.ts'
-import { ITEM_SIZE_MAX } from '../../protocol/commands.ts'
-import type { ReadMode } from '../../protocol/status.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import type { ReadMode } from '../../protocol/cluster/status.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import type { LogEntry } from '../log/record.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'

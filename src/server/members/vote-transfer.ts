@@ -7,7 +7,7 @@
  */
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Stopping, StoppingResp } from '../peers/peer-messages.ts'
 import { configProtocol } from '../raft/config.ts'

@@ -5,14 +5,14 @@
  */
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
-import { nextEpoch } from '../../protocol/cluster-id.ts'
-import { movesOf, shardOfGroup } from '../../protocol/shards.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
+import { movesOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import type { Config } from '../raft/types.ts'
-import { writeShardFile } from '../shards/shard-file.ts'
+import { writeShardFile } from '../shards/topology/shard-file.ts'
 import { beginGroup } from './begin-group.ts'
 import { assertFree, type FirstServer } from './restore-backup.ts'
 

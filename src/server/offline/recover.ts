@@ -10,16 +10,16 @@
  */
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { nextEpoch } from '../../protocol/cluster-id.ts'
-import { movesOf, type ShardPlace } from '../../protocol/shards.ts'
-import { forgetPlace } from '../copied-directories/place.ts'
-import { type Restored, restore } from '../files/restore.ts'
+import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
+import { movesOf, type ShardPlace } from '../../protocol/cluster/shard-map.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
 import { VoteDamagedError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { readShardFile, writeShardFile } from '../shards/shard-file.ts'
+import { forgetPlace } from '../relocation/fingerprint.ts'
+import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
+import { type Restored, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
 
 const GROUP = 0

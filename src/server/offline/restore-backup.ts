@@ -13,18 +13,23 @@
 import type { Disk, Io, Lock } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { replaceFile } from '../../io/replace-file.ts'
-import type { ServerAddress } from '../../protocol/balancer.ts'
-import { HASHES, widthOf } from '../../protocol/hash-ranges.ts'
-import { groupIdOf, rangesOf, type ShardPlace, shardOfKey } from '../../protocol/shards.ts'
-import { SINCE } from '../../protocol/versions.ts'
-import { loadKeystore } from '../files/restore.ts'
+import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
+import { HASHES, widthOf } from '../../protocol/cluster/hash-ranges.ts'
+import {
+  groupIdOf,
+  rangesOf,
+  type ShardPlace,
+  shardOfKey,
+} from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config, Member } from '../raft/types.ts'
-import { writeShardFile } from '../shards/shard-file.ts'
+import { writeShardFile } from '../shards/topology/shard-file.ts'
+import { loadKeystore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
 
 const GROUP = 0

@@ -16,9 +16,9 @@ import {
   type Report,
   type ToBalancer,
   type ToServer,
-} from '../../protocol/balancer.ts'
-import { isSuccessor } from '../../protocol/cluster-id.ts'
-import { SINCE } from '../../protocol/versions.ts'
+} from '../../protocol/cluster/balancer.ts'
+import { isSuccessor } from '../../protocol/cluster/cluster-id.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 
 const REGISTER_MS = 1_000
 /** A server that has just started registers more often until it has a cluster: its clients wait. */

@@ -10,8 +10,8 @@
  * as the stream's hello has given them. What does not verify becomes null.
  */
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
-import { encodeFrame, type Frame } from '../../protocol/frames.ts'
-import { isRange } from '../../protocol/hash-ranges.ts'
+import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
+import { isRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
   type Check,
   hasShape,
@@ -26,17 +26,17 @@ import {
   parseObject,
   type Shape,
   shaped,
-} from '../../protocol/shape.ts'
-import { clusterOfGroup, SHARDS_MAX } from '../../protocol/shards.ts'
-import { SINCE } from '../../protocol/versions.ts'
+} from '../../protocol/cluster/shape.ts'
+import { clusterOfGroup, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ROOMS } from '../limits/capacity-rules.ts'
 import { coalesce, type LogEntry, type RecordReader } from '../log/record.ts'
 import type { Append } from '../raft/types.ts'
+import { VERDICTS } from './duplicates.ts'
 import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
 import { ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
 import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
 import { isShardStateOrNull } from './shard-state-shape.ts'
-import { VERDICTS } from './twins.ts'
 
 const FORWARDS_MAX = 100_000
 /** More than a configuration has. */

@@ -23,8 +23,8 @@
  * any server. A line does not say who speaks to whom. What does not verify becomes null.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import { parseObject } from '../../protocol/shape.ts'
-import { PROTOCOL, SINCE } from '../../protocol/versions.ts'
+import { parseObject } from '../../protocol/cluster/shape.ts'
+import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { ServerId } from '../raft/types.ts'
 import type {
   Forward,

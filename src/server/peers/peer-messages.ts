@@ -1,14 +1,15 @@
 /** The messages between servers, besides those of Raft. `peer-codec.ts` turns them into bytes. */
-import type { ServerAddress } from '../../protocol/balancer.ts'
+
 import type { CasUnique } from '../../protocol/cas-unique.ts'
-import type { HashRange } from '../../protocol/hash-ranges.ts'
-import type { ItemReply } from '../../protocol/replies.ts'
-import type { ShardState } from '../../protocol/shards.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
+import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
+import type { ShardState } from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { Condition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { EntryId, Member, Message, ServerId } from '../raft/types.ts'
-import type { Verdict } from './twins.ts'
+import type { Verdict } from './duplicates.ts'
 
 /**
  * Messages that came with a later version than the first, and with which. A peer of an earlier
@@ -102,7 +103,7 @@ export interface SenderSession {
   readonly isAgain: boolean
   /** Whether outcomes are to bring what gets have read. A member of the group that has its data knows that. */
   readonly needsValues: boolean
-  /** The epoch of the receiver's ranges that the sender knew when these came (protocol/shards.ts). */
+  /** The epoch of the receiver's ranges that the sender knew when these came (protocol/cluster/shard-map.ts). */
   readonly epoch: number
 }
 

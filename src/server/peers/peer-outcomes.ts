@@ -1,7 +1,14 @@
 /** Turns outcomes of writes into JSON for other servers, and back; null if it does not verify. */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import type { ItemReply } from '../../protocol/replies.ts'
-import { hasShape, isCount, oneOf, optional, type Shape, shaped } from '../../protocol/shape.ts'
+import {
+  hasShape,
+  isCount,
+  oneOf,
+  optional,
+  type Shape,
+  shaped,
+} from '../../protocol/cluster/shape.ts'
+import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LACKS, type WriteOutcome } from './peer-messages.ts'
 
 /** An item as JSON, with its CAS unique as text: a number there may be too small for it. */

@@ -18,7 +18,7 @@
  * anything from the new one. A stream is also replaced when another cluster key becomes the first.
  */
 
-import type { Gate } from '../../guards/gate.ts'
+import type { Gate } from '../../auth/peer-transport.ts'
 import {
   type Address,
   addressText,
@@ -34,17 +34,18 @@ import {
   encodeDatagram,
   type ToBalancer,
   type ToServer,
-} from '../../protocol/balancer.ts'
+} from '../../protocol/cluster/balancer.ts'
 import {
   HEADER_BYTES_MAX as FRAME_HEADER_BYTES_MAX,
   PAYLOAD_BYTES_MAX as FRAME_PAYLOAD_BYTES_MAX,
   FrameDecoder,
-} from '../../protocol/frames.ts'
-import { parseObject } from '../../protocol/shape.ts'
-import type { DropReason } from '../../protocol/status.ts'
-import { SINCE } from '../../protocol/versions.ts'
+} from '../../protocol/cluster/frames.ts'
+import { parseObject } from '../../protocol/cluster/shape.ts'
+import type { DropReason } from '../../protocol/cluster/status.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { RecordReader } from '../log/record.ts'
 import type { ServerId } from '../raft/types.ts'
+import type { Twins } from './duplicates.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { Route } from './peer-lines.ts'
 import {
@@ -55,8 +56,7 @@ import {
   type PeerMessage,
   protocolOf,
 } from './peer-messages.ts'
-import type { Refusal } from './sense.ts'
-import type { Twins } from './twins.ts'
+import type { Refusal } from './validate.ts'
 
 /** If more than this waits for a peer, it is not reading: messages to it are dropped. */
 const STREAM_BYTES_MAX = 64 * 1024 * 1024

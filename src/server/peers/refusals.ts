@@ -1,6 +1,7 @@
 /** The texts that tell clients and operators why something was not done. Pure. */
-import { OLDER_SERVERS } from '../../protocol/replies.ts'
-import { OPEN, shardToOpenIn } from '../../protocol/session-lines.ts'
+
+import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
+import { OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
 import type { Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Lack, WriteOutcome } from './peer-messages.ts'

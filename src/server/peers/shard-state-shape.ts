@@ -1,6 +1,6 @@
 /** Verifies what servers say about the keys that their shards have. */
-import { SHARD } from '../../protocol/balancer.ts'
-import { isRange, RANGES_MAX } from '../../protocol/hash-ranges.ts'
+import { SHARD } from '../../protocol/cluster/balancer.ts'
+import { isRange, RANGES_MAX } from '../../protocol/cluster/hash-ranges.ts'
 import {
   type Check,
   hasShape,
@@ -12,8 +12,8 @@ import {
   optional,
   type Shape,
   shaped,
-} from '../../protocol/shape.ts'
-import { ENDED_MAX, SHARDS_MAX } from '../../protocol/shards.ts'
+} from '../../protocol/cluster/shape.ts'
+import { ENDED_MAX, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
 
 const isRanges = listOf(isRange, RANGES_MAX)
 const orNull =

@@ -1,5 +1,5 @@
 /** Pure functions on a configuration: who votes, what makes a quorum, what may change. */
-import { FIRST_PROTOCOL, SINCE } from '../../protocol/versions.ts'
+import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Config, Member, ServerId } from './types.ts'
 
 export const EMPTY_CONFIG: Config = { members: [], floor: 2 }

@@ -3,7 +3,7 @@
  * the work that the core's driver (`Node` in node.ts) has to do.
  */
 
-import type { ShardState } from '../../protocol/shards.ts'
+import type { ShardState } from '../../protocol/cluster/shard-map.ts'
 
 export type ServerId = string
 

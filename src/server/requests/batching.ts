@@ -4,7 +4,7 @@
  */
 import type { Timers } from '../../io/io.ts'
 import type { ServerId } from '../raft/types.ts'
-import { ClientPace, Gathering, type Wait } from './gathering.ts'
+import { ClientPace, Gathering, type Wait } from './batch-delay.ts'
 
 export interface BatchingOptions {
   readonly timers: Timers

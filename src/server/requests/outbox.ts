@@ -9,8 +9,8 @@
  * effect once. So a write has an unknown outcome only if its time is over, or the session is.
  */
 
-import { MOVED_REPLY } from '../../protocol/moving-lines.ts'
-import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/session-lines.ts'
+import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
+import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
 import type { Sessions } from '../keystore/sessions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Forward, WriteOutcome } from '../peers/peer-messages.ts'

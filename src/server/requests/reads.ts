@@ -10,7 +10,7 @@
  * gather for the next. If its answer seems lost, the index is asked for again. See ReadIndex in
  * Raft's dissertation, 6.4.
  */
-import { ClientPace } from './gathering.ts'
+import { ClientPace } from './batch-delay.ts'
 
 /** A read index is asked for again if there is no answer for this long. */
 const RETRY_MS = 250

@@ -10,10 +10,10 @@
  * and it never overtakes another write of its connection.
  */
 import type { Clock } from '../../io/io.ts'
-import { goalOf } from '../../protocol/command-shard.ts'
-import { isCanonical } from '../../protocol/commands.ts'
-import { type Run, VOIDED, withoutNumber } from '../../protocol/session-lines.ts'
-import { SINCE } from '../../protocol/versions.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { goalOf } from '../../protocol/commands/command-shard.ts'
+import { isCanonical } from '../../protocol/commands/commands.ts'
+import { type Run, VOIDED, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { SESSIONS_MAX } from '../keystore/sessions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
@@ -31,10 +31,10 @@ import { configProtocol, voterCount } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
-import { ClientPace } from './gathering.ts'
+import { ClientPace } from './batch-delay.ts'
 import { GetValues } from './get-values.ts'
+import type { Tally } from './metrics.ts'
 import { type Leadership, Outbox, RUN_COMMANDS_MAX } from './outbox.ts'
-import type { Tally } from './tally.ts'
 
 /** Refused writes are sent again after this time. */
 const RETRY_MS = 20
@@ -108,7 +108,7 @@ export function waiterOf(client: ClientState, done: Waiter['done'], count = 1): 
 interface Write {
   /** Writes are numbered from the start of this server. */
   readonly number: number
-  /** That of the group's ranges when it came (protocol/shards.ts). */
+  /** That of the group's ranges when it came (protocol/cluster/shard-map.ts). */
   readonly epoch: number
   /** The id under which it is forwarded, a new one each time. */
   id: number

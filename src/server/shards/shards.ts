@@ -6,46 +6,51 @@
  * makes its reply, as if it stood in this server's own memory.
  */
 import type { Address, Io, Timer } from '../../io/io.ts'
-import type { ServerAddress } from '../../protocol/balancer.ts'
-import { originOf } from '../../protocol/cluster-id.ts'
-import { goalOf, hashOfCommand } from '../../protocol/command-shard.ts'
-import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
-import { MOVED_NUMBER } from '../../protocol/moving-lines.ts'
-import { PlainCommand } from '../../protocol/plain-commands.ts'
-import { isOnceAt, isOpen, SESSION_OVER, withoutNumber } from '../../protocol/session-lines.ts'
+import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
+import { originOf } from '../../protocol/cluster/cluster-id.ts'
 import {
   foundedState,
   hasHash,
   rangesOf,
   type ShardPlace,
   type ShardState,
-} from '../../protocol/shards.ts'
-import { SINCE } from '../../protocol/versions.ts'
+} from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { goalOf, hashOfCommand } from '../../protocol/commands/command-shard.ts'
+import { MOVED_NUMBER } from '../../protocol/commands/migration-lines.ts'
+import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
+import {
+  isOnceAt,
+  isOpen,
+  SESSION_OVER,
+  withoutNumber,
+} from '../../protocol/commands/session-lines.ts'
+import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
 import { FoundItem, type StoredItem } from '../keystore/arena.ts'
-import type { Companion, Node } from '../node.ts'
 import type { PeerMessage, SentItem, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
 import { WHY_OLDER, whyNotOpen } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { ClientPace } from '../requests/gathering.ts'
+import type { Companion, Node } from '../replica/replica.ts'
+import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Reader } from '../requests/reads.ts'
 import { readerOf } from '../requests/reads.ts'
 import { type ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
-import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
-import type { Divided } from './division.ts'
-import { Ending } from './ending.ts'
-import { FlushAll } from './flush-all.ts'
-import { Gossip } from './gossip.ts'
-import { HeldWrites } from './held-writes.ts'
-import { InOrder } from './in-order.ts'
-import { Lists } from './lists.ts'
-import { Mover } from './mover.ts'
-import { hasEnded, newestPlan } from './moving.ts'
-import { ReadsForOthers } from './reads-for-others.ts'
-import { Releases, type ReleasesOptions } from './releases.ts'
-import { RemoteShard } from './remote-shard.ts'
-import { Routes } from './routes.ts'
-import { ShardTable } from './shard-table.ts'
+import { Mover } from './migration/migrator.ts'
+import { hasEnded, newestPlan } from './migration/planner.ts'
+import { Releases, type ReleasesOptions } from './migration/rebalance.ts'
+import type { Divided } from './migration/reshard.ts'
+import { Ending } from './migration/retire.ts'
+import { AnyRead, type AnyReadsOptions } from './routing/any-reads.ts'
+import { FlushAll } from './routing/flush-all.ts'
+import { HeldWrites } from './routing/held-writes.ts'
+import { InOrder } from './routing/in-order.ts'
+import { Lists } from './routing/lists.ts'
+import { ReadsForOthers } from './routing/reads-for-others.ts'
+import { RemoteShard } from './routing/remote-shard.ts'
+import { Routes } from './routing/routes.ts'
+import { Gossip } from './topology/gossip.ts'
+import { ShardTable } from './topology/shard-table.ts'
 
 export interface ShardsOptions {
   readonly io: Io

@@ -7,8 +7,8 @@ import {
   type Place,
   readLines,
   readObjects,
-} from '../../../bin/client/line-reader.ts'
-import { asUtf8 } from '../../../bin/client/utf16-file.ts'
+} from '../../../bin/client/transfer/line-reader.ts'
+import { asUtf8 } from '../../../bin/client/transfer/utf16-file.ts'
 import type { DiskFile } from '../../../src/io/io.ts'
 
 /** A file that hands out no more than `pieceBytes` at a time. */

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import type { Context } from '../../../bin/client/commands.ts'
 import { UsageError } from '../../../bin/client/outcome.ts'
 import { commandOf, type PutGetFlags, serverNameOf } from '../../../bin/client/put-get.ts'
-import type { ClusterStatus } from '../../../src/protocol/status.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { io } from '../../e2e/cluster.ts'
 import { FakeClient } from './fake-client.ts'
 

@@ -7,7 +7,7 @@ import { EXIT } from '../../../bin/client/outcome.ts'
 import { runScript } from '../../../bin/client/script.ts'
 import { Session } from '../../../bin/client/session.ts'
 import { StoreError } from '../../../src/client/errors.ts'
-import type { ClusterStatus } from '../../../src/protocol/status.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { io } from '../../e2e/cluster.ts'
 import { FakeClient } from './fake-client.ts'
 

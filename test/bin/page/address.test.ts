@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import { expect, test } from 'vitest'
-import { pagePortOf } from '../../../bin/page/address.ts'
+import { pagePortOf } from '../../../bin/store/up/page-address.ts'
 import { freePorts } from '../../e2e/cluster.ts'
 
 test('store up names no page whose port another program has', async ({ onTestFinished }) => {

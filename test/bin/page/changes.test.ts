@@ -1,8 +1,8 @@
 /** What the reply to a change says when its cluster stops taking connections. */
 import net, { type AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { changeRoutes } from '../../../bin/page/changes.ts'
 import { withLogin } from '../../../src/client/login.ts'
+import { changeRoutes } from '../../../src/http/dashboard/changes.ts'
 import { io } from '../../e2e/cluster.ts'
 import { usersOf } from '../../guards/users.ts'
 import { Served } from '../../http/served.ts'

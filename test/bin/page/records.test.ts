@@ -1,18 +1,18 @@
 /** What servers remember for the web page, within which bounds, and how it is put together. */
 import { expect, test } from 'vitest'
-import { policyFor } from '../../../bin/page/files.ts'
-import { Origins } from '../../../bin/page/origins.ts'
-import { reignsOf } from '../../../bin/page/reigns.ts'
-import { Seconds } from '../../../bin/page/seconds.ts'
-import { snapshotOf, type Told } from '../../../bin/page/snapshot.ts'
+import { policyFor } from '../../../bin/lib/page-files.ts'
+import { reignsOf } from '../../../src/http/dashboard/leader-history.ts'
+import { Origins } from '../../../src/http/dashboard/origins.ts'
+import { Seconds } from '../../../src/http/dashboard/seconds.ts'
+import { snapshotOf, type Told } from '../../../src/http/dashboard/snapshot.ts'
 import {
   REIGNS_MAX,
   type Recent,
   readRecent,
   recentReply,
   SECONDS_MAX,
-} from '../../../src/protocol/recent.ts'
-import { Reigns } from '../../../src/server/members/reigns.ts'
+} from '../../../src/protocol/cluster/recent.ts'
+import { Reigns } from '../../../src/server/members/leader-history.ts'
 import { observation } from '../sightings.ts'
 
 const NOW_MS = 10_000

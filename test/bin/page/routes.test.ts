@@ -1,6 +1,6 @@
 /** When a server gives no overview. */
 import { expect, onTestFinished, test } from 'vitest'
-import { pageRoutes } from '../../../bin/page/routes.ts'
+import { pageRoutes } from '../../../src/http/dashboard/routes.ts'
 import { io } from '../../e2e/cluster.ts'
 import { Served } from '../../http/served.ts'
 import { observation, status } from '../sightings.ts'

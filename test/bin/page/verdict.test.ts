@@ -1,10 +1,10 @@
 /** The sentence of the web page, and what it says of changes before they are made. */
 import { expect, test } from 'vitest'
-import type { Observation } from '../../../bin/overview.ts'
-import { previewOf } from '../../../bin/page/previews.ts'
-import { verdictOf } from '../../../bin/page/verdict.ts'
-import { ALL_HASHES } from '../../../src/protocol/hash-ranges.ts'
-import type { ClusterStatus } from '../../../src/protocol/status.ts'
+import type { Observation } from '../../../src/admin/overview.ts'
+import { verdictOf } from '../../../src/admin/verdict.ts'
+import { previewOf } from '../../../src/http/dashboard/previews.ts'
+import { ALL_HASHES } from '../../../src/protocol/cluster/hash-ranges.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { member, observation, sample, status, toldBy } from '../sightings.ts'
 
 const id = (at: number) => `0000000${at}`

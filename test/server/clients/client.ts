@@ -3,21 +3,21 @@
  * that keeps what is written to it, a clock that stands, and a store of one replica whose
  * reads and writes wait until a test answers them, or lets everything happen.
  */
-import type { Users } from '../../../src/guards/users.ts'
+import type { Users } from '../../../src/auth/users.ts'
 import type { Address, Stream, StreamHandler, Timers } from '../../../src/io/io.ts'
-import { ITEM_SIZE_MAX, type Options } from '../../../src/protocol/commands.ts'
-import { DUMPS } from '../../../src/protocol/requests.ts'
-import type { Backup } from '../../../src/server/clients/backup.ts'
-import type { ClientStore, PartsOfReply } from '../../../src/server/clients/client-store.ts'
-import { Connection } from '../../../src/server/clients/connection.ts'
-import { dumpReply, listsWithin } from '../../../src/server/clients/dump-reply.ts'
-import { Shared } from '../../../src/server/clients/shared.ts'
-import { Stats } from '../../../src/server/clients/stats.ts'
+import { ITEM_SIZE_MAX, type Options } from '../../../src/protocol/commands/commands.ts'
+import { DUMPS } from '../../../src/protocol/memcached/requests.ts'
 import type { Item } from '../../../src/server/keystore/item-store.ts'
 import { type ItemsPart, StateMachine } from '../../../src/server/keystore/state-machine.ts'
+import { Connection } from '../../../src/server/memcached/connection.ts'
+import { Shared } from '../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
 import type { Reader } from '../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../src/server/requests/writes.ts'
+import type { Backup } from '../../../src/server/service/backup.ts'
+import type { ClientStore, PartsOfReply } from '../../../src/server/service/client-store.ts'
+import { dumpReply, listsWithin } from '../../../src/server/service/dump-reply.ts'
+import { Stats } from '../../../src/server/service/stats.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'
 
 export const START_MS = 1_795_167_038_000

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Io, Stream, StreamHandler } from '../../../src/io/io.ts'
-import { Clients } from '../../../src/server/clients/clients.ts'
+import { Clients } from '../../../src/server/memcached/listener.ts'
 import { usersOf } from '../../guards/users.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
 import { ReplicaStore } from './client.ts'

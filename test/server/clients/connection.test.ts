@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
-import { Users } from '../../../src/guards/users.ts'
+import { Users } from '../../../src/auth/users.ts'
 import type { DiskFile } from '../../../src/io/io.ts'
-import { Shared } from '../../../src/server/clients/shared.ts'
+import { Shared } from '../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
 import { accountsOf } from '../../guards/users.ts'
 import { Client, ReplicaStore } from './client.ts'

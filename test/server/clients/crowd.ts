@@ -1,5 +1,5 @@
 /** Clients of one server that together may take little memory, and a clock that moves when a test says so. */
-import { Shared } from '../../../src/server/clients/shared.ts'
+import { Shared } from '../../../src/server/memcached/shared.ts'
 import { Client, ReplicaStore } from './client.ts'
 
 export const KIB = 1024

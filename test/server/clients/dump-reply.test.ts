@@ -1,6 +1,6 @@
 /** Lists of all keys, as clients ask for them and take them. */
 import { expect, test } from 'vitest'
-import { dumpReply, type ItemLists } from '../../../src/server/clients/dump-reply.ts'
+import { dumpReply, type ItemLists } from '../../../src/server/service/dump-reply.ts'
 import { Client, START_MS } from './client.ts'
 
 const START_S = START_MS / 1000

@@ -7,8 +7,8 @@
  * grobie/gomemcache.
  */
 import { expect, test } from 'vitest'
-import { Stats } from '../../../src/server/clients/stats.ts'
-import { type ServerFacts, statsReply } from '../../../src/server/clients/stats-reply.ts'
+import { Stats } from '../../../src/server/service/stats.ts'
+import { type ServerFacts, statsReply } from '../../../src/server/service/stats-reply.ts'
 
 const FACTS: ServerFacts = {
   ...{ pid: 42, uptimeS: 100, wallMs: 1_700_000_000_999, userCpuMs: 1_500, systemCpuMs: 0.25 },

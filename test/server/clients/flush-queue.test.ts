@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FlushQueue } from '../../../src/server/clients/flush-queue.ts'
+import { FlushQueue } from '../../../src/server/memcached/flush-queue.ts'
 
 test('while others are being answered, many connections write what they have, few wait', () => {
   const flushes = new FlushQueue({ soon: () => {}, after: () => ({ cancel: () => {} }) })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Garbage } from '../../../src/server/clients/garbage.ts'
+import { Garbage } from '../../../src/server/memcached/garbage.ts'
 
 const MIB = 1024 * 1024
 

@@ -1,7 +1,7 @@
 /** What users may ask over a connection, and what becomes of it when they change. */
 import { expect, test } from 'vitest'
-import { OPCODE } from '../../../src/protocol/binary-replies.ts'
-import { isCanonical } from '../../../src/protocol/commands.ts'
+import { isCanonical } from '../../../src/protocol/commands/commands.ts'
+import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import { Sessions } from '../../../src/server/keystore/sessions.ts'
 import { accountsOf, cheapHash, usersOf } from '../../guards/users.ts'
 import { Client, ReplicaStore } from './client.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RefusedLogins } from '../../../src/server/clients/refused-logins.ts'
+import { RefusedLogins } from '../../../src/server/service/refused-logins.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
 
 test('of many wrong passwords a line is logged now and then, with their number', () => {

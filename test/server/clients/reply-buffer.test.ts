@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Stream } from '../../../src/io/io.ts'
-import { ReplyBuffer } from '../../../src/server/clients/reply-buffer.ts'
 import { ItemStore } from '../../../src/server/keystore/item-store.ts'
+import { ReplyBuffer } from '../../../src/server/memcached/reply-buffer.ts'
 
 const items = fc.record({
   key: fc.string({

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { type Count, Stats } from '../../../src/server/clients/stats.ts'
+import { type Count, Stats } from '../../../src/server/service/stats.ts'
 
 function wrote(...writes: (readonly [command: string, line: string])[]): Stats {
   const stats = new Stats()

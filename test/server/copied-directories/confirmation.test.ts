@@ -1,7 +1,7 @@
 /** Who has to say what before a copy may take part, and with what it goes on. */
 import { expect, test } from 'vitest'
-import { Confirmation, type Position } from '../../../src/server/copied-directories/confirmation.ts'
 import type { InquiryResp } from '../../../src/server/peers/peer-messages.ts'
+import { Confirmation, type Position } from '../../../src/server/relocation/confirmation.ts'
 
 const NOW_MS = 1_000
 

@@ -1,7 +1,7 @@
 /** Whole servers, simulated: a data directory is copied, or a server comes back elsewhere. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import { confirmMoved } from '../../../src/server/copied-directories/moved.ts'
+import { confirmMoved } from '../../../src/server/relocation/moved.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import {
   BalancerProcess,

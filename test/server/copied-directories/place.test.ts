@@ -1,7 +1,8 @@
 /** What a data directory remembers of where it is, and what counts as elsewhere. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import { confirmMoved } from '../../../src/server/copied-directories/moved.ts'
+import { loadIdentity, saveIdentity } from '../../../src/server/log/identity.ts'
+import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import {
   arrive,
   decodePlace,
@@ -10,9 +11,8 @@ import {
   settle,
   UNSETTLED,
   whyMoved,
-} from '../../../src/server/copied-directories/place.ts'
-import { loadIdentity, saveIdentity } from '../../../src/server/log/identity.ts'
-import { VoteFile } from '../../../src/server/log/vote-file.ts'
+} from '../../../src/server/relocation/fingerprint.ts'
+import { confirmMoved } from '../../../src/server/relocation/moved.ts'
 import { MemoryDisk } from '../../io/memory-disk.ts'
 import { Machine } from '../node-harness.ts'
 

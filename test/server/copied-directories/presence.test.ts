@@ -1,8 +1,8 @@
 /** What a server makes of what others say about its id. */
 import { expect, test } from 'vitest'
-import { Presence } from '../../../src/server/copied-directories/presence.ts'
+import { Twins } from '../../../src/server/peers/duplicates.ts'
 import type { InquiryResp, Notice } from '../../../src/server/peers/peer-messages.ts'
-import { Twins } from '../../../src/server/peers/twins.ts'
+import { Presence } from '../../../src/server/relocation/presence.ts'
 import { Machine, SELF } from '../node-harness.ts'
 
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }

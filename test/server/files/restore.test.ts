@@ -4,7 +4,6 @@
 // Method: each byte of each file in turn (LONG=1: each bit), then two starts and a power loss.
 import { describe, expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import { restore } from '../../../src/server/files/restore.ts'
 import { writeKeystore } from '../../../src/server/keystore/keystore-file.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { loadIdentity, saveIdentity } from '../../../src/server/log/identity.ts'
@@ -13,6 +12,7 @@ import { type LogEntry, RecordWriter } from '../../../src/server/log/record.ts'
 import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import { RaftLog } from '../../../src/server/raft/raft-log.ts'
 import type { Config, EntryId, Payload } from '../../../src/server/raft/types.ts'
+import { restore } from '../../../src/server/snapshots/restore.ts'
 import { ManualTimers, settle } from '../../io/manual-timers.ts'
 import { type CrashPolicy, MemoryDisk } from '../../io/memory-disk.ts'
 

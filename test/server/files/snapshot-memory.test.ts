@@ -1,11 +1,11 @@
 /** A snapshot replaces a server's items without a second copy, and nobody reads them halfway. */
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { ItemStore } from '../../../src/server/keystore/item-store.ts'
+import { readerOf } from '../../../src/server/requests/reads.ts'
 import {
   ClientGateway,
   type ClientGatewayOptions,
-} from '../../../src/server/clients/client-gateway.ts'
-import { ItemStore } from '../../../src/server/keystore/item-store.ts'
-import { readerOf } from '../../../src/server/requests/reads.ts'
+} from '../../../src/server/service/client-gateway.ts'
 import type { MemoryDisk } from '../../io/memory-disk.ts'
 import { createDisks, GROUP, IDS, World, write } from '../three-nodes.ts'
 

@@ -1,14 +1,14 @@
 /** A snapshot on its way, over a link that may be cut, from and to disks in memory. */
 import { describe, expect, test } from 'vitest'
 import type { Io, Timer } from '../../../src/io/io.ts'
+import { ItemStore } from '../../../src/server/keystore/item-store.ts'
+import { type KeystoreHeader, writeKeystore } from '../../../src/server/keystore/keystore-file.ts'
+import type { Snap, SnapResp } from '../../../src/server/peers/peer-messages.ts'
 import {
   type ReceivedSnapshot,
   SnapshotReceiver,
   SnapshotSender,
-} from '../../../src/server/files/snapshot-pieces.ts'
-import { ItemStore } from '../../../src/server/keystore/item-store.ts'
-import { type KeystoreHeader, writeKeystore } from '../../../src/server/keystore/keystore-file.ts'
-import type { Snap, SnapResp } from '../../../src/server/peers/peer-messages.ts'
+} from '../../../src/server/snapshots/snapshot-chunks.ts'
 import { settle } from '../../io/manual-timers.ts'
 import { MemoryDisk } from '../../io/memory-disk.ts'
 

@@ -1,10 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import {
-  printable,
-  printableJson,
-  printableMessage,
-} from '../../../src/server/inspect/printable.ts'
+import { printable, printableJson, printableMessage } from '../../../src/protocol/printable.ts'
 
 /** What bash's `printf %b` makes of it. */
 function unescaped(text: string): Buffer {

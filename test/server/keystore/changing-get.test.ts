@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { NO_OPTIONS, type Options, parseOptions } from '../../../src/protocol/commands.ts'
+import { NO_OPTIONS, type Options, parseOptions } from '../../../src/protocol/commands/commands.ts'
 import { getItem } from '../../../src/server/keystore/changing-get.ts'
 import { type Item, STALE, WON } from '../../../src/server/keystore/item-store.ts'
 

@@ -1,6 +1,6 @@
 /** One keystore file of those of several shards: what becomes of times, numbers and sessions. */
 import { expect, test } from 'vitest'
-import { movesOf } from '../../../src/protocol/shards.ts'
+import { movesOf } from '../../../src/protocol/cluster/shard-map.ts'
 import { type Item, STALE } from '../../../src/server/keystore/item-store.ts'
 import { joinKeystores, type KeystorePart } from '../../../src/server/keystore/join-keystores.ts'
 import {

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { checkedLine, crcHex } from '../../../src/protocol/checked-line.ts'
-import { keyWord } from '../../../src/protocol/commands.ts'
+import { keyWord } from '../../../src/protocol/commands/commands.ts'
 import {
   type Item,
   ItemStore,

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { CommandReply } from '../../../src/protocol/replies.ts'
+import type { CommandReply } from '../../../src/protocol/memcached/replies.ts'
 import {
   formatFor,
   readKeystore,

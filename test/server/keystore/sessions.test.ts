@@ -1,6 +1,6 @@
 /** Runs of sessions: each takes effect once and in order, however often it is in the log. */
 import { describe, expect, test } from 'vitest'
-import { type Run, runLine, shardOfSession } from '../../../src/protocol/session-lines.ts'
+import { type Run, runLine, shardOfSession } from '../../../src/protocol/commands/session-lines.ts'
 import { readKeystore, writeKeystore } from '../../../src/server/keystore/keystore-file.ts'
 import {
   NUMBERS_AHEAD_MAX,

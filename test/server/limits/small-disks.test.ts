@@ -3,7 +3,7 @@
  * keystore file needs its room beside the last one and the log, or the log is never cut again.
  */
 import { expect, test } from 'vitest'
-import type { Node } from '../../../src/server/node.ts'
+import type { Node } from '../../../src/server/replica/replica.ts'
 import { type CrashPolicy, type MemoryDisk, seededRandom } from '../../io/memory-disk.ts'
 import { createDisks, IDS, itemsOf, World, write } from '../three-nodes.ts'
 

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { checkedLine, crcHex, seedOf } from '../../../src/protocol/checked-line.ts'
-import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands.ts'
+import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands/commands.ts'
 import { PIECE_BYTES } from '../../../src/server/log/log-memory.ts'
 import {
   BODY_BYTES_MAX,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { Registration, ServerAddress } from '../../../src/protocol/balancer.ts'
+import type { Registration, ServerAddress } from '../../../src/protocol/cluster/balancer.ts'
 import {
   DEFAULT_RULES,
   type Health,

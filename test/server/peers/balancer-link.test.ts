@@ -1,7 +1,7 @@
 /** A server between two load balancers. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import type { Registration, Report, ToBalancer } from '../../../src/protocol/balancer.ts'
+import type { Registration, Report, ToBalancer } from '../../../src/protocol/cluster/balancer.ts'
 import { BalancerLink } from '../../../src/server/peers/balancer-link.ts'
 
 const REPORT: Report = {

@@ -1,9 +1,9 @@
 /** A server that has just joined another shard says itself where it is, and is named by others a moment later. */
 import { expect, test } from 'vitest'
-import { Gate } from '../../../src/guards/gate.ts'
-import { PROTOCOL } from '../../../src/protocol/versions.ts'
+import { Gate } from '../../../src/auth/peer-transport.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+import { Twins } from '../../../src/server/peers/duplicates.ts'
 import { Peers } from '../../../src/server/peers/peers.ts'
-import { Twins } from '../../../src/server/peers/twins.ts'
 import { Host } from '../../simulation/host.ts'
 import { SimNetwork } from '../../simulation/network.ts'
 import { World } from '../../simulation/world.ts'

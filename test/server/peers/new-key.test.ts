@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ClusterKeys } from '../../../src/guards/cluster-keys.ts'
+import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Keyring } from '../../simulation/keyring.ts'
 import { SmallCluster } from '../../simulation/small-cluster.ts'
 

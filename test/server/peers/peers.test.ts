@@ -1,14 +1,14 @@
 /** Two servers' network, simulated: streams between them, and what becomes of them. */
 
 import { expect, test } from 'vitest'
-import { Gate } from '../../../src/guards/gate.ts'
+import { Gate } from '../../../src/auth/peer-transport.ts'
 import type { Stream } from '../../../src/io/io.ts'
-import { PROTOCOL } from '../../../src/protocol/versions.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { RecordReader } from '../../../src/server/log/record.ts'
+import { Twins } from '../../../src/server/peers/duplicates.ts'
 import { PeerCodec } from '../../../src/server/peers/peer-codec.ts'
 import type { PeerMessage } from '../../../src/server/peers/peer-messages.ts'
 import { Peers } from '../../../src/server/peers/peers.ts'
-import { Twins } from '../../../src/server/peers/twins.ts'
 import { Host } from '../../simulation/host.ts'
 import { SimNetwork } from '../../simulation/network.ts'
 import { World } from '../../simulation/world.ts'

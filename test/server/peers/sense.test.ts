@@ -1,8 +1,8 @@
 /** A follower of a simulated cluster is broken, and sends what no sound member would. */
 import { expect, test } from 'vitest'
-import { encodeFrame } from '../../../src/protocol/frames.ts'
+import { encodeFrame } from '../../../src/protocol/cluster/frames.ts'
 import { RecordWriter } from '../../../src/server/log/record.ts'
-import { Sense, TERMS_AHEAD } from '../../../src/server/peers/sense.ts'
+import { Sense, TERMS_AHEAD } from '../../../src/server/peers/validate.ts'
 import type { ServerProcess } from '../../simulation/cluster.ts'
 import { Host } from '../../simulation/host.ts'
 import { SmallCluster } from '../../simulation/small-cluster.ts'

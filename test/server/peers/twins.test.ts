@@ -1,6 +1,6 @@
 /** Two processes under one id, and what only looks like it. */
 import { expect, test } from 'vitest'
-import { Twins } from '../../../src/server/peers/twins.ts'
+import { Twins } from '../../../src/server/peers/duplicates.ts'
 
 const TIMEOUT_MS = 600
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ClientPace, Gathering } from '../../../src/server/requests/gathering.ts'
+import { ClientPace, Gathering } from '../../../src/server/requests/batch-delay.ts'
 
 /** Clients that were answered at 0 ms, and come back, or not. */
 function answered(...clients: ClientPace[]): Gathering {

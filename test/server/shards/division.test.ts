@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import type { HashRange } from '../../../src/protocol/hash-ranges.ts'
-import { movesOf, type Plan } from '../../../src/protocol/shards.ts'
-import { progressOf } from '../../../src/server/shards/division.ts'
-import type { KnownShard } from '../../../src/server/shards/moving.ts'
+import type { HashRange } from '../../../src/protocol/cluster/hash-ranges.ts'
+import { movesOf, type Plan } from '../../../src/protocol/cluster/shard-map.ts'
+import type { KnownShard } from '../../../src/server/shards/migration/planner.ts'
+import { progressOf } from '../../../src/server/shards/migration/reshard.ts'
 
 const HALF = 2 ** 31
 const LAST = 2 ** 32 - 1

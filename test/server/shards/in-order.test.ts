@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { InOrder } from '../../../src/server/shards/in-order.ts'
+import { InOrder } from '../../../src/server/shards/routing/in-order.ts'
 
 test('who has a lower turn comes first, and the others learn that they were overtaken', () => {
   const order = new InOrder()

@@ -1,13 +1,13 @@
 /** Lists of the keys of all shards, among three servers of which a test carries the messages. */
 import { beforeEach, expect, test } from 'vitest'
 import type { Io } from '../../../src/io/io.ts'
-import { rangeOf, shardOfHash, shardOfKey } from '../../../src/protocol/shards.ts'
+import { rangeOf, shardOfHash, shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
-import type { Node } from '../../../src/server/node.ts'
 import type { PeerMessage, ShardView } from '../../../src/server/peers/peer-messages.ts'
 import { EMPTY_CONFIG } from '../../../src/server/raft/config.ts'
+import type { Node } from '../../../src/server/replica/replica.ts'
 import type { Reader } from '../../../src/server/requests/reads.ts'
-import { type ListedPart, Lists } from '../../../src/server/shards/lists.ts'
+import { type ListedPart, Lists } from '../../../src/server/shards/routing/lists.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
 
 const COUNT = 3

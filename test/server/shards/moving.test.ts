@@ -1,8 +1,13 @@
 /** How keys move between shards: several of them, whose leaders take their steps in any order. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { nextEpoch } from '../../../src/protocol/cluster-id.ts'
-import { ALL_HASHES, difference, overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
+import { nextEpoch } from '../../../src/protocol/cluster/cluster-id.ts'
+import {
+  ALL_HASHES,
+  difference,
+  overlap,
+  widthOf,
+} from '../../../src/protocol/cluster/hash-ranges.ts'
 import {
   equalFirsts,
   groupIdOf,
@@ -10,7 +15,7 @@ import {
   rangesOf,
   type ShardState,
   takesHash,
-} from '../../../src/protocol/shards.ts'
+} from '../../../src/protocol/cluster/shard-map.ts'
 import {
   type KnownShard,
   nextStep,
@@ -19,7 +24,7 @@ import {
   wantedRange,
   withGift,
   withoutGift,
-} from '../../../src/server/shards/moving.ts'
+} from '../../../src/server/shards/migration/planner.ts'
 import { World } from '../../simulation/world.ts'
 
 const COUNT = 3

@@ -1,9 +1,19 @@
 /** Shards hear of each other late, or were recovered from old data. */
 import { expect, test } from 'vitest'
-import { overlap, widthOf } from '../../../src/protocol/hash-ranges.ts'
-import { groupIdOf, movesOf, rangesOf, type ShardState } from '../../../src/protocol/shards.ts'
-import { nextStep, type Offer, planned, withGift } from '../../../src/server/shards/moving.ts'
-import { ShardTable } from '../../../src/server/shards/shard-table.ts'
+import { overlap, widthOf } from '../../../src/protocol/cluster/hash-ranges.ts'
+import {
+  groupIdOf,
+  movesOf,
+  rangesOf,
+  type ShardState,
+} from '../../../src/protocol/cluster/shard-map.ts'
+import {
+  nextStep,
+  type Offer,
+  planned,
+  withGift,
+} from '../../../src/server/shards/migration/planner.ts'
+import { ShardTable } from '../../../src/server/shards/topology/shard-table.ts'
 
 const VOTERS = [{ voter: true }, { voter: true }]
 

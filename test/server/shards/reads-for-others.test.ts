@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import type { Node } from '../../../src/server/node.ts'
+import type { Node } from '../../../src/server/replica/replica.ts'
 import type { Reader } from '../../../src/server/requests/reads.ts'
-import type { ReadsAnswer } from '../../../src/server/shards/reads-for-others.ts'
-import { ReadsForOthers } from '../../../src/server/shards/reads-for-others.ts'
+import type { ReadsAnswer } from '../../../src/server/shards/routing/reads-for-others.ts'
+import { ReadsForOthers } from '../../../src/server/shards/routing/reads-for-others.ts'
 
 test('a question that came later is not answered from an older state', () => {
   const waiting: Reader[] = []

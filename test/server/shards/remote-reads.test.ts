@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { SentItem } from '../../../src/server/peers/peer-messages.ts'
-import { RemoteReads } from '../../../src/server/shards/remote-reads.ts'
+import { RemoteReads } from '../../../src/server/shards/routing/remote-reads.ts'
 
 let sent: { to: string; id: number; keys: readonly string[] }[]
 /** What became of each read, in the order in which they ended. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { ShardView } from '../../../src/server/peers/peer-messages.ts'
-import { TERMS_AHEAD } from '../../../src/server/peers/sense.ts'
-import { ShardTable } from '../../../src/server/shards/shard-table.ts'
+import { TERMS_AHEAD } from '../../../src/server/peers/validate.ts'
+import { ShardTable } from '../../../src/server/shards/topology/shard-table.ts'
 
 const member = (id: string, sport = 6001) => {
   return { id, cip: id, cport: 7001, sip: id, sport, voter: true }

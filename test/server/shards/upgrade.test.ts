@@ -1,8 +1,8 @@
 /** What keeps servers and load balancers of version 9 safe from keys that move, of which they know nothing. */
 import { expect, test } from 'vitest'
-import { decodeToServer, encodeDatagram } from '../../../src/protocol/balancer.ts'
-import { shardOfSession } from '../../../src/protocol/session-lines.ts'
-import { PROTOCOL } from '../../../src/protocol/versions.ts'
+import { decodeToServer, encodeDatagram } from '../../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+import { shardOfSession } from '../../../src/protocol/commands/session-lines.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { lineOf, messageIn } from '../../../src/server/peers/peer-lines.ts'
 import type { Config } from '../../../src/server/raft/types.ts'

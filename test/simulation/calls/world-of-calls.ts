@@ -6,7 +6,7 @@
  */
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import type { Io } from '../../../src/io/io.ts'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../cluster.ts'
 import { Host } from '../host.ts'
 import { settlingPromises } from '../program.ts'

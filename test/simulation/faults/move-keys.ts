@@ -1,5 +1,5 @@
 /** Somebody wants the keys divided otherwise: each shard has other ranges from then on, or there are more or fewer. */
-import { equalFirsts } from '../../../src/protocol/shards.ts'
+import { equalFirsts } from '../../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess } from '../cluster.ts'
 import type { World } from '../world.ts'
 import type { Fault } from './setting.ts'

@@ -2,7 +2,7 @@
  * Servers restart and take seconds to load their data. Sometimes all of them do, while the load
  * balancers lose their disks and empty servers start: those must not form a second cluster.
  */
-import { clusterOfGroup } from '../../../src/protocol/shards.ts'
+import { clusterOfGroup } from '../../../src/protocol/cluster/shard-map.ts'
 import { fail } from '../checkers.ts'
 import { ServerProcess } from '../cluster.ts'
 import { SETTINGS } from '../small-cluster.ts'

@@ -5,8 +5,9 @@
  * A seed draws a cluster and a world for it. Where that has no faults and no limits, no client may hear an error.
  * In the end the move has to finish, all requests have to be answered, and nothing may be left over.
  */
+
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
 import * as faults from '../calls/faults.ts'
 import { type Fault, Hunt, heal } from '../calls/world-of-calls.ts'
 import { REQUEST_TIMEOUT_MS, type ServerProcess, SLOWNESS } from '../cluster.ts'

@@ -1,6 +1,6 @@
 /** What the seeds of random.test.ts have found, or came close to: each test is a story of its own. */
 import { expect, test } from 'vitest'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { divide, Keys, leaderOf } from '../shards/dividing.ts'

@@ -1,6 +1,6 @@
 /** Somebody decides by hand which shard a server belongs to. */
 import { expect, test } from 'vitest'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { leaderOf } from './dividing.ts'

@@ -1,6 +1,6 @@
 /** What went wrong once while the number of shards was changed: each test is a story of its own. */
 import { expect, test } from 'vitest'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { DATA, type ServerProcess } from '../cluster.ts'

@@ -1,7 +1,7 @@
 /** A cluster of one shard gets more of them, and fewer again, while a client reads and writes. */
 import { expect, test } from 'vitest'
+import { shardOfHash } from '../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
-import { shardOfHash } from '../../../src/protocol/shards.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 

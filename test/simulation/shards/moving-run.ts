@@ -7,12 +7,12 @@
  * The wall clocks of any two machines, and so the log times of the shards, are hours apart. In some runs
  * they are also years behind; in the others a machine's clock is corrected before a shard is recovered on it.
  */
-import { originOf } from '../../../src/protocol/cluster-id.ts'
-import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands.ts'
-import { isIn } from '../../../src/protocol/hash-ranges.ts'
+import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
+import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
+import { type ShardState, shardOfGroup } from '../../../src/protocol/cluster/shard-map.ts'
+import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands/commands.ts'
 import { clockIndex } from '../../../src/protocol/index-gap.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
-import { type ShardState, shardOfGroup } from '../../../src/protocol/shards.ts'
 import type { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'

@@ -1,6 +1,6 @@
 /** What a client sees at a server of another shard than its keys'. */
 import { expect, test } from 'vitest'
-import { shardOfKey } from '../../../src/protocol/shards.ts'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { ask } from '../ask.ts'
 import { CLIENT_PORT, type ServerProcess, type Settings } from '../cluster.ts'
 import { Host } from '../host.ts'

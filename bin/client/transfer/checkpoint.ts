@@ -1,0 +1,94 @@
+/**
+ * The checkpoint of an import: how far it has come, in a file beside the imported one.
+ *
+ * The file is always replaced as a whole, so it is never half written. It names the cluster and has
+ * a checksum of what was imported, so that an import does not go on in another cluster, or with a
+ * file that was changed.
+ */
+import { basename, dirname } from 'node:path'
+import { crc32 } from 'node:zlib'
+import type { Disk, DiskFile } from '../../../src/io/io.ts'
+import { replaceFile } from '../../../src/io/replace-file.ts'
+import { cantWrite, FileError } from '../outcome.ts'
+
+export interface Checkpoint {
+  readonly cluster: string | null
+  /** How many lines from the beginning are stored for good, and how many bytes they have. */
+  readonly lines: number
+  readonly bytes: number
+  readonly crc: number
+  /** How many of these lines were left out because their item had expired. */
+  readonly expired: number
+  /**
+   * Only if the file is read by objects and not by lines: how many line ends these bytes have. `lines` then counts the
+   * objects.
+   */
+  readonly lineEnds?: number
+}
+
+const PIECE_BYTES = 1024 * 1024
+
+export class CheckpointFile {
+  readonly #disk: Disk
+  readonly #path: string
+
+  constructor(disk: Disk, importedPath: string) {
+    this.#disk = disk
+    this.#path = `${importedPath}.progress`
+  }
+
+  get path(): string {
+    return this.#path
+  }
+
+  /**
+   * Reads the checkpoint, if there is one.
+   * @throws FileError if it is for another cluster, or for another file.
+   */
+  async read(cluster: string | null, file: Pick<DiskFile, 'read'>): Promise<Checkpoint | null> {
+    const text = await this.#disk.readFile(this.#path)
+    if (!text) return null
+    const found = this.#parse(String(text))
+    const remedy = `remove ${this.#path} to begin anew`
+    if (found.cluster !== cluster) {
+      throw new FileError(`${this.#path} is about cluster ${found.cluster}: ${remedy}`)
+    }
+    if ((await crcOf(file, found.bytes)) !== found.crc) {
+      throw new FileError(`the file has changed since ${this.#path} was written: ${remedy}`)
+    }
+    return found
+  }
+
+  async write(checkpoint: Checkpoint): Promise<void> {
+    const text = Buffer.from(`${JSON.stringify(checkpoint)}\n`)
+    const [directory, name] = [dirname(this.#path), basename(this.#path)]
+    await replaceFile(this.#disk, directory, name, [text]).catch(cantWrite(this.#path))
+  }
+
+  async remove(): Promise<void> {
+    if (await this.#disk.readFile(this.#path)) await this.#disk.remove(this.#path)
+  }
+
+  #parse(text: string): Checkpoint {
+    try {
+      const found = JSON.parse(text) as Checkpoint
+      const { lines, bytes, crc, expired, lineEnds = 0 } = found
+      if ([lines, bytes, crc, expired, lineEnds].every(Number.isSafeInteger)) return found
+    } catch {
+      // Not JSON: reported below.
+    }
+    throw new FileError(`${this.#path} is damaged: remove it to begin anew`)
+  }
+}
+
+/** The checksum of the first `length` bytes; null if the file is shorter. */
+async function crcOf(file: Pick<DiskFile, 'read'>, length: number): Promise<number | null> {
+  let crc = 0
+  for (let offset = 0; offset < length; ) {
+    const piece = await file.read(offset, Math.min(PIECE_BYTES, length - offset))
+    if (piece.length === 0) return null
+    crc = crc32(piece, crc)
+    offset += piece.length
+  }
+  return crc
+}

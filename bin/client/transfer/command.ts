@@ -1,0 +1,90 @@
+/** Runs `client import` and `client export`, and shows their progress and results. */
+import type { Io } from '../../../src/io/io.ts'
+import { printableMessage } from '../../../src/protocol/printable.ts'
+import type { Cluster } from '../../lib/cluster-flags.ts'
+import { Progress } from '../../lib/output.ts'
+import type { Context } from '../commands.ts'
+import { EXIT } from '../outcome.ts'
+import type { Checkpoint } from './checkpoint.ts'
+import { exportFile, exportToOutput } from './export.ts'
+import { importFile } from './import.ts'
+
+const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
+
+/** @returns the exit status. */
+export async function runImport(
+  io: Io,
+  { client, status, timeoutMs }: Context,
+  path: string,
+  isJson: boolean,
+): Promise<number> {
+  const { cluster } = await status()
+  const controller = new AbortController()
+  // The first signal ends the import in order, a second one ends the process at once.
+  const interrupt = () => controller.abort()
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, interrupt)
+  const progress = new Progress(io.clock)
+  const imported = await importFile({
+    client,
+    io,
+    path,
+    cluster,
+    timeoutMs,
+    signal: controller.signal,
+    onBegin: (from: Checkpoint, totalBytes) => {
+      const where = `${from.lineEnds === undefined ? 'line' : 'item'} ${from.lines}`
+      if (from.lines > 0) note(`goes on behind ${where}, as ${path}.progress says`)
+      progress.begin(totalBytes - from.bytes)
+    },
+    onBytes: (byteCount) => progress.add(byteCount),
+    onWarning: (message) => {
+      progress.clear()
+      note(message)
+    },
+  }).finally(() => progress.clear())
+  const { lines, expired, isWhole, lineEnds } = imported
+  const counted = count(lines, lineEnds === undefined ? 'line' : 'item')
+  if (isJson) process.stdout.write(`${JSON.stringify({ lines, expired, isWhole })}\n`)
+  if (!isWhole) {
+    note(`interrupted: ${counted} of ${path} stored; the same command goes on`)
+    return EXIT.interrupted
+  }
+  const rest = expired > 0 ? `, ${expired} of them expired and left out` : ''
+  if (!isJson) process.stdout.write(`imported ${counted}${rest}\n`)
+  return EXIT.done
+}
+
+/** The word that means standard output. */
+const STDOUT = '-'
+
+/** @returns the exit status. */
+export async function runExport(
+  cluster: Cluster,
+  { status }: Context,
+  path: string,
+  flags: { readonly json?: boolean; readonly force?: boolean },
+): Promise<number> {
+  const exported =
+    path === STDOUT
+      ? await exportToOutput(cluster)
+      : await exportFile({
+          cluster,
+          path,
+          isForced: flags.force === true,
+          clusterId: (await status()).cluster,
+          onResume: (backupPath, index) =>
+            note(`goes on with ${backupPath}, as of entry ${index}; remove it to begin anew`),
+        })
+  const { items, odd, index } = exported
+  if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)
+  const line = `exported ${count(items, 'item')}, as of entry ${index}`
+  const result = flags.json ? JSON.stringify(exported) : line
+  if (path !== STDOUT) process.stdout.write(`${result}\n`)
+  else if (flags.json) process.stderr.write(`${result}\n`)
+  else note(result)
+  return EXIT.done
+}
+
+function count(number: number, what: string): string {
+  return `${number} ${what}${number === 1 ? '' : 's'}`
+}

@@ -1,0 +1,170 @@
+/**
+ * `client export`: writes all items of a cluster, as of one entry of its log, as lines of JSON.
+ *
+ * First it takes a backup from a server, then it converts that into lines. The backup stays beside
+ * the file until all lines are written. So a command that was interrupted then, and is given again,
+ * goes on with the same items. If it was interrupted before the backup was complete it starts from
+ * the beginning.
+ *
+ * To standard output, the backup is in a folder for temporary files, and is removed in any case.
+ *
+ * Items that had expired by then are left out. Items that a delayed `flush_all` will remove get its
+ * time as their expiry.
+ */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import type { Io } from '../../../src/io/io.ts'
+import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
+import { escapeJson } from '../../../src/protocol/printable.ts'
+import type { Item } from '../../../src/server/keystore/item-store.ts'
+import {
+  KeystoreDamagedError,
+  type KeystoreHeader,
+  readKeystore,
+  readKeystoreHeader,
+  wallTimeOf,
+} from '../../../src/server/keystore/keystore-file.ts'
+import { SIGNAL_EXIT, takeBackup } from '../../lib/backup.ts'
+import type { Cluster } from '../../lib/cluster-flags.ts'
+import { printing } from '../../lib/output.ts'
+import { onStopSignal } from '../../lib/signals.ts'
+import { cantWrite, FileError, UsageError } from '../outcome.ts'
+import { itemLine } from './item-line.ts'
+
+export interface ExportTask {
+  readonly cluster: Cluster
+  /** The cluster's id; null if it is not known. */
+  readonly clusterId: string | null
+  readonly path: string
+  readonly isForced: boolean
+  /** Called when the backup of an earlier command is used, with the entry that it is as of. */
+  readonly onResume: (backupPath: string, index: number) => void
+}
+
+export interface Exported {
+  readonly items: number
+  /** How many of them have keys that are not text, which `client import` can't store. */
+  readonly odd: number
+  /** The last log entry that the items include. */
+  readonly index: number
+}
+
+export async function exportFile(task: ExportTask): Promise<Exported> {
+  const { cluster, clusterId, path, isForced, onResume } = task
+  const { disk } = cluster.io
+  const names = await disk.list(dirname(path)).catch(cantWrite(path))
+  if (names.includes(basename(path)) && !isForced) {
+    throw new UsageError(`${path} is there already: add --force to replace it`)
+  }
+  const backupPath = `${path}.backup`
+  const old = await readKeystoreHeader(disk, backupPath).catch(badBackup(backupPath))
+  if (old && clusterId !== null && old.clusterId !== clusterId) {
+    throw new FileError(`${backupPath} is of cluster ${old.clusterId}: remove it to begin anew`)
+  }
+  if (old) onResume(backupPath, old.index)
+  else await takeBackup(cluster, backupPath)
+  const exported = await writeLines(cluster.io, backupPath, path)
+  await disk.remove(backupPath)
+  return exported
+}
+
+/** Writes the lines to standard output, as fast as they are read there. */
+export async function exportToOutput(cluster: Cluster): Promise<Exported> {
+  const directory = mkdtempSync(join(tmpdir(), 'raftcached-export-'))
+  const remove = () => rmSync(directory, { recursive: true, force: true })
+  // The process also exits when nobody reads its output any more.
+  process.once('exit', remove)
+  const signals = onStopSignal((signal) => process.exit(SIGNAL_EXIT[signal]))
+  try {
+    const backupPath = join(directory, 'backup')
+    await takeBackup(cluster, backupPath)
+    let exported: Exported | null = null
+    await printing(async (out) => {
+      const write = async (lines: readonly string[]) => {
+        for (const line of lines) out.line(process.stdout.isTTY ? escapeJson(line) : line)
+        await out.flush()
+      }
+      exported = await convert(cluster.io, backupPath, write)
+    })
+    if (!exported) throw new FileError('standard output was closed before all items were written')
+    return exported
+  } finally {
+    signals.cancel()
+    process.off('exit', remove)
+    remove()
+  }
+}
+
+async function writeLines(io: Io, backupPath: string, path: string): Promise<Exported> {
+  const { disk } = io
+  const part = `${path}.tmp`
+  const file = await disk.open(part, { create: true }).catch(cantWrite(part))
+  let offset = 0
+  const write = async (lines: readonly string[]) => {
+    const text = Buffer.from(lines.map((line) => `${line}\n`).join(''))
+    await file.write([text], offset).catch(cantWrite(part))
+    offset += text.length
+  }
+  try {
+    const exported = await convert(io, backupPath, write)
+    await file.datasync().catch(cantWrite(part))
+    await disk.rename(part, path).catch(cantWrite(path))
+    await disk.syncDirectory(dirname(path))
+    return exported
+  } catch (error) {
+    await disk.remove(part).catch(() => {})
+    throw error
+  } finally {
+    await file.close()
+  }
+}
+
+/** Converts a backup into lines. Each read waits until the lines from the one before are written. */
+async function convert(
+  io: Io,
+  backupPath: string,
+  write: (lines: readonly string[]) => Promise<void>,
+): Promise<Exported> {
+  let items = 0
+  let odd = 0
+  let lines: string[] = []
+  const flush = async () => {
+    const written = lines
+    lines = []
+    await write(written)
+  }
+  const onItem = (key: string, item: Item, header: KeystoreHeader) => {
+    const atMs = expiryOf(item, header)
+    if (atMs !== 0 && atMs <= header.timeMs) return
+    const expiresAtMs = atMs === 0 ? 0 : wallTimeOf(header, atMs)
+    const line = itemLine({ key, value: item.value, flags: item.flags, expiresAtMs })
+    items++
+    if (line.startsWith('{"keyBase64"')) odd++
+    lines.push(line)
+  }
+  const reading = readKeystore(readOnlyDisk(io.disk, flush), backupPath, onItem)
+  const header = await reading.catch(badBackup(backupPath))
+  if (!header) throw new FileError(`${backupPath} is gone`)
+  await flush()
+  return { items, odd, index: header.index }
+}
+
+/**
+ * Explains errors of the backup file.
+ * @throws FileError if it is damaged or can't be read; else the error that it was given.
+ */
+function badBackup(path: string): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof Error && 'code' in error) {
+      throw new FileError(`${path} can't be read (${error.code})`)
+    }
+    if (!(error instanceof KeystoreDamagedError)) throw error
+    throw new FileError(`${path}: ${error.message}: remove it to begin anew`)
+  }
+}
+
+function expiryOf({ expiresAtMs }: Item, { flushAtMs }: KeystoreHeader): number {
+  if (flushAtMs === 0) return expiresAtMs
+  return expiresAtMs === 0 ? flushAtMs : Math.min(expiresAtMs, flushAtMs)
+}

@@ -1,0 +1,358 @@
+/**
+ * `client import`: stores the items of a file, one for each line, many at a time.
+ *
+ * In: a file of lines as item-line.ts describes them, or such objects on several lines or in one
+ * array; then what is said here of lines is true of its objects.
+ * Out: how many were stored. Two lines with the same key
+ * take effect in their order. While the cluster has no leader a set is repeated for
+ * RETRY_MS, which does no harm by itself: setting an item twice has the same result. But if the
+ * outcome of the first attempt is not known, it may still take effect at any later time. So a later
+ * line with that key is not stored by the same command.
+ *
+ * The import may end at any line, by a signal, an error or a kill. A checkpoint says up to which
+ * line everything is stored. It is written at the beginning, every CHECKPOINT_MS and at the end,
+ * and the same command goes on from there. Lines after it may have been stored too; they are stored
+ * again.
+ */
+import { crc32 } from 'node:zlib'
+import type { Client } from '../../../src/client/api.ts'
+import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
+import type { DiskFile, Io, Timer } from '../../../src/io/io.ts'
+import { explain } from '../../lib/flags.ts'
+import { FileError, InterruptedError } from '../outcome.ts'
+import { textOf } from '../reply.ts'
+import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
+import { parseItemLine, type TransferItem } from './item-line.ts'
+import {
+  type FileLine,
+  type Layout,
+  LineError,
+  layoutOf,
+  readLines,
+  readObjects,
+} from './line-reader.ts'
+import { asUtf8 } from './utf16-file.ts'
+
+type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
+
+const IN_FLIGHT_MAX = 256
+const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
+const CHECKPOINT_MS = 250
+const RETRY_MS = 30_000
+const RETRY_PAUSE_MS = 200
+/** Once interrupted, an import waits this long for the answers to what was sent. */
+const ANSWERS_MS = 1_000
+/**
+ * At most this many lines may have been sent again while the outcome of an earlier attempt was not
+ * known.
+ */
+const DOUBTFUL_MAX = 100_000
+/** Errors that may not happen again a moment later. */
+const PASSING: readonly ErrorCode[] = ['unknown', 'timeout', 'notStored', 'unreachable']
+
+export interface ImportTask {
+  readonly client: Client
+  readonly io: Io
+  readonly path: string
+  /** The cluster's id. */
+  readonly cluster: string | null
+  readonly timeoutMs?: number | undefined
+  /** Ends the import; it still waits a moment for the answers to what was sent. */
+  readonly signal: AbortSignal
+  readonly onBegin: (from: Checkpoint, totalBytes: number) => void
+  readonly onBytes: (byteCount: number) => void
+  readonly onWarning: (message: string) => void
+}
+
+export interface Imported extends Checkpoint {
+  /** Whether the whole file is imported; false if the import was interrupted. */
+  readonly isWhole: boolean
+}
+
+/**
+ * @throws Error that names the line of the file, after the checkpoint was written; InterruptedError
+ * if the import was interrupted before it had begun.
+ */
+export async function importFile(task: ImportTask): Promise<Imported> {
+  const { io, path, signal } = task
+  const cantRead = (error: NodeJS.ErrnoException) => {
+    const why = error.code === 'ENOENT' ? 'is not there' : `can't be read (${error.code})`
+    throw new FileError(`${path} ${why}`)
+  }
+  const opened = await io.disk.open(path, { create: false, readOnly: true }).catch(cantRead)
+  const readable: ReadFile = {
+    async read(offset, length) {
+      // Each piece asks anew, so that a signal does not wait for the end of a long line.
+      if (signal.aborted) throw new InterruptedError(`interrupted: ${path} was not read to its end`)
+      return opened.read(offset, length).catch(cantRead)
+    },
+    size: () => opened.size(),
+    close: () => opened.close(),
+  }
+  try {
+    // This fails before anything is written if the path is a directory.
+    const file = await asUtf8(readable)
+    const layout = await layoutOf(file)
+    const hasObjects = layout !== 'lines'
+    const checkpointFile = new CheckpointFile(io.disk, path)
+    const found = await checkpointFile.read(task.cluster, file)
+    // Earlier versions read such files as lines, and left a checkpoint when they refused them.
+    const isFitting = found !== null && hasObjects === (found.lineEnds !== undefined)
+    const begin = { cluster: task.cluster, lines: 0, bytes: 0, crc: 0, expired: 0 }
+    const from = isFitting ? found : { ...begin, ...(hasObjects ? { lineEnds: 0 } : {}) }
+    await checkpointFile.write(from) // if this fails, nothing is stored yet
+    task.onBegin(from, await file.size())
+    return await new Import(task, checkpointFile, from).run(file, layout)
+  } finally {
+    await opened.close()
+  }
+}
+
+/** A line of the file that was read, until it and all lines before it are done. */
+interface Begun {
+  /** Where it is, for messages. */
+  readonly where: string
+  readonly endOffset: number
+  readonly endLines: number
+  readonly crc: number
+  /** null if the line needs no storing: it is empty, or its item has expired. */
+  readonly item: TransferItem | null
+  readonly isExpired: boolean
+  isDone: boolean
+}
+
+class Import {
+  readonly #task: ImportTask
+  readonly #file: CheckpointFile
+  #durable: Checkpoint
+  /**
+   * Lines in the order of the file. The first one is not done: lines are removed once all before
+   * them are done.
+   */
+  readonly #begun: Begun[] = []
+  readonly #keysInFlight = new Set<string>()
+  /**
+   * Keys that were sent again while the outcome of an earlier attempt was not known, with their
+   * lines.
+   */
+  readonly #doubtful = new Map<string, string>()
+  #bytesInFlight = 0
+  #hasWarnedOfZone = false
+  #failure: Error | null = null
+  /** Aborted when the import waits for no more answers. */
+  readonly #patience = new AbortController()
+  #savedMs: number
+  /** Resolves the promise of `#change`, when an answer, a failure or a signal has come. */
+  #wake: () => void = () => {}
+
+  constructor(task: ImportTask, file: CheckpointFile, from: Checkpoint) {
+    this.#task = task
+    this.#file = file
+    this.#durable = from
+    this.#savedMs = task.io.clock.monotonicMs()
+  }
+
+  async run(file: ReadFile, layout: Layout): Promise<Imported> {
+    const { signal, io } = this.#task
+    const timers: Timer[] = []
+    const interrupt = () => {
+      timers.push(io.timers.after(ANSWERS_MS, () => this.#patience.abort()))
+      this.#wake()
+    }
+    signal.addEventListener('abort', interrupt)
+    try {
+      await this.#sendAll(file, layout)
+    } catch (error) {
+      if (!(error instanceof InterruptedError)) this.#fail(error)
+    }
+    // The checkpoint is written only after all answers have come.
+    while (this.#keysInFlight.size > 0) await this.#change()
+    signal.removeEventListener('abort', interrupt)
+    for (const timer of timers) timer.cancel()
+    const isWhole = !this.#isEnding
+    if (isWhole) await this.#file.remove()
+    else await this.#file.write(this.#durable)
+    if (this.#failure) throw this.#failure
+    return { ...this.#durable, isWhole }
+  }
+
+  async #sendAll(file: ReadFile, layout: Layout): Promise<void> {
+    const { bytes: offset, lines, lineEnds } = this.#durable
+    let { crc } = this.#durable
+    let number = lines
+    const read =
+      layout === 'lines'
+        ? readLines(file, { offset, lines })
+        : readObjects(file, { offset, lines: lineEnds ?? 0 }, layout)
+    for await (const line of this.#named(read)) {
+      number++
+      crc = crc32(line.raw, crc)
+      const where = `line ${line.number}${lineEnds === undefined ? '' : `, item ${number}`}`
+      const begun = this.#read(line, where, crc)
+      while (!this.#hasRoomFor(begun) && !this.#isEnding) await this.#change()
+      if (this.#isEnding) return
+      this.#begun.push(begun)
+      if (begun.item) void this.#send(begun.item, begun)
+      else this.#finish(begun)
+      await this.#maybeSave()
+    }
+  }
+
+  /** @throws FileError in place of a LineError, with the path. */
+  async *#named(lines: AsyncGenerator<FileLine>): AsyncGenerator<FileLine> {
+    try {
+      yield* lines
+    } catch (error) {
+      if (!(error instanceof LineError)) throw error
+      throw new FileError(`${this.#task.path}: line ${error.number}: ${error.message}`)
+    }
+  }
+
+  #read(line: FileLine, where: string, crc: number): Begun {
+    const { io, path } = this.#task
+    let item: TransferItem | null
+    try {
+      const text = textOf(line.bytes)?.trim()
+      if (text === undefined) {
+        throw new Error('it is not UTF-8, nor UTF-16 with its mark; a value may be in base64')
+      }
+      item = text === '' ? null : parseItemLine(text, () => this.#warnOfZone(where))
+    } catch (error) {
+      throw new FileError(`${path}: ${where}: ${explain(error)}`)
+    }
+    const expiresAtMs = item?.expiresAtMs ?? 0
+    const isExpired = expiresAtMs !== 0 && expiresAtMs <= io.clock.wallMs()
+    if (isExpired) item = null
+    const { endOffset, endLines } = line
+    return { where, endOffset, endLines, crc, item, isExpired, isDone: false }
+  }
+
+  #warnOfZone(where: string): void {
+    if (this.#hasWarnedOfZone) return
+    this.#hasWarnedOfZone = true
+    const rule = 'all such times are read as UTC; add an offset such as +01:00 for another zone'
+    this.#task.onWarning(`${this.#task.path}: ${where}: expiresAt has no time zone: ${rule}`)
+  }
+
+  #hasRoomFor({ item }: Begun): boolean {
+    if (this.#begun.length >= IN_FLIGHT_MAX) return false
+    if (!item) return true
+    if (this.#keysInFlight.has(item.key)) return false // the earlier line with this key comes first
+    const isAlone = this.#bytesInFlight === 0
+    return isAlone || this.#bytesInFlight + item.value.length <= IN_FLIGHT_BYTES_MAX
+  }
+
+  /**
+   * Stores an item. It resolves when the item is stored, which marks the line as done, or when this
+   * command gives it up.
+   */
+  async #send(item: TransferItem, begun: Begun): Promise<void> {
+    this.#keysInFlight.add(item.key)
+    this.#bytesInFlight += item.value.length
+    try {
+      this.#assertInOrder(item)
+      await this.#store(item, begun.where)
+      this.#finish(begun)
+    } catch (error) {
+      // What was given up is no failure: the same command sets this line again.
+      if (!this.#patience.signal.aborted) {
+        this.#fail(atLine(this.#task.path, begun.where, error))
+      }
+    }
+    this.#keysInFlight.delete(item.key)
+    this.#bytesInFlight -= item.value.length
+    this.#wake()
+  }
+
+  /** @throws StoreError if an earlier line with this key may still take effect after this one. */
+  #assertInOrder({ key }: TransferItem): void {
+    const where = this.#doubtful.get(key)
+    const isFull = this.#doubtful.size >= DOUBTFUL_MAX
+    if (where === undefined && !isFull) return
+    const what =
+      where === undefined
+        ? `${DOUBTFUL_MAX} lines were sent again`
+        : `${where} has the same key and was sent again`
+    const why = 'without knowing what became of the first time, which may take effect yet'
+    const advice = 'once no server hangs, as store status says, the same command goes on'
+    throw new StoreError('unknown', `not set: ${what} ${why}: ${advice}`)
+  }
+
+  async #store(item: TransferItem, where: string): Promise<void> {
+    const { client, io, timeoutMs } = this.#task
+    const { key, value, flags, expiresAtMs } = item
+    const untilMs = io.clock.monotonicMs() + RETRY_MS
+    for (;;) {
+      try {
+        await client.set(key, value, {
+          flags,
+          signal: this.#patience.signal,
+          ...(expiresAtMs === 0 ? {} : { expiresAt: new Date(expiresAtMs) }),
+          ...(timeoutMs === undefined ? {} : { timeoutMs }),
+        })
+        return
+      } catch (error) {
+        const isPassing = error instanceof StoreError && PASSING.includes(error.code)
+        const isOver = !isPassing || this.#isEnding || io.clock.monotonicMs() > untilMs
+        if (isOver) throw this.#doubtful.has(key) ? asUnknown(error) : error
+        if (!error.definite) this.#doubtful.set(key, where)
+        await new Promise<void>((resolve) => io.timers.after(RETRY_PAUSE_MS, resolve))
+      }
+    }
+  }
+
+  #finish(begun: Begun): void {
+    begun.isDone = true
+    for (let first = this.#begun[0]; first?.isDone; first = this.#begun[0]) {
+      this.#begun.shift()
+      const { lines, bytes, expired, cluster, lineEnds } = this.#durable
+      this.#task.onBytes(first.endOffset - bytes)
+      this.#durable = {
+        cluster,
+        lines: lines + 1,
+        bytes: first.endOffset,
+        crc: first.crc,
+        expired: expired + (first.isExpired ? 1 : 0),
+        ...(lineEnds === undefined ? {} : { lineEnds: first.endLines }),
+      }
+    }
+  }
+
+  get #isEnding(): boolean {
+    return this.#failure !== null || this.#task.signal.aborted
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= error instanceof Error ? error : new Error(String(error))
+    this.#wake()
+  }
+
+  /** Waits until something changes. */
+  #change(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve
+    })
+  }
+
+  async #maybeSave(): Promise<void> {
+    const nowMs = this.#task.io.clock.monotonicMs()
+    if (nowMs - this.#savedMs < CHECKPOINT_MS) return
+    this.#savedMs = nowMs
+    await this.#file.write(this.#durable)
+  }
+}
+
+/**
+ * Turns an error that says "certainly no effect" into `unknown`: an earlier attempt may have had an
+ * effect.
+ */
+function asUnknown(error: unknown): unknown {
+  if (!(error instanceof StoreError && error.definite)) return error
+  return new StoreError('unknown', `${error.message}; before that it may have happened`)
+}
+
+function atLine(path: string, where: string, error: unknown): Error {
+  const message = `${path}: ${where}: ${explain(error)}`
+  if (error instanceof StoreError) return new StoreError(error.code, message, error.definite)
+  return new Error(message)
+}

@@ -1,0 +1,73 @@
+/**
+ * Finds the command line that runs a program of this package, for hints that people can copy.
+ *
+ * It works in any folder. `npx client` would not: outside this project it would fetch a different
+ * package.
+ */
+import { realpathSync } from 'node:fs'
+import { delimiter, dirname, extname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+/** How this process was started. */
+export interface Start {
+  /** The folder that has the programs. */
+  readonly directory: string
+  /** The path of this process's program, as it was called. */
+  readonly argv1: string
+  /** The folders in PATH. */
+  readonly path: readonly string[]
+  readonly node: string
+}
+
+const OWN_PATH = fileURLToPath(import.meta.url)
+
+function thisStart(): Start {
+  return {
+    directory: dirname(dirname(OWN_PATH)),
+    argv1: process.argv[1] ?? '',
+    path: (process.env.PATH ?? '').split(delimiter),
+    node: process.execPath,
+  }
+}
+
+/** The shortest command line that runs the program from a shell. */
+export function commandLineOf(name: 'store' | 'client', start: Start = thisStart()): string {
+  const program = join(start.directory, name + extname(OWN_PATH))
+  const path = start.path.filter(isOfUser)
+  if (isSame(firstIn(path, name), program)) return name
+  const beside = join(dirname(start.argv1), name)
+  if (isSame(beside, program)) return quoted(beside)
+  const node = isSame(firstIn(path, 'node'), start.node) ? 'node' : quoted(start.node)
+  return `${node} ${quoted(program)}`
+}
+
+/**
+ * Whether a folder is in the user's own PATH. npm and npx add others for the programs that they
+ * start.
+ */
+function isOfUser(directory: string): boolean {
+  return directory !== '' && !/[/\\]node_modules[/\\]/.test(`${directory}/`)
+}
+
+/** The file that a shell would run for this name. */
+function firstIn(path: readonly string[], name: string): string | undefined {
+  return path.map((directory) => join(directory, name)).find((file) => realPath(file) !== null)
+}
+
+function isSame(file: string | undefined, other: string): boolean {
+  const found = file === undefined ? null : realPath(file)
+  return found !== null && found === realPath(other)
+}
+
+function realPath(file: string): string | null {
+  try {
+    return realpathSync(file)
+  } catch {
+    return null
+  }
+}
+
+/** Quotes a word for a shell, if that is needed. */
+export function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

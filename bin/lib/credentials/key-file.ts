@@ -1,0 +1,51 @@
+/** The file of a cluster's keys: one a line, and `#` before a comment. `store keygen` makes them. */
+import { keyOf } from '../../../src/auth/cluster-keys.ts'
+import type { Disk, Io } from '../../../src/io/io.ts'
+import { changeSecretFile, linesOf, readSecretFile, saysNothing } from './secret-file.ts'
+
+const KEY_BYTES = 32
+/** Whoever has recorded a datagram can try keys as fast as machines allow. */
+const KEY = /^[!-~]{32,1024}$/
+/** Fewer than one in a million random keys of 32 hexadecimal digits has fewer distinct characters. */
+const DISTINCT_MIN = 6
+/** Punctuation only, or a title such as `====new-keys====`. */
+const SEPARATOR = /^[^a-z\d]+$|^([^a-z\d])\1{3}|([^a-z\d])\2{3}$/i
+/** What a template leaves behind: `<name>`, `${NAME}`, `$(name)`, `{{name}}`, `%NAME%` or `$NAME`. */
+const PLACEHOLDER = /^(<|\$[{(]|\{\{|%)[\w.:/-]+(>|\}+|\)|%)$|^\$[A-Z_]+$/
+const KEYS_MAX = 16
+
+/** @throws Error with a message of one line, which never has a key in it. */
+export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
+  return parseKeyFile(await readSecretFile(disk, path, '--cluster-key'), path)
+}
+
+export function parseKeyFile(bytes: Buffer, path: string): string[] {
+  const keys = linesOf(bytes, path).flatMap((line, at) => {
+    if (saysNothing(line)) return []
+    const why = whyNoKey(line.trim())
+    if (why === null) return line.trim()
+    throw new Error(`${path}: line ${at + 1} is no key: ${why}; store keygen makes one`)
+  })
+  if (keys.length === 0) throw new Error(`${path} has no key: store keygen adds one`)
+  if (keys.length <= KEYS_MAX) return keys
+  throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that nobody sends with`)
+}
+
+function whyNoKey(text: string): string | null {
+  if (SEPARATOR.test(text)) return 'it looks like a separator, which needs a # before it'
+  if (PLACEHOLDER.test(text)) return 'it looks like a placeholder that was not replaced'
+  if (!KEY.test(text)) return 'a key has 32 to 1024 random ASCII characters and no blank'
+  return new Set(text).size < DISTINCT_MIN
+    ? 'it repeats a few characters, so it is not random'
+    : null
+}
+
+/** Adds a new key at the end of a file, which is made if need be. @returns what to tell. */
+export async function addKey({ disk, random }: Io, path: string): Promise<string> {
+  const key = random.hex(KEY_BYTES)
+  const { id } = keyOf(key)
+  const { length } = await changeSecretFile(disk, path, parseKeyFile, (lines) => [...lines, key])
+  return length === 1
+    ? `key ${id} is in ${path}: give that file to all servers and load balancers, as --cluster-key`
+    : `key ${id} is the last line of ${path}: once store status says that all accept it, make it the first`
+}

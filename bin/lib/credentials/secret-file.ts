@@ -1,0 +1,82 @@
+/** Reads and writes files with passwords, keys or certificates. No error has anything of their contents in it. */
+import { chownSync, existsSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import type { Disk } from '../../../src/io/io.ts'
+import { replaceFile } from '../../../src/io/replace-file.ts'
+import { printableMessage } from '../../../src/protocol/printable.ts'
+
+/** @param flag The one that names the file. @throws Error with a message of one line. */
+export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
+  const bytes = await disk.readFile(path).catch((error) => {
+    throw new Error(`${path} can't be read (${error.code}): check ${flag}`)
+  })
+  if (!bytes) throw new Error(`${path} is not there: check ${flag}`)
+  return bytes
+}
+
+/**
+ * Replaces a file in one step, or makes it, for its owner alone. One that is there keeps its owner and mode,
+ * so that servers can still read it.
+ * @param parse Throws if the file would be wrong; then it stays as it is. @returns what it has returned.
+ */
+export async function changeSecretFile<T>(
+  disk: Disk,
+  given: string,
+  parse: (bytes: Buffer, path: string) => T,
+  change: (lines: string[]) => string[] | Promise<string[]>,
+): Promise<T> {
+  try {
+    const before = statSync(given, { throwIfNoEntry: false })
+    if (before && !before.isFile()) throw new Error(`${given} is no file: name one`)
+    const path = before ? realpathSync(given) : given
+    const lines = await change(linesOf((await disk.readFile(path)) ?? Buffer.alloc(0), given))
+    const bytes = Buffer.from(`${lines.join('\n')}\n`)
+    const parsed = parse(bytes, given)
+    const rename = (from: string, to: string) => {
+      if (before) chownSync(from, before.uid, before.gid)
+      return disk.rename(from, to)
+    }
+    await replaceFile({ ...disk, rename }, dirname(path), basename(path), [bytes])
+    return parsed
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw code
+      ? new Error(`${given} can't be written (${code}): check it and its directory`)
+      : error
+  }
+}
+
+/** Decodes UTF-8, or UTF-16 that begins with a byte order mark. Accepts any kind of line ending. */
+export function linesOf(bytes: Buffer, path: string): string[] {
+  const mark = bytes.toString('hex', 0, 2)
+  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
+  let text: string | null = null
+  try {
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
+  } catch {
+    // reported below
+  }
+  // UTF-16 without a mark passes for UTF-8 with zero bytes.
+  if (text === null || text.includes('\0')) {
+    throw new Error(`${path} is not text in UTF-8: save it in that encoding`)
+  }
+  // Concatenated files may have a byte order mark at the start of any line.
+  const lines = text.split(/\r*\n|\r/).map((line) => line.replace(/^\ufeff+/, ''))
+  return lines.at(-1) === '' ? lines.slice(0, -1) : lines
+}
+
+/** Whether a line is empty, or a comment. */
+export function saysNothing(line: string): boolean {
+  return /^\s*(#|$)/.test(line)
+}
+
+/** @returns a warning if every user of this machine can read the file. */
+export function warningAbout(path: string, what = 'passwords'): string | null {
+  const file = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : null
+  const isOpen = file?.isFile() === true && (file.mode & 0o004) !== 0
+  return isOpen ? `others can read the ${what} in ${path}: chmod o-r removes that` : null
+}
+
+export function printWarning(warning: string): void {
+  process.stderr.write(`warning: ${printableMessage(warning)}\n`)
+}

@@ -1,0 +1,60 @@
+/** Reads certificates and their keys, in PEM, and checks that they can be used. */
+import type { Certificates, ClientTls, Disk } from '../../../src/io/io.ts'
+import { certificatesIn, contextFor, fitsKey } from '../../../src/io/tls.ts'
+import { readSecretFile } from './secret-file.ts'
+
+export interface TlsFlags {
+  readonly tlsCert?: string
+  readonly tlsKey?: string
+  readonly tlsCa?: string
+}
+
+export function tlsPaths({ tlsCert, tlsKey, tlsCa }: TlsFlags): string[] {
+  return [tlsCert, tlsKey, tlsCa].filter((path) => path !== undefined)
+}
+
+/** @throws Error with a message of one line that names the file. */
+export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Certificates> {
+  const { tlsCert, tlsKey } = flags
+  if (tlsCert === undefined || tlsKey === undefined) {
+    throw new Error('TLS needs a certificate and its key: give both --tls-cert and --tls-key')
+  }
+  const cert = await readPem(disk, tlsCert, '--tls-cert')
+  const key = await readSecretFile(disk, tlsKey, '--tls-key')
+  const fits = fitsKey(cert, key)
+  if (fits === null) throw new Error(`${tlsKey} has no private key in PEM without a passphrase`)
+  if (!fits) throw new Error(`${tlsKey} is not the key of the first certificate in ${tlsCert}`)
+  const certificates = { cert, key, ...(await readAuthority(disk, flags)) }
+  try {
+    contextFor(certificates)
+  } catch (error) {
+    throw new Error(`${tlsCert} can't be used: ${(error as Error).message}`)
+  }
+  return certificates
+}
+
+/** For a command. @returns null if it is to speak no TLS. */
+export async function readClientTls(
+  disk: Disk,
+  flags: TlsFlags & { readonly tls?: boolean },
+): Promise<ClientTls | null> {
+  if (flags.tlsCert !== undefined || flags.tlsKey !== undefined)
+    return readCertificates(disk, flags)
+  return flags.tls || flags.tlsCa !== undefined ? readAuthority(disk, flags) : null
+}
+
+async function readAuthority(disk: Disk, { tlsCa }: TlsFlags): Promise<{ ca?: Buffer }> {
+  return tlsCa === undefined ? {} : { ca: await readPem(disk, tlsCa, '--tls-ca') }
+}
+
+async function readPem(disk: Disk, path: string, flag: string): Promise<Buffer> {
+  const pem = await readSecretFile(disk, path, flag)
+  const begunCount = String(pem).split('-----BEGIN CERTIFICATE').length - 1
+  try {
+    if (begunCount > 0 && certificatesIn(pem).length === begunCount) return pem
+  } catch {
+    // as for one that is cut short
+  }
+  const what = begunCount === 0 ? 'no certificate in PEM' : 'a damaged certificate'
+  throw new Error(`${path} has ${what}: check ${flag}`)
+}

@@ -1,0 +1,251 @@
+/** Parsers of flags, and one-line error messages, which all commands share. */
+import { type Command, InvalidArgumentError } from 'commander'
+import { splitAddress } from '../../src/client/where.ts'
+import type { Address } from '../../src/io/io.ts'
+import { ZONE_LENGTH_MAX } from '../../src/protocol/cluster/balancer.ts'
+import { SHARDS_MAX } from '../../src/protocol/cluster/shard-map.ts'
+import { ITEM_SIZE_BOUNDS } from '../../src/protocol/commands/commands.ts'
+import { printableMessage } from '../../src/protocol/printable.ts'
+import { CLIENT_MEMORY_BYTES_MIN } from '../../src/server/limits/client-memory.ts'
+
+export function parsePort(text: string): number {
+  const port = Number(text)
+  if (!Number.isInteger(port) || port < 1 || port > 65_535) {
+    throw new InvalidArgumentError('a port is a number from 1 to 65535.')
+  }
+  return port
+}
+
+/** Parses the port for HTTP; 0 means none. */
+export function parseHttpPort(text: string): number {
+  return text.trim() === '0' ? 0 : parsePort(text)
+}
+
+export function parseNames(text: string): string[] {
+  return text.toLowerCase().split(',').filter(Boolean)
+}
+
+/** Parses a name or an IP address. Brackets around an IPv6 address are optional. */
+export function parseHost(text: string): string {
+  return text.replace(/^\[(.+)\]$/, '$1')
+}
+
+/** Parses `host:port`, where an IPv6 address is in brackets. */
+export function parseAddress(text: string): Address {
+  const address = splitAddress(text)
+  if (!address)
+    throw new InvalidArgumentError('an address is like 10.0.0.8:5001 or [fd00::8]:5001.')
+  return { host: address.host, port: parsePort(address.port) }
+}
+
+/**
+ * Whether this means all addresses of a machine: a server can listen there, but nobody can connect
+ * to it.
+ */
+export function isEveryAddress(host: string): boolean {
+  return host === '0.0.0.0' || host === '::'
+}
+
+export function parseAddresses(text: string): Address[] {
+  return text.split(',').map(parseAddress)
+}
+
+/** Parses a list of addresses in which blanks do not count. */
+export function parseView(text: string): Address[] {
+  return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
+}
+
+/** The load balancers that `--lb` names, or else the one from `--lbip` and `--lbport`. */
+export function balancersOf(flags: BalancersFlags): Address[] {
+  return flags.lb ?? [{ host: flags.lbip, port: flags.lbport }]
+}
+
+export interface BalancersFlags {
+  readonly lb?: Address[]
+  readonly lbip: string
+  readonly lbport: number
+}
+
+/** Adds the flags that say where load balancers are. */
+export function addBalancersFlags(command: Command, port: number, whose: string): Command {
+  return command
+    .option(
+      '--lb <list>',
+      `load balancers, host:port,host:port, their ports for ${whose}`,
+      parseAddresses,
+    )
+    .option('--lbip <host>', 'the load balancer, where there is one', parseHost, '127.0.0.1')
+    .option('--lbport <port>', `its port for ${whose}`, parsePort, port)
+}
+
+export function parseCount(text: string): number {
+  const count = Number(text)
+  if (!Number.isInteger(count) || count < 1) {
+    throw new InvalidArgumentError('a whole number from 1 on.')
+  }
+  return count
+}
+
+/**
+ * Parses how many servers a new cluster starts with. A single one would wait for another, and take
+ * no writes.
+ */
+export function parseServers(text: string): number {
+  const count = parseCount(text)
+  if (count < 2) throw new InvalidArgumentError('a new cluster needs two.')
+  return count
+}
+
+export function parseShards(text: string): number {
+  const count = parseCount(text)
+  if (count < 1 || count > SHARDS_MAX) {
+    throw new InvalidArgumentError(`a cluster has 1 to ${SHARDS_MAX} shards.`)
+  }
+  return count
+}
+
+/** Parses a size in bytes, KiB, MiB, GiB or TiB, such as `300`, `512m` or `2g`. */
+function parseBytes(text: string): number {
+  const match = /^(\d+(?:\.\d+)?)([kmgt]?)(?:i?b)?$/i.exec(text.trim())
+  const unit = 1024 ** ' kmgt'.indexOf(match?.[2]?.toLowerCase() || ' ')
+  const bytes = Math.floor(Number(match?.[1]) * unit)
+  if (!match || !Number.isSafeInteger(bytes)) {
+    throw new InvalidArgumentError('a size is like 512m or 2g.')
+  }
+  return bytes
+}
+
+/** Without a unit, a smaller amount of memory or disk space is not meant as bytes. */
+const BARE_BYTES_MIN = 64 * 1024
+
+/** Parses an amount of memory or disk space. memcached's `-m 64` means MiB, so `64` is refused. */
+export function parseCapacity(text: string): number {
+  const bytes = parseBytes(text)
+  const bare = Number(text)
+  if (bare > 0 && bare < BARE_BYTES_MIN) {
+    throw new InvalidArgumentError(
+      `a size without a unit is in bytes; did you mean ${bare}m or ${bare}g?`,
+    )
+  }
+  return bytes
+}
+
+export function parseClientMemory(text: string): number {
+  const bytes = parseCapacity(text)
+  if (bytes < CLIENT_MEMORY_BYTES_MIN) throw new InvalidArgumentError('at least 1m.')
+  return bytes
+}
+
+export function parseItemSize(text: string): number {
+  const bytes = parseBytes(text)
+  const { min, max } = ITEM_SIZE_BOUNDS
+  if (bytes < min || bytes > max) {
+    throw new InvalidArgumentError(`at least ${min} and at most ${max} bytes, such as 512k or 4m.`)
+  }
+  return bytes
+}
+
+/** Parses a number of seconds; 0 means never. */
+export function parseSeconds(text: string): number {
+  const seconds = Number(text)
+  if (text.trim() === '' || !Number.isSafeInteger(seconds) || seconds < 0) {
+    throw new InvalidArgumentError('seconds, a whole number from 0 on.')
+  }
+  return seconds
+}
+
+/** Parses the path of a Unix socket. `stats` shows it, in a line. */
+export function parseSocketPath(text: string): string {
+  const hasControls = [...text].some((character) => character < ' ' || character === '\x7f')
+  if (text === '' || hasControls) {
+    throw new InvalidArgumentError('a path is like /run/raftcached/store.sock.')
+  }
+  return text
+}
+
+/** Parses the mode of a file, in octal digits. */
+export function parseMode(text: string): number {
+  if (!/^0?[0-7]{3}$/.test(text)) {
+    throw new InvalidArgumentError('a mode is three octal digits, like 770.')
+  }
+  return Number.parseInt(text, 8)
+}
+
+/**
+ * Parses `--evict-after`. With less than a restart takes, servers would be removed at each restart.
+ */
+export function parseEvictAfter(text: string): number {
+  const ms = parseCount(text)
+  if (ms < 5_000) throw new InvalidArgumentError('milliseconds, 5000 at least.')
+  return ms
+}
+
+export function parseZone(text: string): string {
+  if (text.length <= ZONE_LENGTH_MAX) return text
+  throw new InvalidArgumentError(`a name of up to ${ZONE_LENGTH_MAX} characters.`)
+}
+
+/** Parses the size of a segment. With smaller ones the log would start new files all the time. */
+export function parseSegmentBytes(text: string): number {
+  const bytes = parseCount(text)
+  if (bytes < 64 * 1024) throw new InvalidArgumentError('bytes, 65536 at least.')
+  return bytes
+}
+
+export function parseVoters(text: string): number {
+  const count = parseCount(text)
+  if (count < 3 || count % 2 === 0) throw new InvalidArgumentError('an odd number from 3 on.')
+  return count
+}
+
+/** Explains an error to a person, in one line, whatever texts of others are in it. */
+export function explain(error: unknown): string {
+  return printableMessage(describe(error))
+}
+
+function describe(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  const { code, port, address, path } = error as NodeJS.ErrnoException & {
+    port?: number
+    address?: string
+  }
+  switch (code) {
+    case 'EADDRINUSE':
+      return `port ${port} of ${address} is in use: stop whoever has it, or choose another port`
+    case 'EADDRNOTAVAIL':
+      return `${address} is not an address of this machine: choose one that is, and advertise the other`
+    case 'ENOTFOUND':
+    case 'EAI_AGAIN':
+      return `no such host: ${error.message}`
+    case 'EMFILE':
+    case 'ENFILE':
+      return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or end what has them`
+    case 'EACCES':
+    case 'EPERM':
+    case 'EROFS':
+      return path ? `${path} can't be written (${code}): choose another --data` : error.message
+    case 'ENOTDIR':
+    case 'EEXIST':
+      return path ? `${path} is not a directory: choose another --data` : error.message
+  }
+  // Errors of Node itself have details in further lines.
+  const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]
+  return first
+}
+
+/**
+ * Runs a command. A failure is printed as one line on standard error, and the exit status is 1.
+ * @param write Prints the failure, for processes that must not wait for a reader of standard error.
+ */
+export async function runCommand(
+  name: string,
+  command: () => Promise<void>,
+  write: (text: string) => void = (text) => process.stderr.write(text),
+): Promise<void> {
+  try {
+    await command()
+  } catch (error) {
+    write(`${name}: ${explain(error)}\n`)
+    process.exitCode = 1
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * `store shards`: shows how the keys of a cluster are divided, which servers have each part, and what
+ * is planned about them.
+ *
+ * What is planned follows from the rules by which load balancers place new servers (placement.ts) and
+ * from what each shard's leader says about its members.
+ */
+
+import { observe } from '../../../src/admin/observe.ts'
+import {
+  isMember,
+  type MemberOverview,
+  type Observation,
+  overviewOf,
+  type ShardOverview,
+  shardsOf,
+} from '../../../src/admin/overview.ts'
+import { addressText } from '../../../src/io/io.ts'
+import { placementOf } from '../../../src/lb/placement.ts'
+import { HASHES, type HashRange, widthOf } from '../../../src/protocol/cluster/hash-ranges.ts'
+import { printable, printableJson } from '../../../src/protocol/printable.ts'
+import type { Cluster } from '../../lib/cluster-flags.ts'
+import { printing } from '../../lib/output.ts'
+import { describeVotes, roleText } from '../status/screen.ts'
+
+export interface ShardPlan extends Omit<ShardOverview, 'members'> {
+  readonly members: readonly ShardMember[]
+  /** What is wrong, and what to do; null if nothing is. */
+  readonly problem: string | null
+}
+
+interface ShardMember
+  extends Pick<MemberOverview, 'id' | 'cip' | 'cport' | 'voter' | 'role' | 'alive'> {
+  /** What fails together with it: by default its host. */
+  readonly zone: string
+}
+
+export interface Plan {
+  readonly cluster: string | null
+  /** Why not every shard has a leader; null if all have one. */
+  readonly whyNoLeader: string | null
+  /** The shard that the next new server joins, unless its zone is one of `nextInZones`. */
+  readonly next: number
+  /** The same for the zones of which a new server joins another shard. */
+  readonly nextInZones: Readonly<Record<string, number>>
+  readonly shards: readonly ShardPlan[]
+  /** How far the keys are from where they shall be; null if all are there. */
+  readonly moving: string | null
+}
+
+export async function showShards(cluster: Cluster, flags: { json?: boolean }): Promise<void> {
+  const plan = planOf(await observe(cluster, new Map()))
+  await printing(async (out) => {
+    out.line(flags.json ? printableJson(plan) : describePlan(plan).trimEnd())
+  })
+}
+
+export function planOf(observation: Observation): Plan {
+  const { cluster, whyNoLeader, members: all, isSingle = false } = overviewOf(observation)
+  const known = shardsOf(observation)
+  const shards = known.map((shard): ShardPlan => {
+    const members = all.filter(({ id }) => shard.members.includes(id)).filter(isMember)
+    return {
+      ...shard,
+      members: members.map(({ id, cip, cport, sip, voter, role, alive, zone = sip }) => {
+        return { id, cip, cport, zone, voter, role, alive }
+      }),
+      problem: problemOf(shard, isSingle),
+    }
+  })
+  const zones = shards.map(({ members }) => {
+    return members.filter(({ alive }) => alive !== false).map(({ zone }) => zone)
+  })
+  const nextIn = (zone: string) => placementOf([{ id: '', zone }], zones).get('') ?? 0
+  const next = nextIn('')
+  const others = [...new Set(zones.flat())].sort().filter((zone) => nextIn(zone) !== next)
+  const nextInZones = Object.fromEntries(others.map((zone) => [zone, nextIn(zone)]))
+  const moving = [...observation.told.values()].map((status) => status.moving).find(Boolean) ?? null
+  return { cluster, whyNoLeader, next, nextInZones, shards, moving }
+}
+
+function problemOf(shard: ShardOverview, isSingle: boolean): string | null {
+  const { leader, whyNoLeader, voters } = shard
+  if (leader === null) return `no leader: ${whyNoLeader}`
+  if (isSingle || voters > 2) return null
+  return voters === 1
+    ? 'too few servers: it takes no writes before it has two, and survives a failure only with three'
+    : 'too few servers: it survives a failure only with three'
+}
+
+export function describePlan(plan: Plan): string {
+  const { cluster, whyNoLeader, next, nextInZones, shards, moving } = plan
+  const count = shards.length
+  if (cluster === null) return `${printableLine(`cluster (none yet): ${whyNoLeader}`)}\n`
+  const lines = [
+    `cluster ${cluster}: ${count === 1 ? 'one shard, which has all keys' : `${count} shards`}`,
+  ]
+  if (count > 1) {
+    const others = Object.entries(nextInZones).map(([zone, shard]) => {
+      return `; one in zone ${zone} joins shard ${shard}`
+    })
+    lines.push(`the next new server joins shard ${next}${others.join('')}`)
+  }
+  if (moving !== null) lines.push(`keys move: ${moving}`)
+  for (const shard of shards) lines.push('', ...describeShard(shard))
+  return lines.map((line) => `${printableLine(line)}\n`).join('')
+}
+
+function printableLine(text: string): string {
+  return printable(Buffer.from(text))
+}
+
+export function describeRanges(ranges: readonly HashRange[]): string {
+  if (ranges.length === 0) return 'no keys'
+  const hex = (hash: number) => hash.toString(16).padStart(8, '0')
+  const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)
+  const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
+  return `hashes ${texts.join(' and ')} (${share} %)`
+}
+
+function describeShard(plan: ShardPlan): string[] {
+  const { shard, ranges, leader, members, membership, problem } = plan
+  const who = leader === null ? 'nobody leads' : `server ${leader} leads`
+  const rows = members.map((member) => [
+    member.id,
+    roleText(member),
+    addressText({ host: member.cip, port: member.cport }),
+    `zone ${member.zone}`,
+  ])
+  const widths = [0, 1, 2].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)))
+  return [
+    `shard ${shard}: ${describeRanges(ranges)}, ${who}`,
+    ...(problem === null ? [] : [`! ${problem}`]),
+    ...rows.map((row) => `  ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')}`),
+    `  ${describeVotes(plan)}${membership === null ? '' : `; ${membership}`}`,
+  ]
+}

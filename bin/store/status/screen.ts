@@ -1,0 +1,321 @@
+/**
+ * Draws the screen of `store status`: an overview in, lines out. Pure; no terminal.
+ *
+ * Problems come first. No line is longer than the screen is wide: texts continue in the next line,
+ * and long addresses lose their beginning. Text from the network can neither end a line nor control
+ * the terminal. docs/STATUS.md shows screens.
+ */
+
+import {
+  byVersion,
+  countText,
+  describeSpan,
+  isMember,
+  LAG_SHOWN,
+  limitText,
+  type MemberOverview,
+  type Overview,
+  type ShardOverview,
+  sizeText,
+  uptimeText,
+  votesOf,
+} from '../../../src/admin/overview.ts'
+import { describeGates } from '../../../src/admin/peer-security.ts'
+import { addressText } from '../../../src/io/io.ts'
+import { printable } from '../../../src/protocol/printable.ts'
+
+export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
+
+export interface Look {
+  readonly columns: number
+  /** Applies a style; returns the text unchanged if there are no colours. */
+  readonly paint: (style: Style, text: string) => string
+}
+
+export const PLAIN: Look = { columns: 80, paint: (_, text) => text }
+
+interface Cell {
+  readonly text: string
+  readonly style?: Style | undefined
+}
+
+interface Column {
+  readonly title: string
+  readonly isNumber?: boolean
+  /** Whether this column is shortened if the table is too wide. */
+  readonly isShortened?: boolean
+  readonly cell: (member: MemberOverview) => Cell | string
+}
+
+const ADDRESS_CHARACTERS_MIN = 12
+
+/** The smallest width that is supported; it must leave room for the indent. */
+const COLUMNS_MIN = 20
+
+/** @returns all lines, each with its line end. */
+export function drawScreen(overview: Overview, given: Look = PLAIN): string {
+  const look = { ...given, columns: Math.max(COLUMNS_MIN, given.columns) }
+  const { members, problems, differences } = overview
+  const parts = [
+    headline(overview, look),
+    problems.flatMap(({ text, kind, shard }) => {
+      if (kind === 'noLeader' && shard === undefined) return [] // it is in the headline
+      const style = kind === 'figures' ? 'yellow' : 'red'
+      return wrapped(text, look.columns, '! ').map((line) => look.paint(style, line))
+    }),
+    differences.flatMap(({ text }) =>
+      wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
+    ),
+    members.length === 0 ? [] : membersTable(overview, look),
+    hasFigures(overview) ? figures(overview, look) : [],
+    summary(overview, look),
+  ]
+  const blocks = parts.filter((lines) => lines.length > 0)
+  return blocks.map((lines) => lines.map((line) => `${line}\n`).join('')).join('\n')
+}
+
+function headline(overview: Overview, look: Look): string[] {
+  const { cluster, leader, whyNoLeader, members, shards } = overview
+  if (shards) return headlineOfShards(cluster, shards, look)
+  const { columns, paint } = look
+  const member = members.find(({ id }) => id === leader)
+  const where = member ? `, ${clientsOf(member)}` : ''
+  const who =
+    leader === null
+      ? `no leader: ${whyNoLeader ?? 'nobody says why'}`
+      : `server ${leader} leads${where}`
+  const term = member?.term ? `, term ${member.term}` : ''
+  const lines = wrapped(`cluster ${cluster ?? '(none yet)'}: ${who}${term}`, columns)
+  return lines.map((line) => paint(leader === null ? 'red' : 'bold', line))
+}
+
+function headlineOfShards(cluster: string | null, shards: readonly ShardOverview[], look: Look) {
+  const leaderless = shards.filter(({ leader }) => leader === null)
+  const names = leaderless.map(({ shard }) => shard).join(', ')
+  const state =
+    leaderless.length === 0
+      ? 'each has a leader'
+      : `no leader in ${leaderless.length === 1 ? 'shard' : 'shards'} ${names}`
+  const lines = wrapped(`cluster ${cluster}: ${shards.length} shards, ${state}`, look.columns)
+  return lines.map((line) => look.paint(leaderless.length > 0 ? 'red' : 'bold', line))
+}
+
+function summary(overview: Overview, look: Look): string[] {
+  const { membership, reads, balancers, members, shards } = overview
+  const { voters, alive, majority } = votesOf(members)
+  const facts = [
+    ...(shards?.map(describeShard) ?? [
+      voters === 0 ? null : `voters: ${voters}, of them ${alive} answer; a majority is ${majority}`,
+      membership === null ? null : `membership: ${membership}`,
+    ]),
+    overview.isSingle ? 'each key is on one server: there is no failover' : null,
+    reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
+    ...byVersion(members).map(([version, those]) => {
+      return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
+    }),
+    balancers.length === 0 ? null : `load balancer: ${balancers.map(describeBalancer).join(', ')}`,
+    ...describeGates(overview.gates),
+  ]
+  return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
+}
+
+function describeShard({ shard, membership, ...votes }: ShardOverview): string {
+  return `shard ${shard}: ${describeVotes(votes)}${membership === null ? '' : `; ${membership}`}`
+}
+
+/** How many voters there are, and how many of them may fail. */
+export function describeVotes({
+  voters,
+  votersAlive: alive,
+  mayFail,
+}: Pick<ShardOverview, 'voters' | 'votersAlive' | 'mayFail'>): string {
+  const those = `${voters} ${voters === 1 ? 'voter' : 'voters'}`
+  const answering =
+    alive === voters ? '' : `, of them ${alive} ${alive === 1 ? 'answers' : 'answer'}`
+  const isMajority = 2 * alive > voters
+  const left = isMajority
+    ? `${mayFail === 0 ? 'none' : mayFail} may fail`
+    : 'too few for a majority'
+  return `${those}${answering}, ${left}`
+}
+
+/** @returns null unless shards differ, as while they are changed. */
+function readsOf(shards: readonly ShardOverview[]): string | null {
+  const modes = new Set(shards.flatMap(({ reads }) => reads ?? []))
+  if (modes.size < 2) return null
+  return shards.map(({ shard, reads }) => `${reads ?? '?'} in shard ${shard}`).join(', ')
+}
+
+function describeBalancer({ host, port, failure }: Overview['balancers'][number]): string {
+  return `${addressText({ host, port })}${failure === null ? '' : ' (no answer)'}`
+}
+
+// ---------------------------------------------------------------- members
+
+const MEMBER_COLUMNS: readonly Column[] = [
+  { title: 'server', cell: ({ id }) => id },
+  { title: 'role', cell: (member) => roleOf(member) },
+  { title: 'clients', isShortened: true, cell: clientsOf },
+  { title: 'position', isNumber: true, cell: ({ lastIndex }) => known(lastIndex, String) },
+  { title: 'behind', isNumber: true, cell: behind },
+  { title: 'heard', isNumber: true, cell: (member) => known(member.lastHeardMsAgo, describeSpan) },
+  { title: '', cell: doing },
+]
+
+const SHARD_COLUMN: Column = {
+  title: 'shard',
+  isNumber: true,
+  cell: ({ shard }) => String(shard ?? ''),
+}
+
+function membersTable({ members, shards }: Overview, look: Look): string[] {
+  const columns = shards ? [SHARD_COLUMN, ...MEMBER_COLUMNS] : MEMBER_COLUMNS
+  const rows = members.map((member) => cellsOf(columns, member))
+  return table(columns, rows, look)
+}
+
+export function roleOf(member: MemberOverview): Cell {
+  const isNew = member.cluster === null && member.alive !== false
+  if (isNew) return { text: 'new' }
+  if (!isMember(member)) return { text: 'no member', style: 'dim' }
+  const text = roleText(member)
+  return { text, style: text === 'dead' ? 'red' : text === 'leader' ? 'green' : undefined }
+}
+
+/** What a member is. */
+export function roleText({
+  alive,
+  voter,
+  role,
+}: Pick<MemberOverview, 'alive' | 'voter' | 'role'>): string {
+  if (alive === false) return 'dead'
+  if (!voter) return 'learner'
+  return role === 'preCandidate' ? 'candidate' : (role ?? 'voter')
+}
+
+function behind({ lag }: MemberOverview): Cell {
+  return {
+    text: known(lag, countText),
+    style: lag !== null && lag >= LAG_SHOWN ? 'yellow' : undefined,
+  }
+}
+
+/** What a learner is doing. Everything else in a note is shown above, as a problem. */
+function doing({ voter, note }: MemberOverview): string {
+  if (voter || note === null) return ''
+  if (/^learner, .* behind/.test(note)) return 'catching up'
+  return /^learner, (stands by)/.exec(note)?.[1] ?? ''
+}
+
+function clientsOf({ cip, cport }: MemberOverview): string {
+  return addressText({ host: cip, port: cport })
+}
+
+// ---------------------------------------------------------------- figures
+
+const FIGURE_COLUMNS: readonly Column[] = [
+  { title: 'server', cell: ({ id }) => id },
+  { title: 'items', isNumber: true, cell: ({ items }) => known(items, countText) },
+  { title: 'memory', isNumber: true, cell: ({ itemBytes }) => known(itemBytes, sizeText) },
+  { title: 'limit', isNumber: true, cell: ({ memoryLimitBytes: max }) => known(max, limitText) },
+  { title: 'disk free', isNumber: true, cell: diskFree },
+  { title: 'log', isNumber: true, cell: ({ logBytes }) => known(logBytes, sizeText) },
+  { title: 'keystore', isNumber: true, cell: ({ keystoreBytes: size }) => known(size, sizeText) },
+  { title: 'reads/s', isNumber: true, cell: (member) => known(member.readsPerSecond, countText) },
+  { title: 'writes/s', isNumber: true, cell: (member) => known(member.writesPerSecond, countText) },
+]
+
+function hasFigures({ members }: Overview): boolean {
+  return members.some(({ items }) => items !== null)
+}
+
+function figures(overview: Overview, look: Look): string[] {
+  const { readsPerSecond, writesPerSecond } = overview
+  const members = overview.members.filter(({ items }) => items !== null)
+  const rows = members.map((member) => cellsOf(FIGURE_COLUMNS, member))
+  // The other columns have no total, because all servers of a shard have the same items.
+  const total = [known(readsPerSecond, countText), known(writesPerSecond, countText)]
+  const blanks = FIGURE_COLUMNS.slice(1 + total.length).map(() => '')
+  if (rows.length > 1) rows.push(['all', ...blanks, ...total].map(asCell))
+  return table(FIGURE_COLUMNS, rows, look)
+}
+
+function diskFree({ diskFreeBytes: free, diskKeptBytes: kept }: MemberOverview): Cell {
+  const isLow = free !== null && kept !== null && free < 2 * kept
+  return { text: known(free, sizeText), style: isLow ? 'red' : undefined }
+}
+
+// ---------------------------------------------------------------- lines
+
+function known(value: number | null, describe: (value: number) => string): string {
+  return value === null ? '?' : describe(value)
+}
+
+function cellsOf(columns: readonly Column[], member: MemberOverview): Cell[] {
+  return columns.map(({ cell }) => asCell(cell(member)))
+}
+
+function table(columns: readonly Column[], cells: readonly Cell[][], look: Look): string[] {
+  const titles = columns.map(({ title }): Cell => ({ text: title, style: 'dim' }))
+  const rows = [titles, ...cells]
+  const widths = columns.map((_, at) => Math.max(...rows.map((row) => row[at]?.text.length ?? 0)))
+  const total = widths.reduce((sum, width) => sum + 2 + width, 0)
+  const shortened = columns.findIndex(({ isShortened }) => isShortened)
+  const width = widths[shortened]
+  if (width !== undefined && total > look.columns) {
+    const room = Math.max(ADDRESS_CHARACTERS_MIN, width - (total - look.columns))
+    widths[shortened] = Math.min(width, room)
+  }
+  return rows.map((row) => {
+    const cells = row.map((cell, at) => aligned(cell, widths[at] ?? 0, columns[at], look))
+    return `  ${cells.join('  ')}`.trimEnd()
+  })
+}
+
+function aligned(
+  { text, style }: Cell,
+  width: number,
+  column: Column | undefined,
+  look: Look,
+): string {
+  const fitting = text.length > width ? `…${text.slice(text.length - width + 1)}` : text
+  const blanks = ' '.repeat(width - fitting.length)
+  const painted = style && fitting ? look.paint(style, fitting) : fitting
+  return column?.isNumber ? blanks + painted : painted + blanks
+}
+
+function asCell(cell: Cell | string): Cell {
+  const { text, style } = typeof cell === 'string' ? { text: cell, style: undefined } : cell
+  return { text: printable(Buffer.from(text)), style }
+}
+
+/**
+ * Breaks a text into lines between words; a word that is longer than a line is broken too. Lines
+ * after the first are indented.
+ * @param columns The width; it has to be larger than the indent and the mark.
+ * @param mark Comes before the first line.
+ */
+export function wrapped(given: string, columns: number, mark = ''): string[] {
+  const text = printable(Buffer.from(given))
+  const lines: string[] = []
+  let line = mark
+  let isBegun = false
+  const room = () => columns - line.length - (isBegun ? 1 : 0)
+  for (const word of text.split(' ')) {
+    let rest = word
+    if (isBegun && rest.length > room()) {
+      lines.push(line)
+      line = '  '
+      isBegun = false
+    }
+    while (rest.length > room()) {
+      const part = rest.slice(0, room())
+      rest = rest.slice(part.length)
+      lines.push(line + part)
+      line = '  '
+    }
+    line += isBegun ? ` ${rest}` : rest
+    isBegun = true
+  }
+  return [...lines, line]
+}

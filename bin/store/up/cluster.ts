@@ -1,0 +1,314 @@
+/**
+ * `store up`: runs a local cluster in the foreground, with a process for each member.
+ *
+ * Members have an IPC channel to this process. When it closes, however this process ended, they
+ * stop. They are in process groups of their own, so that Ctrl-C reaches only this process, which
+ * then stops them in order.
+ *
+ * On a terminal their logs go to files, and the screen shows what matters. Otherwise they log to
+ * the standard error of this process.
+ */
+
+import { type ChildProcess, fork } from 'node:child_process'
+import { setTimeout as delay } from 'node:timers/promises'
+import { isatty } from 'node:tty'
+import { describeStatus, fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { observe } from '../../../src/admin/observe.ts'
+import { overviewOf } from '../../../src/admin/overview.ts'
+import type { Io } from '../../../src/io/io.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
+import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
+import { type ClusterFlags, clusterWith, readWayIn } from '../../lib/cluster-flags.ts'
+import {
+  type GuardFlags,
+  guardArguments,
+  watchKeys,
+  watchTls,
+} from '../../lib/credentials/security.ts'
+import { environmentWithout } from '../../lib/environment.ts'
+import { LossyOutput } from '../../lib/lossy-output.ts'
+import { exit, onStopSignal } from '../../lib/signals.ts'
+import { pagePortOf } from './page-address.ts'
+import { divisionOf, votersMaxOf } from './shard-plan.ts'
+import { type MemberOptions, Supervisor } from './supervisor.ts'
+import type { TerminalView } from './terminal-view.ts'
+import {
+  describeDivision,
+  describeMembers,
+  describeProgress,
+  examples,
+  greeting,
+  hereOf,
+} from './text.ts'
+
+/** Members say themselves what they find in their files. */
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+const READY_MS = 30_000
+/** While the cluster starts, its progress is shown this often. */
+const PROGRESS_MS = 5_000
+/** The time between two checks of a cluster that is ready. */
+const LOOK_MS = 1_000
+/**
+ * Flags for Node, because the members share the processors of one machine.
+ *
+ * With parallel garbage collection V8's threads would wait for a processor that another member has,
+ * and the member for them. A smaller space for new objects uses the same memory again sooner. Both
+ * show in the slowest requests (docs/decisions/hot-path.md).
+ */
+export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
+
+export interface UpOptions extends GuardFlags {
+  readonly servers: number
+  readonly shards?: number
+  readonly copies?: number
+  readonly data: string
+  /** The address at which members listen to clients. They reach each other only on this machine. */
+  readonly cip: string
+  /** The address that clients are told, if it differs from `cip`. */
+  readonly advertiseCip?: string
+  readonly cport: number
+  readonly sport: number
+  readonly lbcport: number
+  readonly lbsport: number
+  /** Absent: the members' own defaults, which give way where a port is taken. */
+  readonly hport?: number
+  readonly lbhport?: number
+  readonly memoryLimit?: number
+  readonly diskReserve?: number
+  readonly maxConnections: number
+  readonly idleTimeout: number
+  readonly clientMemory?: number
+  /** The first server's Unix socket. The others' have a number behind that. */
+  readonly socket?: string
+  readonly socketMode: number
+  readonly authFile?: string
+  readonly allowAnonymous?: boolean
+  readonly enableShutdown?: boolean
+  readonly verbose?: boolean
+  readonly restart: boolean
+}
+
+export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
+  divisionOf(options) // says it before anything is made
+  await watchKeys(plain, QUIET, options)
+  const { io } = await watchTls(plain, QUIET, options)
+  await io.disk.makeDirectory(options.data)
+  const pagePort = await pagePortOf(options)
+  const output = new LossyOutput(1, (lost) => print(`lines that nobody took are lost: ${lost}`))
+  const print = (text: string) => output.write(`${text}\n`)
+  const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
+  if (!view) for (const line of describeDivision(options)) print(line)
+  let end = () => {}
+  const ended = new Promise<void>((resolve) => {
+    end = resolve
+  })
+  const stop = () => void supervisor.stop().then(end)
+  const supervisor = new Supervisor(membersOf(options), {
+    io,
+    fork(args, name) {
+      const child = forkMember(command, args, view !== null)
+      return view?.follow(name, child) ?? child
+    },
+    say: (text) => (view ? view.news.tell(text) : print(text)),
+    restart: options.restart,
+    onFailure() {
+      process.exitCode = 1
+      stop()
+    },
+  })
+  onStopSignal(stop)
+  supervisor.start()
+  await awaitReady(io, supervisor, options, print, view, pagePort)
+  if (view) void watch(io, supervisor, options, view)
+  await ended
+  await view?.end()
+  exit()
+}
+
+async function createView(
+  { clock }: Io,
+  options: UpOptions,
+  print: (text: string) => void,
+): Promise<TerminalView> {
+  // loaded only here, so that other commands start faster
+  const { TerminalView } = await import('./terminal-view.ts')
+  print(greeting(options))
+  return new TerminalView(clock, options.data, print)
+}
+
+/**
+ * @param isRead Whether this process reads the member's log. If not, it goes to this one's standard
+ * error.
+ */
+function forkMember(command: string, args: readonly string[], isRead: boolean): ChildProcess {
+  return fork(command, args, {
+    execArgv: [...MEMBER_NODE_FLAGS, ...process.execArgv], // flags that were typed override these
+    detached: true,
+    // otherwise RAFTCACHED_LB could connect it to another cluster
+    env: environmentWithout(process.env),
+    stdio: isRead ? ['ignore', 'ignore', 'pipe', 'ipc'] : ['ignore', 1, 2, 'ipc'],
+  })
+}
+
+/** Waits until the cluster is complete and shows it; after `READY_MS` shows what there is. */
+async function awaitReady(
+  io: Io,
+  supervisor: Supervisor,
+  options: UpOptions,
+  print: (text: string) => void,
+  view: TerminalView | null,
+  pagePort: number | null,
+): Promise<void> {
+  const mayLogIn = await readWayIn(io.disk, loginFlags(options)).then(
+    () => true,
+    () => false,
+  )
+  const describe = view ? describeMembers : describeStatus
+  const startedMs = io.clock.monotonicMs()
+  let saidMs = startedMs
+  let failure = ''
+  const onFailure = (error: Error) => {
+    failure = error.message
+  }
+  while (!supervisor.isStopping) {
+    const { isStarted } = supervisor
+    const status = isStarted ? await askBalancer(io, options, onFailure) : null
+    if (supervisor.isStopping) return
+    if (status && isComplete(status, options)) {
+      supervisor.becomeReady()
+      view?.news.becomeReady()
+      return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`)
+    }
+    const nowMs = io.clock.monotonicMs()
+    if (nowMs - startedMs > READY_MS) {
+      supervisor.becomeReady()
+      view?.news.becomeReady(false)
+      const rest = view ? `\n${examples(options, true, mayLogIn, pagePort)}` : ''
+      if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
+      return print(isStarted ? failure : 'not all have started yet')
+    }
+    if (view && nowMs - saidMs > PROGRESS_MS) {
+      saidMs = nowMs
+      view.say((!status && failure) || describeProgress(isStarted, status, options))
+    }
+    await delay(100)
+  }
+}
+
+/** Checks the cluster again and again, and tells the view, until it stops. */
+async function watch(
+  io: Io,
+  supervisor: Supervisor,
+  options: UpOptions,
+  { news }: TerminalView,
+): Promise<void> {
+  while (!supervisor.isStopping) {
+    const status = await askBalancer(io, options)
+    const isWell = news.isTroubled && status !== null && (await isWhole(io, status, options))
+    if (!supervisor.isStopping) news.see(status, isWell)
+    await delay(LOOK_MS)
+  }
+}
+
+/** Whether the cluster is complete, and `store status` would show no problem. */
+async function isWhole(io: Io, status: ClusterStatus, options: UpOptions): Promise<boolean> {
+  if (!isComplete(status, options)) return false
+  const flags = loginFlags(options)
+  // With only hashes in the file it can't log in, and does without the servers' own figures.
+  const wayIn = await readWayIn(io.disk, flags).catch(() => null)
+  const cluster = clusterWith(io, flags, wayIn ?? { login: null, tls: null })
+  const observation = await observe(cluster).catch(() => null)
+  if (observation === null) return false
+  return overviewOf(observation).problems.every(({ kind }) => !wayIn && kind === 'figures')
+}
+
+function loginFlags({ cip, lbcport, authFile }: UpOptions): ClusterFlags {
+  return { lbip: hereOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
+}
+
+function askBalancer(
+  io: Io,
+  { cip, lbcport }: UpOptions,
+  onFailure = (_: Error) => {},
+): Promise<ClusterStatus | null> {
+  return fetchStatus(io, [{ host: hereOf(cip), port: lbcport }]).catch((error) => {
+    onFailure(error)
+    return null
+  })
+}
+
+function membersOf(options: UpOptions): MemberOptions[] {
+  const { servers, data, cip, cport, sport, lbcport, lbsport } = options
+  const { memoryLimit, diskReserve, maxConnections, clientMemory, idleTimeout } = options
+  const { authFile, socket, socketMode, hport, lbhport = hport === 0 ? 0 : undefined } = options
+  const { shards, copies } = divisionOf(options)
+  const votersMax = votersMaxOf(options)
+  const forHttp = (port: number | undefined) => (port === undefined ? [] : ['--hport', port])
+  const flags = [
+    // Clients that are told 0.0.0.0 use the host that they have asked.
+    ...['--advertise-cip', options.advertiseCip ?? cip],
+    ...(memoryLimit === undefined ? [] : ['--memory-limit', `${memoryLimit}b`]),
+    ...(diskReserve === undefined ? [] : ['--disk-reserve', `${diskReserve}b`]),
+    ...['--max-connections', maxConnections, '--idle-timeout', idleTimeout],
+    ...(clientMemory === undefined ? [] : ['--client-memory', clientMemory]),
+    ...(authFile === undefined ? [] : ['--auth-file', authFile]),
+    ...(options.allowAnonymous ? ['--allow-anonymous'] : []),
+    ...(options.enableShutdown ? ['--enable-shutdown'] : []),
+    ...(votersMax === null ? [] : ['--max-voters', votersMax]),
+    ...(options.verbose ? ['--verbose'] : []),
+  ]
+  const socketOf = (k: number) =>
+    socket === undefined
+      ? []
+      : [
+          '--socket',
+          k === 0 ? socket : `${socket}.${k + 1}`,
+          '--socket-mode',
+          socketMode.toString(8),
+        ]
+  const member = (name: string, args: (string | number)[]): MemberOptions => ({
+    name,
+    args: [...args.map(String), ...guardArguments(options)],
+  })
+  const balancer = member(`lb-${lbcport}`, [
+    'addlb',
+    ...['--cip', cip, '--cport', lbcport, '--sport', lbsport, '--data', `${data}/lb-${lbcport}`],
+    // Named only if somebody asked for it: then the load balancer says where it has no effect.
+    ...(options.shards === undefined && options.copies === undefined ? [] : ['--shards', shards]),
+    ...(copies === 1 ? ['--single-copy'] : []),
+    ...forHttp(lbhport),
+  ])
+  const rest = Array.from({ length: servers }, (_, k) =>
+    member(`srv-${cport + k}`, [
+      'addsrv',
+      ...['--cip', cip, '--cport', cport + k, '--sport', sport + k],
+      ...['--lbport', lbsport, '--data', `${data}/srv-${cport + k}`],
+      ...forHttp(hport && hport + k),
+      ...socketOf(k),
+      ...flags,
+    ]),
+  )
+  // A load balancer waits before it forms a cluster. Started first, it spends that time while the
+  // servers start, and not while their first requests wait.
+  return [balancer, ...rest.map((server) => ({ ...server, after: balancer.name }))]
+}
+
+/** @returns whether all servers are there, and in each shard as many vote as shall. */
+export function isComplete(
+  status: ClusterStatus,
+  options: Pick<UpOptions, 'servers' | 'copies' | 'cport'>,
+): boolean {
+  const { servers, cport } = options
+  const ours = status.members.filter(
+    (member) => member.alive && member.cport >= cport && member.cport < cport + servers,
+  )
+  if (status.whyNoLeader !== null || ours.length < servers) return false
+  const votersMax = status.isSingle ? 1 : (votersMaxOf(options) ?? DEFAULT_RULES.votersMax)
+  // The data may be of a cluster with another number of shards than was asked for.
+  const shards = status.shards?.map(({ members }) => members) ?? [ours.map(({ id }) => id)]
+  return shards.every((ids) => {
+    const members = ours.filter(({ id }) => ids.includes(id))
+    const voterCount = members.filter(({ voter }) => voter).length
+    return voterCount >= Math.min(members.length, votersMax)
+  })
+}

@@ -1,0 +1,76 @@
+/**
+ * The output of `store up` on a terminal: important events on the screen, and each member's log in
+ * a file.
+ *
+ * The files are beside the members' data. Each event is one line with its time.
+ */
+import type { ChildProcess } from 'node:child_process'
+import split2 from 'split2'
+import type { Clock } from '../../../src/io/io.ts'
+import { printableMessage } from '../../../src/protocol/printable.ts'
+import { createReadable } from '../../lib/readable-log.ts'
+import { ClusterNews } from './events.ts'
+import { LogFile } from './log-file.ts'
+
+/** A longer log line is dropped, so that a member cannot exhaust this process's memory. */
+const LINE_LIMIT = { maxLength: 1024 * 1024, skipOverflow: true }
+
+const readable = createReadable({
+  colorize: false,
+  ignore: 'pid,hostname',
+  singleLine: true,
+  translateTime: 'SYS:yyyy-mm-dd HH:MM:ss.l',
+})
+
+export class TerminalView {
+  readonly #clock: Clock
+  readonly #directory: string
+  readonly #print: (text: string) => void
+  readonly #logs = new Map<string, LogFile>()
+  /** A promise for each process, which resolves when all of its log has been read. */
+  readonly #reading = new Set<Promise<void>>()
+  readonly news: ClusterNews
+
+  constructor(clock: Clock, directory: string, print: (text: string) => void) {
+    this.#clock = clock
+    this.#directory = directory
+    this.#print = print
+    const say = (text: string) => this.say(text)
+    this.news = new ClusterNews({ say, monotonicMs: () => clock.monotonicMs() })
+  }
+
+  /** Prints a line with the local time of day, as in the logs. */
+  say(text: string): void {
+    const time = new Date(this.#clock.wallMs()).toTimeString().slice(0, 8)
+    this.#print(`${time}  ${printableMessage(text)}`)
+  }
+
+  /**
+   * Writes a member's log to its file, and reports the important lines.
+   * @param child Its standard error is a pipe.
+   */
+  follow(name: string, child: ChildProcess): ChildProcess {
+    if (!child.pid || !child.stderr) return child
+    const log = this.#logs.get(name) ?? new LogFile(`${this.#directory}/${name}.log`)
+    this.#logs.set(name, log)
+    const lines = child.stderr.pipe(split2(LINE_LIMIT))
+    lines.on('data', (line: string) => {
+      log.write(readable(line))
+      this.news.hear(name, line)
+    })
+    const reading = new Promise<void>((resolve) => lines.once('close', resolve))
+    this.#reading.add(reading)
+    void reading.then(() => this.#reading.delete(reading))
+    child.once('message', () => this.news.handleStart(name)) // STARTED is its only message
+    child.once('exit', () => this.news.handleEnd(name))
+    return child
+  }
+
+  /**
+   * Resolves when everything that the members logged is in their files. To be called when all have
+   * ended.
+   */
+  async end(): Promise<void> {
+    await Promise.all(this.#reading)
+  }
+}

@@ -1,0 +1,125 @@
+/** The texts of `store up`: about the cluster that it runs, and what to type next. */
+
+import { resolve } from 'node:path'
+import { addressText } from '../../../src/io/io.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
+import { commandLineOf, quoted } from '../../lib/command-line.ts'
+import { isEveryAddress } from '../../lib/flags.ts'
+import type { UpOptions } from './cluster.ts'
+import { describeSafety, divisionOf } from './shard-plan.ts'
+
+export function greeting(options: UpOptions): string {
+  const { servers, data } = options
+  const start = `A cluster starts here: ${servers} servers and a load balancer, data and logs in ${resolve(data)}`
+  return [start, ...describeDivision(options)].join('\n')
+}
+
+/**
+ * How a new cluster is divided and what it survives, if somebody chose that.
+ * @returns no line, or one.
+ */
+export function describeDivision(options: UpOptions): string[] {
+  if (options.shards === undefined && options.copies === undefined) return []
+  const division = divisionOf(options)
+  const { shards } = division
+  const safety = describeSafety(division)
+  const parts = shards === 1 ? '' : `${shards} shards, each with a part of the keys. `
+  return [`${parts}${safety[0]?.toUpperCase()}${safety.slice(1)}.`]
+}
+
+/** @param status null if the load balancer does not answer. */
+export function describeProgress(
+  isStarted: boolean,
+  status: ClusterStatus | null,
+  { servers }: UpOptions,
+): string {
+  if (!isStarted) return 'not all processes have started yet'
+  if (!status) return 'the load balancer does not answer yet'
+  const { whyNoLeader, members, shards } = status
+  if (whyNoLeader !== null) return `no leader yet: ${whyNoLeader}`
+  const joined = members.filter(({ alive, voter }) => alive && voter).length
+  if (shards)
+    return `each shard has a leader, and ${joined} of ${servers} servers have joined so far`
+  return `a server leads, and ${joined} of ${servers} have joined so far`
+}
+
+/** The members and their roles, by the names that they have in the data directory. */
+export function describeMembers({ members, leader, shards }: ClusterStatus): string {
+  const rows = members.map(({ id, cip, cport, alive }) => {
+    const own = shards?.find((shard) => shard.members.includes(id))
+    const isLeader = id === (own ? own.leader : leader)
+    const role = alive === false ? 'does not answer' : isLeader ? 'leads' : 'follows'
+    const where = own ? `${isLeader && alive !== false ? '' : ' in'} shard ${own.shard}` : ''
+    return [`srv-${cport}`, addressText({ host: cip, port: cport }), `${role}${where}`]
+  })
+  const width = (at: number) => Math.max(...rows.map((row) => row[at]?.length ?? 0))
+  const [names, addresses] = [width(0), width(1)]
+  const lines = rows.map(([name = '', address = '', role]) => {
+    return `  ${name.padEnd(names)}  ${address.padEnd(addresses)}  ${role}\n`
+  })
+  return lines.join('')
+}
+
+/** The flags with which a command of this machine speaks TLS to the cluster. */
+function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
+  if (tlsCert === undefined) return ''
+  const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) => quoted(resolve(path)))
+  return ` --tls-ca ${ca}${tlsCa === undefined ? '' : ` --tls-cert ${cert} --tls-key ${key}`}`
+}
+
+/**
+ * @param mayLogIn Whether the auth file has the password of its first user, if there is one.
+ * @param pagePort Where the web page is; null if there is none.
+ */
+export function examples(
+  options: UpOptions,
+  isOnTerminal: boolean,
+  mayLogIn = true,
+  pagePort: number | null = null,
+): string {
+  const { data, cip, cport, lbcport, authFile } = options
+  const host = hereOf(cip)
+  const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
+  const login = `${authFile === undefined ? '' : ` --auth-file ${file}`}${tlsFlags(options)}`
+  const flags = [
+    ...(host === '127.0.0.1' ? [] : [` --lbip ${host}`]),
+    ...(lbcport === 5002 ? [] : [` --lbport ${lbcport}`]),
+    login,
+  ].join('')
+  const [client, store] = [commandLineOf('client'), commandLineOf('store')]
+  const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
+  const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
+  const scheme = options.tlsCert === undefined ? 'http' : 'https'
+  const logs = `The log of each is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
+  return [
+    ...(pagePort === null
+      ? []
+      : [`Its web page: ${scheme}://${addressText({ host, port: pagePort })}/`, '']),
+    isOnTerminal ? 'Try, in another terminal:' : 'Try:',
+    `  ${client} set greeting hello${flags}`,
+    `  ${client} get greeting${flags}`,
+    ...status,
+    ...(login ? [] : [plain]),
+    ...(mayLogIn ? [] : ['LOGIN is a file with a line user:password.']),
+    '',
+    ...(isOnTerminal ? [logs] : []),
+    ...elsewhere(options),
+    'Ctrl-C stops all of it.',
+  ].join('\n')
+}
+
+/** What people need to know to reach the cluster from other machines. */
+function elsewhere(options: UpOptions): string[] {
+  const { cip, advertiseCip, servers, cport, lbcport, authFile } = options
+  if (!isEveryAddress(cip)) return []
+  const where = advertiseCip ?? 'any address of this one'
+  const ports = `ports ${cport} to ${cport + servers - 1}, and ${lbcport}`
+  const who =
+    authFile === undefined ? ['Who does may do everything: --auth-file asks for a login.'] : []
+  return [`Other machines reach it at ${where}, ${ports}.`, ...who]
+}
+
+/** The host at which this machine itself reaches a server that listens at `cip`. */
+export function hereOf(cip: string): string {
+  return isEveryAddress(cip) ? '127.0.0.1' : cip
+}

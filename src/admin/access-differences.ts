@@ -1,0 +1,31 @@
+/** Finds the servers and load balancers that guard their client ports differently. Pure. */
+import type { ClientAccess, TlsMode } from '../protocol/cluster/status.ts'
+
+export interface NamedAccess extends ClientAccess {
+  readonly name: string
+}
+
+const TLS_TEXTS: Readonly<Record<TlsMode, string>> = {
+  off: 'no TLS',
+  optional: 'TLS is optional',
+  required: 'TLS is required',
+  mutual: 'TLS with a client certificate is required',
+}
+
+/** @returns a line for the login and a line for TLS, each only if the processes differ in it. */
+export function describeAccessDifferences(all: readonly NamedAccess[]): string[] {
+  const servers = all.filter(({ login }) => login !== undefined)
+  const logins = group(servers, ({ login }) => (login ? 'required' : 'no --auth-file'))
+  const modes = group(all, ({ tls }) => TLS_TEXTS[tls])
+  return [
+    ...(logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []),
+    ...(modes.length > 1 ? [`not all have the same TLS settings: ${modes.join('; ')}`] : []),
+  ]
+}
+
+function group(all: readonly NamedAccess[], describe: (one: NamedAccess) => string): string[] {
+  return [...new Set(all.map(describe))].map((text) => {
+    const names = all.filter((one) => describe(one) === text).map(({ name }) => name)
+    return `${text} on ${names.join(', ')}`
+  })
+}

@@ -1,0 +1,115 @@
+/** Fetches the status of a cluster from a load balancer or a server, and shows it as a screen. */
+
+import { isEveryAddress } from '../../bin/lib/flags.ts'
+import { drawScreen } from '../../bin/store/status/screen.ts'
+import { askBalancers, type Whom } from '../client/balancer-client.ts'
+import { type Address, addressText, type Io } from '../io/io.ts'
+import {
+  type Check,
+  hasShape,
+  isBoolean,
+  isCount,
+  isName,
+  isNameOrNull,
+  isPort,
+  listOf,
+  optional,
+  parseObject,
+  shaped,
+} from '../protocol/cluster/shape.ts'
+import { SHARDS_MAX } from '../protocol/cluster/shard-map.ts'
+import { type ClusterStatus, DROP_REASONS, isClientAccess } from '../protocol/cluster/status.ts'
+import { overviewOf } from './overview.ts'
+
+export async function fetchStatus(
+  io: Io,
+  addresses: readonly Address[],
+  whom: Whom = 'load balancer',
+  timeoutMs?: number,
+): Promise<ClusterStatus> {
+  const [first] = addresses
+  const who = first && addresses.length === 1 ? `${whom} ${addressText(first)}` : `a ${whom}`
+  const read = (lines: string[]) => {
+    const status = readStatus(lines, who)
+    return first && addresses.length === 1 ? asSeenFrom(first.host, status) : status
+  }
+  return askBalancers(io, addresses, 'status', read, whom, timeoutMs)
+}
+
+const MEMBERS_MAX = 1_000
+
+const isTextOrNull: Check = (value) => value === null || typeof value === 'string'
+const isNumberOrNull: Check = (value) => value === null || Number.isFinite(value)
+
+const isMember = shaped({
+  id: isName,
+  cip: isName,
+  cport: isPort,
+  cluster: isNameOrNull,
+  role: isTextOrNull,
+  voter: isBoolean,
+  alive: (value) => value === null || isBoolean(value),
+  note: isTextOrNull,
+  term: isNumberOrNull,
+  lastIndex: isNumberOrNull,
+  commitIndex: isNumberOrNull,
+  appliedIndex: isNumberOrNull,
+  lastHeardMsAgo: isNumberOrNull,
+  zone: optional(isTextOrNull),
+  access: optional(isClientAccess),
+})
+
+const isShard = shaped({
+  shard: isCount,
+  group: isNameOrNull,
+  leader: isNameOrNull,
+  whyNoLeader: isTextOrNull,
+  membership: isTextOrNull,
+  members: listOf(isName, MEMBERS_MAX),
+})
+
+const isGate = shaped({
+  keys: listOf(isName, MEMBERS_MAX),
+  acceptsPlain: isBoolean,
+  dropped: shaped(
+    Object.fromEntries(Object.keys(DROP_REASONS).map((why) => [why, optional(isCount)])),
+  ),
+})
+
+/** The fields that are used here; there may be more. */
+const STATUS_SHAPE = {
+  cluster: isNameOrNull,
+  leader: isNameOrNull,
+  whyNoLeader: isTextOrNull,
+  membership: isTextOrNull,
+  reads: optional(isTextOrNull),
+  members: listOf(isMember, MEMBERS_MAX),
+  gate: optional(isGate),
+  access: optional(isClientAccess),
+  shards: optional(listOf(isShard, SHARDS_MAX)),
+}
+
+/** Parses and checks an answer. If the port was mistyped it may come from any program. */
+function readStatus([line = '']: readonly string[], who: string): ClusterStatus {
+  const object = parseObject(line)
+  if (!hasShape(object, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
+  return object as unknown as ClusterStatus
+}
+
+/**
+ * Replaces `0.0.0.0` and `::`, which mean that a server listens on all addresses of its machine. It
+ * runs on the same machine as the process that answered, so that one's host is right.
+ */
+function asSeenFrom(host: string, status: ClusterStatus): ClusterStatus {
+  const members = status.members.map((member) => {
+    return isEveryAddress(member.cip) ? { ...member, cip: host } : member
+  })
+  return { ...status, members }
+}
+
+/** Draws the screen from this status alone, without what only the members themselves can tell. */
+export function describeStatus(status: ClusterStatus): string {
+  const nobody = new Map()
+  const heard = { told: nobody, samples: nobody, before: nobody, silences: nobody }
+  return drawScreen(overviewOf({ status, balancers: [], answering: new Set(), ...heard }))
+}

@@ -1,0 +1,103 @@
+/**
+ * Finds out what `store recover --lost` needs to know about a shard that has no server left.
+ *
+ * The surviving servers are the source: a load balancer that was replaced may know nothing of that
+ * shard, or only its group from before an earlier recovery.
+ */
+
+import type { Cluster } from '../../bin/lib/cluster-flags.ts'
+import { isSuccessor, originOf } from '../protocol/cluster/cluster-id.ts'
+import { clusterOfGroup } from '../protocol/cluster/shard-map.ts'
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import type { LostShard } from '../server/offline/recover-lost.ts'
+import { fetchStatus } from './fetch-status.ts'
+
+const TIMEOUT_MS = 2_000
+
+/** @throws Error if nobody knows the shard, or if a server with its data is running. */
+export async function findLostShard(cluster: Cluster, name: string): Promise<LostShard> {
+  const first = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  const { answers, failure } = await askServers(cluster, first)
+  const statuses = [first, ...answers.values()]
+  const lost = newestGroup(statuses, name)
+  if (!lost) throw new Error(whyUnknown(statuses, name, failure))
+  const survivor = survivorOf(lost.group, first, answers)
+  if (survivor) {
+    throw new Error(
+      `server ${survivor} of shard ${name} lives: stop it, and recover its directory without --lost`,
+    )
+  }
+  return { ...lost, isSingle: statuses.some(({ isSingle }) => isSingle) }
+}
+
+interface Answers {
+  /** By the id of the server that was expected at the address. */
+  readonly answers: ReadonlyMap<string, ClusterStatus>
+  /** Why one of the running servers did not answer. */
+  readonly failure: string | null
+}
+
+async function askServers({ servers }: Cluster, { members }: ClusterStatus): Promise<Answers> {
+  const answers = new Map<string, ClusterStatus>()
+  let failure: string | null = null
+  const ask = async ({ id, cip, cport, alive }: MemberStatus): Promise<void> => {
+    try {
+      const address = { host: cip, port: cport }
+      answers.set(id, await fetchStatus(servers, [address], 'server', TIMEOUT_MS))
+    } catch (error) {
+      if (alive) failure = (error as Error).message
+    }
+  }
+  const running = members.filter(({ alive, cluster }) => alive !== false && cluster !== null)
+  await Promise.all(running.map(ask))
+  return { answers, failure }
+}
+
+/** The shard's group after its latest recovery. Servers of other clusters are ignored. */
+function newestGroup(
+  statuses: readonly ClusterStatus[],
+  name: string,
+): Omit<LostShard, 'isSingle'> | null {
+  const [own] = statuses.flatMap(({ shards = [] }) => shards.flatMap(({ group }) => group ?? []))
+  let newest: Omit<LostShard, 'isSingle'> | null = null
+  for (const { shards = [] } of statuses) {
+    const group = shards.find(({ shard }) => `${shard}` === name)?.group
+    if (!group || shards.length < 2 || clusterOfGroup(group) !== clusterOfGroup(own ?? '')) continue
+    if (!newest || isSuccessor(group, newest.group)) newest = { group, count: shards.length }
+  }
+  return newest
+}
+
+function whyUnknown(
+  statuses: readonly ClusterStatus[],
+  name: string,
+  failure: string | null,
+): string {
+  if (failure !== null)
+    return `shard ${name} is not known, and a server was not reached: ${failure}`
+  if (statuses.some(({ shards = [] }) => shards.length > 1)) {
+    return `no shard ${name} is known: start the servers of the other shards; store shards lists the shards`
+  }
+  if (statuses.some(({ cluster }) => cluster !== null)) {
+    return 'the cluster has one shard: without any server it needs store restore'
+  }
+  return 'no server with data has registered: start the servers of the other shards, or use store restore if none is left'
+}
+
+/** The id of a running server that has data of the group, or of a recovery of it. */
+function survivorOf(
+  group: string,
+  first: ClusterStatus,
+  answers: Answers['answers'],
+): string | undefined {
+  const isOfShard = (id: string | null): boolean =>
+    id !== null && originOf(id) === originOf(group) && !isSuccessor(group, id)
+  const members = [first, ...answers.values()].flatMap((status) => status.members)
+  const member = members.find(({ cluster, alive, lastIndex }) => {
+    return isOfShard(cluster) && alive && lastIndex !== 0
+  })
+  // A server that is still loading its data names its group, and nothing else.
+  const loading = [...answers].find(([, status]) => !status.shards && isOfShard(status.cluster))
+  const leader = first.shards?.find((shard) => isOfShard(shard.group))?.leader
+  return member?.id ?? loading?.[0] ?? leader ?? undefined
+}

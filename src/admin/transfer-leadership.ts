@@ -1,0 +1,30 @@
+/** `store hand-over`: asks a leader to let another voter lead, until one does. */
+
+import type { Cluster } from '../../bin/lib/cluster-flags.ts'
+import { changeShardOf, fetchShards, ofNewVersion, RefusedError } from './ask-leader.ts'
+
+/**
+ * @param id The server that shall not lead; without it the one that leads now.
+ * @param say Takes lines about what is waited for.
+ * @returns what came of it, for people.
+ * @throws Error with the reason why no other server leads.
+ */
+export async function handOver(
+  cluster: Cluster,
+  id: string | undefined,
+  timeoutMs: number,
+  say?: (line: string) => void,
+): Promise<string> {
+  const { shards } = await fetchShards(cluster)
+  if (id === undefined && shards.length > 1) {
+    throw new RefusedError('each shard has a leader: name one, see store status for the ids')
+  }
+  const known = shards.find(({ members }) => id === undefined || members.includes(id))
+  if (!known) throw new RefusedError(`no server ${id} is known: see store status for the ids`)
+  const { shard, leader, whyNoLeader } = known
+  if (leader === null) throw new RefusedError(`no leader: ${whyNoLeader}`)
+  if (id !== undefined && id !== leader) return `server ${id} does not lead; server ${leader} does`
+  await changeShardOf(cluster, leader, ofNewVersion(`hand-over ${leader}`), timeoutMs, say)
+  const next = (await fetchShards(cluster)).shards[shard]?.leader
+  return `server ${leader} has handed over${next ? ` to server ${next}` : ''}`
+}

@@ -1,0 +1,44 @@
+/**
+ * Counts the datagrams and streams that a port for members has dropped, and logs where they come from: a
+ * line a minute at most for each reason, so that nobody can fill the log.
+ */
+import { type Address, type Clock, describeRemote } from '../io/io.ts'
+import type { Logger } from '../io/logger.ts'
+import { DROP_REASONS, type DropReason } from '../protocol/cluster/status.ts'
+
+const PAUSE_MS = 60_000
+
+/** null for what a network does by itself, or servers that come and go. */
+const ADVICE: Readonly<Record<DropReason, string | null>> = {
+  plain: 'if it is a member, give it --cluster-key',
+  unknownKey: 'if it is a member, both need that key in their --cluster-key',
+  forged: 'it was changed on its way, or its sender does not have the key',
+  repeated: null,
+  foreign: null,
+  senseless: 'if this goes on, stop that member',
+}
+
+export class Dropped {
+  readonly counts: Partial<Record<DropReason, number>> = {}
+  readonly #loggedMs = new Map<DropReason, number>()
+  readonly #clock: Clock
+  readonly #logger: Logger
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** @returns null, for callers that have nothing else to return. */
+  add(reason: DropReason, from: Address, detail?: string): null {
+    this.counts[reason] = (this.counts[reason] ?? 0) + 1
+    const nowMs = this.#clock.monotonicMs()
+    const advice = ADVICE[reason]
+    const loggedMs = this.#loggedMs.get(reason) ?? Number.NEGATIVE_INFINITY
+    if (advice === null || nowMs - loggedMs < PAUSE_MS) return null
+    this.#loggedMs.set(reason, nowMs)
+    const what = `${DROP_REASONS[reason]}${detail === undefined ? '' : ` (${detail})`}`
+    this.#logger.warn({}, `dropped what ${describeRemote(from)} sent, ${what}: ${advice}`)
+    return null
+  }
+}

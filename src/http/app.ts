@@ -1,0 +1,209 @@
+/** Puts the HTTP port together: for a server, and for a load balancer. */
+
+import type { Cluster } from '../../bin/lib/cluster-flags.ts'
+import { explain, isEveryAddress } from '../../bin/lib/flags.ts'
+import { observe } from '../admin/observe.ts'
+import { type Observation, overviewOf } from '../admin/overview.ts'
+import { withLogin } from '../client/login.ts'
+import { type Address, addressText, type Io, type ServerTls } from '../io/io.ts'
+import type { Logger } from '../io/logger.ts'
+import type { Balancer } from '../lb/lb.ts'
+import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
+import type { Server } from '../server/server.ts'
+import type { ClientStore } from '../server/service/client-store.ts'
+import type { ItemLists } from '../server/service/dump-reply.ts'
+import type { Call } from './call.ts'
+import { unlessRefused } from './closed.ts'
+import { httpOf, seenFrom } from './dashboard/origins.ts'
+import { pageOfBalancer, pageOfServer } from './dashboard/routes.ts'
+import { type EventLog, eventRoute } from './events.ts'
+import { type FrontOptions, HttpFront } from './front.ts'
+import { answerReady, LIVE, ready, readyRoute, statusRoute } from './health.ts'
+import { keyListRoute } from './key-list.ts'
+import { keyRoutes, redirects } from './keys.ts'
+import { balancerMetricsText, metricsRoute, metricsText } from './metrics.ts'
+import { OPENAPI } from './openapi.ts'
+import type { Route } from './routes.ts'
+import { shared } from './shared.ts'
+
+/** From the port for clients to that for HTTP, where no port is typed. */
+export const PORT_STEP = 1_000
+export const BALANCER_PORT = 8_000
+/** An observation is shown to everybody who asks for so long. */
+const SHARED_MS = 500
+/** Rates are computed from an earlier observation if it is no older. */
+const SAMPLE_AGE_MS = 15_000
+
+export interface HttpFlags {
+  /** 0 for none. */
+  readonly hport?: number
+  readonly httpHost?: readonly string[]
+}
+
+interface Parts {
+  /** Reaches the clients' ports of the cluster. */
+  readonly io: Io
+  readonly tls?: ServerTls | undefined
+  readonly logger: Logger
+  readonly events: EventLog
+  /** Where clients connect. */
+  readonly client: Address
+  readonly flags: HttpFlags
+  readonly httpConnectionsMax: number
+}
+
+export interface ServerParts extends Parts {
+  readonly clientMemoryBytes: number | undefined
+}
+
+/** Serves HTTP beside a server. */
+export async function withHttp(server: Server, parts: ServerParts) {
+  try {
+    const front = await serveHttp(server, parts)
+    if (front) {
+      server.httpPort = front.address.port
+      server.drainOthers = () => front.drain()
+    }
+    const stop = async () => {
+      await server.stop()
+      await front?.stop()
+    }
+    return { server, stop }
+  } catch (error) {
+    await server.stop()
+    throw error
+  }
+}
+
+/** The same for a load balancer, which has no keys and sends those who ask for one to a server. */
+export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
+  const { io, client, events } = parts
+  const clusterFor = (): Cluster => {
+    return { asked: [reachable(client)], whom: 'load balancer', io, servers: withLogin(io, null) }
+  }
+  const { observed, status } = sharedStatus(io, clusterFor)
+  const hosts = () => [
+    ...(parts.flags.httpHost ?? []),
+    ...balancer.servers.flatMap(({ cip, sip }) => [cip, sip]),
+  ]
+  const origins = (asked: string) => seenFrom(asked, httpOf(balancer.servers)).map(addressText)
+  try {
+    const front = await listen(parts, BALANCER_PORT, {
+      ...{ memoryBytes: CLIENT_MEMORY_BYTES, login: undefined, hosts, origins },
+      routes: [
+        ...redirects((asked) => origins(asked)[0] ?? null),
+        statusRoute(status),
+        eventRoute(events),
+        metricsRoute(() => balancerMetricsText(balancer)),
+        ...pageOfBalancer(balancer, client, { io, events, clusterFor, observed }),
+        OPENAPI,
+        LIVE,
+        ready((call) => answerReady(call, balancer.whyNoLeader)),
+      ],
+    })
+    if (front) {
+      const { host, port } = front.address
+      balancer.http = isEveryAddress(host) ? { port } : { host, port }
+    }
+    return { stop: async () => void (await Promise.all([front?.stop(), balancer.stop()])) }
+  } catch (error) {
+    await balancer.stop()
+    throw error
+  }
+}
+
+/** @returns null if the port was not typed and is taken, or there shall be none. */
+function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null> {
+  return listen(parts, parts.client.port + PORT_STEP, frontOf(server, parts))
+}
+
+/** What a server answers over HTTP, and to whom. */
+export function frontOf(server: Server, parts: ServerParts): FrontParts {
+  const { io, client, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
+  const { gateway } = server
+  const replies = new Map<number, number>()
+  const { users } = gateway
+  /** A server may know only hashes of passwords, so it asks the others as the user who has asked it. */
+  const clusterFor = ({ login }: Call): Cluster => {
+    const servers = withLogin(io, login)
+    return { asked: [reachable(client)], whom: 'server', io: servers, servers }
+  }
+  const { observed, status } = sharedStatus(io, clusterFor)
+  const page = pageOfServer(server, { io, events, clusterFor, observed })
+  return {
+    memoryBytes: clientMemoryBytes / 2,
+    login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
+    replies,
+    hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
+    origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
+    routes: unlessRefused(
+      serverRoutes({
+        ...{ store: gateway, lists: () => gateway.lists, io, status, events },
+        unixMs: () => gateway.unixMs,
+        metrics: () => metricsText(gateway, replies),
+      }).concat(page.routes),
+      () => gateway.whyRefused,
+    ),
+  }
+}
+
+export interface ServerRoutesOptions {
+  readonly store: ClientStore
+  readonly lists: () => ItemLists
+  readonly io: Pick<Io, 'clock' | 'timers'>
+  readonly unixMs: () => number
+  readonly status: (call: Call) => Promise<unknown>
+  readonly events: EventLog
+  readonly metrics: () => string
+}
+
+export function serverRoutes(options: ServerRoutesOptions): Route[] {
+  const { store, lists, io, unixMs, status, events, metrics } = options
+  return [
+    ...keyRoutes({ store, unixMs, wallMs: () => io.clock.wallMs() }),
+    keyListRoute({ store, lists, ...io }),
+    statusRoute(status),
+    eventRoute(events),
+    metricsRoute(metrics),
+    OPENAPI,
+    LIVE,
+    readyRoute(store),
+  ]
+}
+
+export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
+
+/** @param usualPort The port where none is typed. */
+async function listen(
+  parts: Parts,
+  usualPort: number,
+  rest: FrontParts,
+): Promise<HttpFront | null> {
+  const { io, tls, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
+  const { hport: port = usualPort } = flags
+  if (port === 0) return null
+  const address = { host: client.host, port }
+  try {
+    return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
+  } catch (error) {
+    if (flags.hport !== undefined) throw error
+    logger.warn({}, `no HTTP: ${explain(error)}; --hport chooses one, 0 none`)
+    return null
+  }
+}
+
+/** Shared, so that nobody makes a server ask all others all the time. */
+function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
+  const observed = shared<Observation, Call>({
+    clock,
+    forMs: SHARED_MS,
+    rememberedMs: SAMPLE_AGE_MS,
+    make: (before, call) => observe(clusterFor(call), before?.samples),
+  })
+  return { observed, status: async (call: Call) => overviewOf(await observed(call)) }
+}
+
+/** Where this process reaches its own port. */
+function reachable({ host, port }: Address): Address {
+  return { host: isEveryAddress(host) ? 'localhost' : host, port }
+}

@@ -1,0 +1,136 @@
+/**
+ * The routes that change the cluster: a `GET` says what a change would do, and a `POST` makes it.
+ *
+ * Leaders are asked as `store` asks them, with the caller's own login. So nobody can do more here
+ * than at a terminal.
+ */
+
+import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
+import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
+import { observe } from '../../admin/observe.ts'
+import type { Observation } from '../../admin/overview.ts'
+import { handOver } from '../../admin/transfer-leadership.ts'
+import type { Recent } from '../../protocol/cluster/recent.ts'
+import { isName } from '../../protocol/cluster/shape.ts'
+import { equalFirsts, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import { textOf } from '../../protocol/latin1.ts'
+import type { Call } from '../call.ts'
+import type { Failure } from '../failures.ts'
+import type { Route } from '../routes.ts'
+import { type Change, previewOf } from './previews.ts'
+
+const PATH = '/v1/changes/{change}'
+const QUERY = ['server', 'count', 'id']
+const TIMEOUT_MS = 15_000
+const WHICH = `say hand-over?server=ID, remove?server=ID, reshard?count=1 to ${SHARDS_MAX}, or stop-move`
+
+export interface ChangesOptions {
+  /** The cluster as this caller reaches it. */
+  readonly clusterFor: (call: Call) => Cluster
+  readonly observed: (call: Call) => Promise<Observation>
+  /** How the keys are to be divided, as far as this server knows. */
+  readonly plan: () => Recent['plan']
+  readonly log: (text: string) => void
+}
+
+interface Outcome {
+  /** Absent if the change is made. */
+  readonly failure?: Failure
+  readonly message: string
+}
+
+export function changeRoutes(options: ChangesOptions): Route[] {
+  let isBusy = false
+  let last: { readonly url: string; readonly outcome: Promise<Outcome> } | null = null
+  const preview = async (call: Call, change: Change) => {
+    try {
+      call.json(previewOf(change, await options.observed(call)))
+    } catch (error) {
+      call.fail('notRead', (error as Error).message)
+    }
+  }
+  const post = async (call: Call, change: Change) => {
+    if (!call.user) {
+      return call.fail(
+        'denied',
+        'changes need a login: start the servers with --auth-file, or use the store command',
+      )
+    }
+    // A browser repeats a request by itself if its connection breaks.
+    const { url = '' } = call.request
+    if (!call.query.has('id') || last?.url !== url) {
+      if (isBusy)
+        return call.fail('busy', 'another change is under way: try again', ['Retry-After', '1'])
+      last = { url, outcome: attempt(options.clusterFor(call), textOf(call.user.name), change) }
+    }
+    const { failure, message } = await last.outcome
+    if (failure) call.fail(failure, message)
+    else call.json({ message })
+  }
+  const attempt = async (cluster: Cluster, user: string, change: Change): Promise<Outcome> => {
+    isBusy = true
+    let isAsked = false
+    try {
+      const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
+      if (obstacle !== null) return { failure: 'condition', message: obstacle }
+      options.log(`user ${user} asks over HTTP for: ${command}`)
+      isAsked = true
+      return { message: await make(change, cluster, options) }
+    } catch (error) {
+      // A leader goes on with what it was asked for, also if it lets nobody in afterwards.
+      const failure = error instanceof RefusedError ? 'condition' : isAsked ? 'unknown' : 'busy'
+      return { failure, message: (error as Error).message }
+    } finally {
+      isBusy = false
+    }
+  }
+  const withChange = (handle: typeof post) => (call: Call) => {
+    const change = changeOf(call)
+    if (change) void handle(call, change)
+    else call.fail('invalid', WHICH)
+  }
+  return [
+    { method: 'GET', path: PATH, query: QUERY, handle: withChange(preview) },
+    { method: 'POST', path: PATH, query: QUERY, needs: 'admin', handle: withChange(post) },
+  ]
+}
+
+function changeOf({ parameter: name, query }: Call): Change | null {
+  const server = query.get('server') ?? ''
+  const count = Number(query.get('count'))
+  if (name === 'hand-over' || name === 'remove') return isName(server) ? { name, server } : null
+  if (name === 'stop-move') return { name }
+  const isCount = Number.isInteger(count) && count >= 1 && count <= SHARDS_MAX
+  return name === 'reshard' && isCount ? { name, count } : null
+}
+
+/** @returns what came of it, for people. */
+async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions): Promise<string> {
+  const quiet = () => {}
+  switch (change.name) {
+    case 'hand-over':
+      return handOver(cluster, change.server, TIMEOUT_MS, quiet)
+    case 'remove':
+      await changeShardOf(
+        cluster,
+        change.server,
+        `remove-server ${change.server}`,
+        TIMEOUT_MS,
+        quiet,
+      )
+      return `server ${change.server} is out of the cluster`
+    case 'stop-move':
+      await waitUntil(cluster, () => askFirstShard(cluster, 'shard-count stop'), TIMEOUT_MS, quiet)
+      return 'no more keys move'
+    case 'reshard': {
+      // A move may take hours: the reply waits only until the cluster has the plan.
+      const ask = async () => {
+        const why = await askFirstShard(cluster, `shard-count ${change.count}`)
+        const { isHeld = true, firsts = [] } = plan() ?? {}
+        return !isHeld && `${firsts}` === `${equalFirsts(change.count)}` ? null : why
+      }
+      await waitUntil(cluster, ask, TIMEOUT_MS, quiet)
+      return 'the cluster has the plan, and moves the keys by itself'
+    }
+  }
+}

@@ -1,0 +1,143 @@
+/** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
+
+import { describeMove } from '../../../bin/store/shards/reshard.ts'
+import { describeVotes } from '../../../bin/store/status/screen.ts'
+import { isDiskFull, mayBeStuck } from '../../admin/gauges.ts'
+import {
+  conditionIn,
+  isMember,
+  type Observation,
+  overviewOf,
+  shardsOf,
+  votesOf,
+} from '../../admin/overview.ts'
+import { movingIn } from '../../admin/verdict.ts'
+import { addressText } from '../../io/io.ts'
+import type { Preview } from '../../page/snapshot.ts'
+
+export type Change =
+  | { readonly name: 'hand-over' | 'remove'; readonly server: string }
+  | { readonly name: 'reshard'; readonly count: number }
+  | { readonly name: 'stop-move' }
+
+/** What it does, or the one reason why it can't. */
+type Effects = readonly string[] | string
+
+export function previewOf(change: Change, observation: Observation): Preview {
+  const preview = (command: string, effects: Effects): Preview =>
+    typeof effects === 'string'
+      ? { effects: [], obstacle: effects, command }
+      : { effects, obstacle: null, command }
+  switch (change.name) {
+    case 'hand-over':
+      return preview(`store hand-over ${change.server}`, handingOver(change.server, observation))
+    case 'remove':
+      return preview(`store remove ${change.server}`, removing(change.server, observation))
+    case 'reshard':
+      return preview(`store shards ${change.count}`, resharding(change.count, observation))
+    case 'stop-move':
+      return preview('store shards --cancel', stopping(observation))
+  }
+}
+
+/** Alive is who answered just now: others take a server for alive until 3 s after its death. */
+function membersOf(observation: Observation) {
+  const members = overviewOf(observation).members.filter(isMember)
+  return members.map((member) => ({ ...member, alive: observation.answering.has(member.id) }))
+}
+
+/** A server and the others of its shard; or why nothing can be done about it. */
+function placeOf(id: string, observation: Observation) {
+  const shard = shardsOf(observation).find(({ members }) => members.includes(id))
+  const members = membersOf(observation).filter((one) => shard?.members.includes(one.id))
+  const self = members.find((member) => member.id === id)
+  if (!shard || !self) return `Server ${id} is no member.`
+  if (shard.leader === null) return `That needs a leader: ${shard.whyNoLeader}.`
+  if (!observation.answering.has(shard.leader)) {
+    return `That needs a leader: server ${shard.leader} does not answer.`
+  }
+  return { self, leader: shard.leader, others: members.filter((member) => member !== self) }
+}
+
+function handingOver(id: string, observation: Observation): Effects {
+  const place = placeOf(id, observation)
+  if (typeof place === 'string') return place
+  if (place.leader !== id) return `Server ${id} does not lead; server ${place.leader} does.`
+  const live = place.others.filter(({ voter, alive }) => voter && alive)
+  if (live.length === 0) return 'No other voter answers that could lead.'
+  if (live.every(isDiskFull)) return 'No other voter has the disk space to lead.'
+  const well = live.filter((one) => conditionIn(one) === '' && !isDiskFull(one))
+  const heirs = (well.length > 0 ? well : live).map((heir) => heir.id)
+  return [
+    `Server ${id} brings ${heirs.join(' or ')} up to date, and lets it lead.`,
+    'Requests wait for the new leader meanwhile. No acknowledged write is lost.',
+    `Server ${id} stays a voter, and may be elected again.`,
+  ]
+}
+
+function removing(id: string, observation: Observation): Effects {
+  const place = placeOf(id, observation)
+  if (typeof place === 'string') return place
+  const { self, leader, others } = place
+  if (self.voter && overviewOf(observation).isSingle) {
+    return `Server ${id} is the only voter for its keys, and with single copies no other takes its place.`
+  }
+  const able = others.filter((one) => one.alive && !mayBeStuck(one))
+  const heir = self.voter ? able.find(({ voter }) => !voter) : undefined
+  const before = votesOf(others)
+  if (self.voter && !heir && before.voters < 3) {
+    return `Removing it would leave ${before.voters} ${before.voters === 1 ? 'voter' : 'voters'}. Start another server first, which then takes its place.`
+  }
+  if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
+  if (votesOf(able).alive < before.majority) {
+    return 'The other voters alone would have no live majority with disk space.'
+  }
+  const full = others.filter((one) => (one.voter || one === heir) && one.alive && isDiskFull(one))
+  const { voters, alive, majority, mayFail } = votesOf(
+    others.map((one) => (one === heir ? { ...one, voter: true } : one)),
+  )
+  return [
+    ...(leader === id ? [`Server ${id} leads, so it hands over first.`] : []),
+    `Server ${id}, ${addressText({ host: self.cip, port: self.cport })}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
+    ...(heir ? ['A server that stands by gets a vote in its place.'] : []),
+    `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
+    ...full.map((one) => `Server ${one.id} is out of disk space, so it does not count for writes.`),
+    ...(alive - full.length < majority
+      ? ['Writes will be refused until more voters have disk space.']
+      : []),
+    'Its data stays on its disk. If it is started again, it joins again.',
+  ]
+}
+
+function resharding(count: number, observation: Observation): Effects {
+  const { isSingle } = overviewOf(observation)
+  const shards = shardsOf(observation)
+  const unled = shards.find(({ leader, ranges }) => leader === null && ranges.length > 0)
+  if (unled) return `That needs a leader: ${unled.whyNoLeader}.`
+  const live = membersOf(observation).filter(({ alive }) => alive).length
+  const needed = count * (isSingle ? 1 : 2)
+  if (live < needed) {
+    return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`
+  }
+  const lines = describeMove(observation, count).split(/\n */)
+  const isFrail = !isSingle && live < 3 * count
+  return [
+    ...lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`),
+    ...(count === shards.length ? [] : ['Servers change shards as needed, and get new ids there.']),
+    ...(isFrail
+      ? [
+          `A shard with two servers stops when one of them fails; ${3 * count} servers would give each three.`,
+        ]
+      : []),
+    'Reads and writes go on. So does the move if this page is closed; it can be stopped.',
+  ]
+}
+
+function stopping(observation: Observation): Effects {
+  if (movingIn(observation) === null) return 'No keys move.'
+  return [
+    'The piece that is on its way arrives; then no more keys move.',
+    'Keys that have moved stay where they are, and all can be used. Shards may be unequal.',
+    'To reshard again goes on with the move, or takes it back.',
+  ]
+}

@@ -1,0 +1,71 @@
+/**
+ * Keeps the record with which a server answers `stats recent`, whether or not a page is open: one
+ * that is opened after a mishap shows it.
+ */
+
+import { READS, WRITES } from '../../admin/overview.ts'
+import { addressText, type Io } from '../../io/io.ts'
+import {
+  EVENTS_MAX,
+  type LoggedEvent,
+  type Recent,
+  SECONDS_MAX,
+} from '../../protocol/cluster/recent.ts'
+import type { Server } from '../../server/server.ts'
+import { newestPlan } from '../../server/shards/migration/planner.ts'
+import type { EventLog } from '../events.ts'
+import { type Counters, Seconds } from './seconds.ts'
+
+/** So far back goes an answer for a page that has all that came before. */
+const NEWS_S = 10
+
+/** Goes on until the server stops. @param onSecond Called each second as well. */
+export function keepRecord(
+  server: Server,
+  { clock, timers }: Io,
+  events: EventLog,
+  onSecond: () => void,
+): void {
+  const seconds = new Seconds(clock.monotonicMs())
+  const count = () => {
+    if (server.isStopped) return
+    seconds.count(clock.monotonicMs(), countersOf(server))
+    onSecond()
+    // At full seconds, so that those of all servers can be added up.
+    timers.after(1_000 - (clock.wallMs() % 1_000), count)
+  }
+  count()
+  server.gateway.recent = (isAll) => {
+    const nowMs = clock.monotonicMs()
+    const silent = server.balancers.filter(({ isSilent }) => isSilent)
+    return {
+      ...seconds.last(isAll ? SECONDS_MAX : NEWS_S, nowMs),
+      reigns: server.node?.reigns.asOf(nowMs) ?? [],
+      events: recentEvents(events, isAll, clock.wallMs()),
+      silentBalancers: silent.map(({ address }) => addressText(address)),
+      plan: planOf(server),
+    }
+  }
+}
+
+export function recentEvents(events: EventLog, isAll: boolean, wallMs: number): LoggedEvent[] {
+  return events.after(0, EVENTS_MAX).filter(({ atMs }) => isAll || wallMs - atMs < 1_000 * NEWS_S)
+}
+
+export function planOf({ shards }: Server): Recent['plan'] {
+  const plan = newestPlan(shards?.states ?? [])
+  return plan && { number: plan.number, firsts: plan.firsts, isHeld: plan.isHeld }
+}
+
+function countersOf({ gateway, node }: Server): Counters {
+  const counts: Readonly<Record<string, number>> = gateway.stats.counts
+  const sum = (names: readonly string[]) =>
+    names.reduce((all, name) => all + (counts[name] ?? 0), 0)
+  return {
+    reads: sum(READS),
+    writes: sum(WRITES),
+    refused: { ...node?.tally.refused },
+    syncs: [...(node?.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
+    syncS: node?.logSyncTimes.sumS ?? 0,
+  }
+}

@@ -1,0 +1,144 @@
+/** Puts together what the web page needs of an HTTP port: of a server's, and of a load balancer's. */
+
+import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
+import { fileRoutes, replyPacked } from '../../../bin/lib/page-files.ts'
+import { ofNewVersion } from '../../admin/ask-leader.ts'
+import { type Observation, overviewOf, shardsOf } from '../../admin/overview.ts'
+import { wantsLogin } from '../../admin/verdict.ts'
+import { ask } from '../../client/balancer-client.ts'
+import { type Address, addressText, type Io } from '../../io/io.ts'
+import type { Balancer } from '../../lb/lb.ts'
+import type { Access, ClusterEvent, Snapshot } from '../../page/snapshot.ts'
+import { readRecent } from '../../protocol/cluster/recent.ts'
+import { textOf } from '../../protocol/latin1.ts'
+import type { Server } from '../../server/server.ts'
+import type { Call } from '../call.ts'
+import type { EventLog } from '../events.ts'
+import type { Route } from '../routes.ts'
+import { shared } from '../shared.ts'
+import { changeRoutes } from './changes.ts'
+import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
+import { keepRecord, planOf, recentEvents } from './record.ts'
+import { snapshotOf, type Told } from './snapshot.ts'
+
+/** So long all open pages get the same snapshot. */
+const SHARED_MS = 500
+const PATIENCE_MS = 1_000
+
+interface PageParts {
+  readonly io: Io
+  readonly events: EventLog
+  /** The cluster as this caller reaches it. */
+  readonly clusterFor: (call: Call) => Cluster
+  readonly observed: (call: Call) => Promise<Observation>
+}
+
+/** What differs between a server and a load balancer. */
+interface Teller {
+  readonly id: () => string | null
+  /** Where servers answer HTTP. */
+  readonly servers: () => readonly Address[]
+  readonly ownEvents: (isAll: boolean) => readonly ClusterEvent[]
+  /** Whether this process has left a shard for another one. */
+  readonly hasMoved?: () => boolean
+}
+
+/** Also begins the server's record, which the pages of all others show too. */
+export function pageOfServer(server: Server, parts: PageParts) {
+  const { io, events } = parts
+  const origins = new Origins()
+  const servers = () => serversToldBy(server.balancers)
+  const look = () => {
+    const balancers = httpOfBalancers(server.balancers, server.clientHosts[0] ?? '')
+    origins.see([...servers(), ...balancers], io.clock.monotonicMs())
+  }
+  keepRecord(server, io, events, look)
+  const originsNow = (names: readonly string[], asked: string) => {
+    look()
+    return origins.all(names, asked)
+  }
+  const { gateway } = server
+  const hasMoved = () => (gateway.isDivided && !gateway.node) || server.report().was !== undefined
+  const routes = [
+    ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
+    ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
+  ]
+  return { routes, origins: originsNow }
+}
+
+/** It has no users, so its page asks servers for keys and changes. */
+export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageParts): Route[] {
+  const own = { server: 'balancer', address: addressText(client) }
+  const ownEvents = (isAll: boolean) =>
+    recentEvents(parts.events, isAll, parts.io.clock.wallMs()).map((event) => ({
+      ...event,
+      ...own,
+    }))
+  return pageRoutes(parts, { id: () => null, servers: () => httpOf(balancer.servers), ownEvents })
+}
+
+export function pageRoutes(
+  { io: { clock }, clusterFor, observed }: Omit<PageParts, 'events'>,
+  teller: Teller,
+): Route[] {
+  const addresses = ({ host }: Call) => [
+    ...new Set(seenFrom(host, teller.servers()).map(addressText)),
+  ]
+  const sharing = (isAll: boolean) => {
+    const make = async (_: unknown, call: Call) => {
+      const observation = await observed(call)
+      // It would take its own ignorance for an outage. The page asks others.
+      if (lacksVoters(observation) && teller.hasMoved?.()) {
+        throw new Error('this server changes shards, and does not know all voters yet')
+      }
+      const records = await askRecords(clusterFor(call).servers, observation, isAll)
+      const heard = {
+        atMs: clock.wallMs(),
+        observation,
+        records,
+        ownEvents: teller.ownEvents(isAll),
+      }
+      return { snapshot: snapshotOf(heard), observation }
+    }
+    return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
+  }
+  const [all, news] = [sharing(true), sharing(false)]
+  const handle = async (call: Call) => {
+    try {
+      const { snapshot, observation } = await (call.query.has('history') ? all : news)(call)
+      const access = accessOf(call, observation)
+      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses(call) }
+      replyPacked(call, 'application/json', JSON.stringify(whole))
+    } catch (error) {
+      call.fail('notRead', (error as Error).message)
+    }
+  }
+  return [
+    ...fileRoutes(addresses),
+    { method: 'GET', path: '/v1/overview', query: ['history'], handle },
+  ]
+}
+
+function lacksVoters(observation: Observation): boolean {
+  return shardsOf(observation).some(({ ranges, voters }) => ranges.length > 0 && voters === 0)
+}
+
+function accessOf({ user }: Call, observation: Observation): Access {
+  if (user) return { right: user.right, prefix: textOf(user.prefix) }
+  if (wantsLogin(observation)) return { right: 'login', prefix: '' }
+  return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }
+}
+
+/** Asks the servers that have just answered. One that has gone since, or is older, is left out. */
+async function askRecords(io: Io, observation: Observation, isAll: boolean): Promise<Told[]> {
+  const request = ofNewVersion(isAll ? 'stats recent all' : 'stats recent')
+  const members = overviewOf(observation).members.filter(({ id }) => observation.told.has(id))
+  const records = members.map(async ({ id, cip: host, cport: port }) => {
+    const lines = await ask(io, { host, port }, request, 'server', PATIENCE_MS).catch(() => [])
+    const recent = readRecent(lines)
+    return recent
+      ? [{ ...recent, id, address: addressText({ host, port }), atMs: io.clock.wallMs() }]
+      : []
+  })
+  return (await Promise.all(records)).flat()
+}

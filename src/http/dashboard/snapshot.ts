@@ -1,0 +1,131 @@
+/** Computes what the page shows, from what `store status` hears and from servers' records. Pure. */
+
+import { describeVotes, roleOf } from '../../../bin/store/status/screen.ts'
+import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
+import {
+  isMember,
+  LAG_SHOWN,
+  type MemberOverview,
+  type Observation,
+  overviewOf,
+  type ShardOverview,
+  shardsOf,
+} from '../../admin/overview.ts'
+import { lagOf, movingIn, verdictOf } from '../../admin/verdict.ts'
+import { addressText } from '../../io/io.ts'
+import type { ClusterEvent, Move, Second, ServerRow, Shard, Snapshot } from '../../page/snapshot.ts'
+import { HASHES, overlap } from '../../protocol/cluster/hash-ranges.ts'
+import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
+import { reignsOf } from './leader-history.ts'
+
+/** Of all servers together. */
+const EVENTS_MAX = 300
+/** By so long after a second has ended every server has counted it. */
+const COUNTED_MS = 500
+
+/** A server's record, and when it came. */
+export interface Told extends Recent {
+  readonly id: string
+  readonly address: string
+  readonly atMs: number
+}
+
+export interface Heard {
+  readonly atMs: number
+  readonly observation: Observation
+  readonly records: readonly Told[]
+  /** Of a load balancer that makes the snapshot. */
+  readonly ownEvents: readonly ClusterEvent[]
+}
+
+export function snapshotOf(heard: Heard): Omit<Snapshot, 'from' | 'access' | 'addresses'> {
+  const { atMs, observation, records, ownEvents } = heard
+  const { cluster, members } = overviewOf(observation)
+  const shards = shardsOf(observation)
+  const events = records.flatMap(({ id: server, address, events }) => {
+    return events.map((event) => ({ ...event, server, address }))
+  })
+  return {
+    atMs,
+    cluster,
+    verdict: verdictOf(observation, records),
+    shards: shards.map((shard) => shardOf(shard, members, heard)),
+    move: moveOf(shards, heard),
+    requests: requestsOf(heard),
+    events: [...events, ...ownEvents].sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX),
+  }
+}
+
+function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: Heard): Shard {
+  const { shard, leader, ranges, membership } = known
+  const members = all.filter(({ id }) => known.members.includes(id))
+  // One that is no member may have the terms of another cluster.
+  const witnesses = heard.records.filter(({ id }) =>
+    members.some((one) => one.id === id && isMember(one)),
+  )
+  const sinceMs = heard.atMs - 1_000 * SECONDS_MAX
+  const reigns = reignsOf(witnesses, leader)
+  return {
+    ...{ shard, leader, ranges },
+    membership: `${describeVotes(known)}${membership === null ? '' : `; ${membership}`}`,
+    items: members.find(({ id }) => id === leader)?.items ?? null,
+    reigns: reigns.filter((_, at) => (reigns[at + 1]?.fromMs ?? heard.atMs) > sinceMs),
+    servers: members
+      .map((member) => rowOf(member, heard))
+      .sort((a, b) => a.address.localeCompare(b.address)),
+  }
+}
+
+function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): ServerRow {
+  const { id, cip, cport, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
+  const syncUs = records.find((record) => record.id === id)?.syncUs ?? null
+  const isSilent = isMember(member) && !observation.answering.has(id)
+  const heardMsAgo = isSilent ? lastHeardMsAgo : 0
+  const lag = lagOf(member, observation)
+  return {
+    ...{ id, lag, isSilent },
+    address: addressText({ host: cip, port: cport }),
+    role: isSilent && member.alive !== false ? 'silent' : roleOf(member).text,
+    isMember: isMember(member),
+    startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
+    heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,
+    isBehind: lag !== null && lag >= LAG_SHOWN,
+    syncMs: syncUs === null ? null : syncUs / 1_000,
+    memory: memoryOf(member),
+    disk: diskOf(member),
+    connections: connectionsOf(member, observation.samples.get(id)),
+    requestsPerSecond:
+      readsPerSecond === null ? null : Math.round(readsPerSecond + (writesPerSecond ?? 0)),
+  }
+}
+
+function moveOf(shards: readonly ShardOverview[], { observation, records }: Heard): Move | null {
+  const [plan] = records.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.number - a.number)
+  const { firsts = [], isHeld = false } = plan ?? {}
+  const parts = shards.flatMap(({ shard: from, ranges }) =>
+    firsts.flatMap((first, to) => {
+      const wanted = [first, (firsts[to + 1] ?? HASHES) - 1] as const
+      const moving = to === from ? [] : ranges.map((range) => overlap(range, wanted))
+      return moving.flatMap((range) => (range ? [{ range, from, to }] : []))
+    }),
+  )
+  const text = movingIn(observation)
+  if (text !== null) return { text, isStopped: false, count: firsts.length, parts }
+  return isHeld && parts.length > 0
+    ? { text: 'to reshard again goes on with it', isStopped: true, count: firsts.length, parts }
+    : null
+}
+
+function requestsOf({ atMs: nowMs, records }: Heard): Second[] {
+  const seconds = new Map<number, Second>()
+  for (const { atMs, countedMsAgo, requests } of records) {
+    const lastS = Math.round((atMs - countedMsAgo) / 1_000)
+    for (const [at, [reads, writes, errors]] of requests.entries()) {
+      const atS = lastS - (requests.length - 1 - at)
+      const sum = seconds.get(atS) ?? [atS, 0, 0, 0]
+      seconds.set(atS, [atS, sum[1] + reads, sum[2] + writes, sum[3] + errors])
+    }
+  }
+  const whole = [...seconds.values()].filter(([atS]) => 1_000 * atS <= nowMs - COUNTED_MS)
+  return whole.sort((a, b) => a[0] - b[0])
+}

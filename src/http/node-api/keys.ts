@@ -1,0 +1,120 @@
+/**
+ * The routes under `/key-value-store/`: values are text, in JSON.
+ *
+ * Causal metadata names the version of a value that a client has seen: its CAS unique. Reads are
+ * linearizable, so no client is ever shown less than that, whatever metadata it sends.
+ */
+import {
+  canonicalLine,
+  canonicalStore,
+  fitsCommand,
+  keyWord,
+} from '../../protocol/commands/commands.ts'
+import { waiterOf } from '../../server/requests/writes.ts'
+import { type ClientStore, whenReadable } from '../../server/service/client-store.ts'
+import { replyLine } from '../../server/service/outcome-lines.ts'
+import type { Call } from '../call.ts'
+import type { Route } from '../routes.ts'
+import { answer, readFields, refuse } from './answers.ts'
+
+/** JSON may have six characters for a byte, as in `\u0001`. */
+const JSON_BYTES_PER_BYTE = 6
+/** For the rest of a body: names, and causal metadata. */
+const FIELDS_BYTES_MAX = 16 * 1024
+const LINE_END = Buffer.from('\r\n')
+const METADATA = 'causal-metadata'
+
+export interface ShardedKeysOptions {
+  readonly store: ClientStore
+  /** The shard that a key belongs to. */
+  readonly shardOf: (key: string) => number
+  readonly wallMs: () => number
+}
+
+export function shardedKeyRoutes(options: ShardedKeysOptions): Route[] {
+  const path = '/key-value-store/{key}'
+  const withKey = (handle: (call: Call, options: ShardedKeysOptions) => void) => (call: Call) => {
+    if (fitsCommand(call.parameter)) handle(call, options)
+    else refuse(call, 400, 'Key is too long')
+  }
+  return [
+    { method: 'GET', path, handle: withKey(get) },
+    { method: 'PUT', path, handle: withKey(put) },
+    { method: 'DELETE', path, handle: withKey(remove) },
+  ]
+}
+
+function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
+  const key = call.parameter
+  store.stats.requestCount++
+  const done = (why: string | null) => {
+    if (why !== null) return refuse(call, 503, why)
+    const item = store.get(key, Math.floor(wallMs() / 1000))
+    store.stats.read(key, item !== undefined)
+    if (!item) return refuse(call, 404, 'Key does not exist', { doesExist: false })
+    const value = item.value.toString()
+    if (!Buffer.from(value).equals(item.value)) {
+      const why = 'The value is not text: GET /v1/keys/ and the key has its bytes'
+      return refuse(call, 406, why, { doesExist: true })
+    }
+    const message = 'Retrieved successfully'
+    answer(call, 200, { doesExist: true, message, value, [METADATA]: `${item.casUnique}` })
+  }
+  whenReadable(store, key, call.client, done)
+}
+
+function put(call: Call, options: ShardedKeysOptions): void {
+  const { itemSizeMax } = options.store
+  readFields(call, JSON_BYTES_PER_BYTE * itemSizeMax + FIELDS_BYTES_MAX, ({ value, ...rest }) => {
+    if (value === undefined || value === null) return refuse(call, 400, 'Value is missing')
+    if (typeof value !== 'string') return refuse(call, 400, 'Value is not a string')
+    if (!isMetadata(rest[METADATA])) return refuse(call, 400, 'Causal metadata is not a string')
+    const bytes = Buffer.from(value)
+    if (bytes.toString() !== value) return refuse(call, 400, 'Value has half a character')
+    if (bytes.length > itemSizeMax) return refuse(call, 400, 'Value is too long')
+    const [word, ...mark] = keyWord(call.parameter)
+    const words = ['replaced', ...mark].map((option) => ` ${option}`).join('')
+    const line = canonicalStore('set', word, '0', '0', bytes.length, '0', words)
+    const command = Buffer.concat([Buffer.from(line, 'latin1'), bytes, LINE_END])
+    write(call, options, command, (reply, known) => {
+      const replaced = reply === 'REPLACED'
+      const message = replaced ? 'Updated successfully' : 'Added successfully'
+      answer(call, replaced ? 200 : 201, { message, replaced, ...known })
+    })
+  })
+}
+
+/** A client without any sends an empty string, or none. */
+function isMetadata(value: unknown): boolean {
+  return value === undefined || typeof value === 'string'
+}
+
+function remove(call: Call, options: ShardedKeysOptions): void {
+  const [word, ...mark] = keyWord(call.parameter)
+  write(call, options, canonicalLine('delete', word, ...mark), (reply, known) => {
+    if (reply === 'NOT_FOUND') return refuse(call, 404, 'Key does not exist', { doesExist: false })
+    answer(call, 200, { doesExist: true, message: 'Deleted successfully', ...known })
+  })
+}
+
+/** @param done Answers, once the command has one of its usual replies. */
+function write(
+  call: Call,
+  { store, shardOf }: ShardedKeysOptions,
+  command: Buffer,
+  done: (reply: string, known: Readonly<Record<string, string>>) => void,
+): void {
+  const { stats } = store
+  const kind = stats.kindOf(command)
+  stats.requestCount++
+  const waiter = waiterOf(call.client, (outcome) => {
+    const line = replyLine(outcome)
+    if (outcome.kind !== 'applied' || line.includes('_ERROR ')) {
+      return refuse(call, 503, line.replace(/^\w+_ERROR /, ''))
+    }
+    stats.wrote(kind, line === 'REPLACED' ? 'STORED' : line)
+    const shard = `${shardOf(call.parameter)}`
+    done(line, { [METADATA]: `${outcome.index}`, 'shard-id': shard })
+  })
+  store.write(command, waiter)
+}

@@ -1,0 +1,182 @@
+/** The routes by which `store node` tells, and changes, which nodes there are and what each of them has. */
+import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import type { ShardControl } from '../../server/shards/control.ts'
+import type { Call } from '../call.ts'
+import type { Route } from '../routes.ts'
+import { answer, orRefuse, readFields, refuse } from './answers.ts'
+
+const BODY_BYTES_MAX = 16 * 1024
+/** With fewer live nodes a shard would not survive the death of one. */
+const NODES_PER_SHARD_MIN = 2
+
+export interface LiveNode {
+  /** `host:port`, where it answers HTTP. */
+  readonly address: string
+  readonly shard: number
+}
+
+export interface Sight {
+  /** In the order of the view. */
+  readonly nodes: readonly LiveNode[]
+  /** How many keys each shard has; null for one that has no leader. */
+  readonly keyCounts: readonly (number | null)[]
+}
+
+/** What the routes need of a cluster. All of these throw an Error with the reason if they can't be done. */
+export interface NodeCluster {
+  /** The address of this node. */
+  readonly self: string
+  look(): Promise<Sight>
+  /** @returns false if the node is in the view already. */
+  add(address: string): Promise<boolean>
+  /** @returns false if the node is not in the view. */
+  remove(address: string): Promise<boolean>
+}
+
+export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl): Route[] {
+  const shards = '/key-value-store-shard'
+  const view = '/key-value-store-view'
+  const get = (path: string, handle: (call: Call, sight: Sight) => void): Route => ({
+    method: 'GET',
+    path,
+    handle: (call) =>
+      orRefuse(
+        call,
+        seeing(cluster, (sight) => handle(call, sight)),
+      ),
+  })
+  const change = (
+    method: 'PUT' | 'DELETE',
+    path: string,
+    handle: (call: Call, cluster: NodeCluster, control: ShardControl) => void,
+  ): Route => ({ method, path, handle: (call) => handle(call, cluster, control) })
+  return [
+    get(`${shards}/shard-ids`, answerShards),
+    get(`${shards}/node-shard-id`, (call, sight) => answerOwnShard(call, sight, cluster.self)),
+    get(`${shards}/shard-id-members/{id}`, answerMembers),
+    get(`${shards}/shard-id-key-count/{id}`, answerKeyCount),
+    change('PUT', `${shards}/add-member/{id}`, addMember),
+    change('PUT', `${shards}/reshard`, reshard),
+    get(view, answerView),
+    change('PUT', view, addToView),
+    change('DELETE', view, removeFromView),
+  ]
+}
+
+async function seeing(cluster: NodeCluster, handle: (sight: Sight) => void): Promise<void> {
+  handle(await cluster.look())
+}
+
+function addressesOf(nodes: readonly LiveNode[]): string {
+  return nodes.map(({ address }) => address).join()
+}
+
+// ---------------------------------------------------------------- shards
+
+function answerShards(call: Call, { keyCounts }: Sight): void {
+  const message = 'Shard IDs retrieved successfully'
+  answer(call, 200, { message, 'shard-ids': [...keyCounts.keys()].join() })
+}
+
+function answerOwnShard(call: Call, { nodes }: Sight, self: string): void {
+  const own = nodes.find(({ address }) => address === self)
+  if (!own) return refuse(call, 503, 'This node has not joined a shard yet')
+  const message = 'Shard ID of the node retrieved successfully'
+  answer(call, 200, { message, 'shard-id': `${own.shard}` })
+}
+
+/** The shard that the path names; null if there is none, which is answered then. */
+function shardIn(call: Call, { keyCounts }: Sight): number | null {
+  const shard = keyCounts.findIndex((_, index) => `${index}` === call.parameter)
+  if (shard !== -1) return shard
+  refuse(call, 404, 'Shard ID does not exist')
+  return null
+}
+
+function answerMembers(call: Call, sight: Sight): void {
+  const shard = shardIn(call, sight)
+  if (shard === null) return
+  const members = addressesOf(sight.nodes.filter((node) => node.shard === shard))
+  const message = 'Members of shard ID retrieved successfully'
+  answer(call, 200, { message, 'shard-id-members': members })
+}
+
+function answerKeyCount(call: Call, sight: Sight): void {
+  const shard = shardIn(call, sight)
+  if (shard === null) return
+  const count = sight.keyCounts[shard] ?? null
+  if (count === null) return refuse(call, 503, `Shard ${shard} has no leader that could count`)
+  const message = 'Key count of shard ID retrieved successfully'
+  answer(call, 200, { message, 'shard-id-key-count': count })
+}
+
+function addMember(call: Call, cluster: NodeCluster, control: ShardControl): void {
+  readAddress(call, async (address) => {
+    const shard = shardIn(call, await cluster.look())
+    if (shard === null) return
+    const why = await control.addMember(address, shard)
+    if (why !== null) return refuse(call, 503, why)
+    answer(call, 200, { message: 'Member added to shard ID successfully' })
+  })
+}
+
+function reshard(call: Call, cluster: NodeCluster, control: ShardControl): void {
+  readFields(call, BODY_BYTES_MAX, ({ 'shard-count': count }) => {
+    if (count === undefined) return refuse(call, 400, 'Shard count is missing')
+    if (typeof count !== 'number' || !Number.isInteger(count) || count < 1) {
+      return refuse(call, 400, 'Shard count is not a whole number from 1 on')
+    }
+    orRefuse(call, divide(call, cluster, control, count))
+  })
+}
+
+async function divide(
+  call: Call,
+  cluster: NodeCluster,
+  control: ShardControl,
+  count: number,
+): Promise<void> {
+  const { nodes } = await cluster.look()
+  if (nodes.length < NODES_PER_SHARD_MIN * count) {
+    const message = 'Not enough nodes to provide fault-tolerance with the given shard count!'
+    return answer(call, 400, { message })
+  }
+  if (count > SHARDS_MAX) return refuse(call, 400, `There can be up to ${SHARDS_MAX} shards`)
+  const why = await control.reshard(count)
+  if (why !== null) return refuse(call, 503, why)
+  answer(call, 200, { message: 'Resharding done successfully' })
+}
+
+// ---------------------------------------------------------------- the view
+
+function answerView(call: Call, { nodes }: Sight): void {
+  answer(call, 200, { message: 'View retrieved successfully', view: addressesOf(nodes) })
+}
+
+function addToView(call: Call, cluster: NodeCluster): void {
+  readAddress(call, async (address) => {
+    if (!(await cluster.add(address))) {
+      return refuse(call, 404, 'Socket address already exists in the view')
+    }
+    answer(call, 201, { message: 'Replica added successfully to the view' })
+  })
+}
+
+function removeFromView(call: Call, cluster: NodeCluster): void {
+  readAddress(call, async (address) => {
+    if (!(await cluster.remove(address))) {
+      return refuse(call, 404, 'Socket address does not exist in the view')
+    }
+    answer(call, 200, { message: 'Replica deleted successfully from the view' })
+  })
+}
+
+function readAddress(call: Call, done: (address: string) => Promise<void>): void {
+  readFields(call, BODY_BYTES_MAX, ({ 'socket-address': address }) => {
+    if (address === undefined) return refuse(call, 400, 'Socket address is missing')
+    if (typeof address !== 'string' || !/^[^\s,/]+:\d{1,5}$/.test(address)) {
+      return refuse(call, 400, 'Socket address is not like 10.10.0.2:8080')
+    }
+    orRefuse(call, done(address))
+  })
+}

@@ -1,0 +1,175 @@
+/**
+ * What a node of `store node` knows of the others, and how it adds and removes them.
+ *
+ * A node is in the view while its server is a member and answers. A server that runs joins by itself, so
+ * to add a node means to wait for that; only one that was deleted before has to be asked to begin again.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
+import { explain } from '../../../bin/lib/flags.ts'
+import { divideKeys } from '../../../bin/store/shards/reshard.ts'
+import { changeShardOf } from '../../admin/ask-leader.ts'
+import { observe } from '../../admin/observe.ts'
+import { isMember, type Overview, overviewOf } from '../../admin/overview.ts'
+import { addressText, type Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
+import type { ShardControl } from '../../server/shards/control.ts'
+import { shared } from '../shared.ts'
+import { type NodePlan, socketAddressOf } from './ports.ts'
+import type { NodeCluster, Sight } from './routes.ts'
+
+/** What a node answers while it has no server. */
+export const DELETED =
+  'this node was deleted from the view: PUT /key-value-store-view adds it again'
+/** A server that has to catch up takes longer to join than one takes to leave. */
+const ADD_MS = 10_000
+const REMOVE_MS = 5_000
+/** Without any progress for so long keys are not divided anew. */
+const RESHARD_MS = 20_000
+const LOOK_MS = 200
+/** So many addresses are remembered besides those of the view. */
+const SEEN_MAX = 64
+
+/** The server of this node, which leaves when somebody deletes the node from the view. */
+export interface Membership {
+  hasLeft(): boolean
+  begin(): Promise<void>
+}
+
+export interface ClusterOfNodesOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly plan: NodePlan
+  readonly membership: Membership
+}
+
+export class ClusterOfNodes implements NodeCluster, ShardControl {
+  readonly self: string
+  readonly #options: ClusterOfNodesOptions
+  readonly #cluster: Cluster
+  readonly #overview: () => Promise<Overview>
+  /** Nodes that were in the view since this one runs: no others are sent anything. */
+  readonly #seen = new Set<string>()
+
+  constructor(options: ClusterOfNodesOptions) {
+    const { io, plan } = options
+    this.#options = options
+    this.self = addressText(plan.self.http)
+    this.#cluster = { asked: [plan.self.client], whom: 'server', io, servers: io }
+    this.#overview = shared({
+      ...{ clock: io.clock, forMs: 0, rememberedMs: 0 },
+      make: async () => overviewOf(await observe(this.#cluster, new Map())),
+    })
+  }
+
+  async look(): Promise<Sight> {
+    const overview = await this.#look()
+    const sight = sightOf(overview, this.#options.plan.view)
+    for (const { address } of sight.nodes) {
+      if (this.#seen.size < SEEN_MAX) this.#seen.add(address)
+    }
+    return sight
+  }
+
+  async #look(): Promise<Overview> {
+    if (this.#options.membership.hasLeft()) {
+      throw new Error(DELETED)
+    }
+    const overview = await this.#overview()
+    if (overview.cluster !== null) return overview
+    throw new Error(overview.whyNoLeader ?? 'this node has not joined the others yet')
+  }
+
+  async add(address: string): Promise<boolean> {
+    const { membership, plan } = this.#options
+    if (address === this.self && membership.hasLeft()) await membership.begin()
+    else if (await this.#has(address)) return false
+    else if (address !== this.self && (plan.view.includes(address) || this.#seen.has(address))) {
+      askToBegin(address)
+    }
+    const why = `no node at ${address} has joined: start one there with store node`
+    await this.#until(() => this.#has(address), ADD_MS, why)
+    return true
+  }
+
+  async remove(address: string): Promise<boolean> {
+    const { logger, membership } = this.#options
+    if (!(await this.#has(address))) return false
+    const { members } = await this.#look()
+    const id = members.find((member) => socketAddressOf(member) === address)?.id
+    if (id === undefined) return false
+    const say = (line: string) => logger.info({}, `removing ${address}: ${line}`)
+    await changeShardOf(this.#cluster, id, `remove-server ${id} anyway`, REMOVE_MS, say).catch(
+      (error) => {
+        throw new Error(`${address} stays in the view: server ${id} ${explain(error)}`)
+      },
+    )
+    const isGone = async () => membership.hasLeft() || !(await this.#has(address))
+    await this.#until(isGone, REMOVE_MS, `${address} is removed, and still answers: stop it`)
+    return true
+  }
+
+  async reshard(count: number): Promise<string | null> {
+    const say = (line: string) => this.#options.logger.info({}, `resharding: ${line}`)
+    return divideKeys(this.#cluster, count, RESHARD_MS, say).then(() => null, explain)
+  }
+
+  async addMember(address: string, shard: number): Promise<string | null> {
+    const say = (line: string) => this.#options.logger.info({}, `moving ${address}: ${line}`)
+    const shardNow = async () => {
+      const { nodes } = await this.look()
+      return nodes.find((node) => node.address === address)?.shard
+    }
+    if ((await shardNow()) === undefined) await this.add(address)
+    if ((await shardNow()) === shard) return null
+    const { members } = await this.#look()
+    const id = members.find((member) => socketAddressOf(member) === address)?.id
+    if (id === undefined) return `no node at ${address} has joined: start one there with store node`
+    try {
+      await changeShardOf(this.#cluster, id, `move-server ${id} ${shard}`, ADD_MS, say)
+      const why = `${address} has left its shard, and not joined shard ${shard} yet`
+      await this.#until(async () => (await shardNow()) === shard, ADD_MS, why)
+      return null
+    } catch (error) {
+      return explain(error)
+    }
+  }
+
+  async #has(wanted: string): Promise<boolean> {
+    const { nodes } = await this.look()
+    return nodes.some(({ address }) => address === wanted)
+  }
+
+  /** @throws Error with `why` if it does not come true in time. */
+  async #until(test: () => Promise<boolean>, forMs: number, why: string): Promise<void> {
+    const { clock } = this.#options.io
+    const endMs = clock.monotonicMs() + forMs
+    while (!(await test().catch(() => false))) {
+      if (clock.monotonicMs() > endMs) throw new Error(why)
+      await delay(LOOK_MS)
+    }
+  }
+}
+
+/** Whether it does is seen in the view. */
+function askToBegin(address: string): void {
+  void fetch(`http://${address}/key-value-store-view`, {
+    method: 'PUT',
+    body: JSON.stringify({ 'socket-address': address }),
+    signal: AbortSignal.timeout(ADD_MS),
+  }).catch(() => {})
+}
+
+export function sightOf({ members, leader, shards }: Overview, view: readonly string[]): Sight {
+  const rank = (address: string) => {
+    const place = view.indexOf(address)
+    return place === -1 ? view.length : place
+  }
+  const nodes = members
+    .filter((member) => isMember(member) && member.alive === true)
+    .map((member) => ({ address: socketAddressOf(member), shard: member.shard ?? 0 }))
+    .sort((a, b) => rank(a.address) - rank(b.address) || (a.address < b.address ? -1 : 1))
+  const leaders = shards?.map((shard) => shard.leader) ?? [leader]
+  const keyCounts = leaders.map((id) => members.find((member) => member.id === id)?.items ?? null)
+  return { nodes, keyCounts }
+}

@@ -1,0 +1,265 @@
+/**
+ * The replies of memcached's binary protocol, as bytes or as text with one character for each byte.
+ *
+ * What the text protocol would answer in a line becomes a status here, with a sentence for people.
+ * The first statuses are memcached's. It has none for what can happen in a replicated store, so these
+ * have the numbers that other servers of this protocol use: 0x86 says that the request certainly
+ * had no effect, 0x84 that it may have had one, and 0x24 that the user has no right to it.
+ *
+ * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
+ */
+
+import { KEY_BYTES_MAX } from '../bounds.ts'
+import { type CasUnique, highWordOf, lowWordOf, parseCas } from '../cas-unique.ts'
+import { DENIED } from './replies.ts'
+
+export const HEADER_BYTES = 24
+/** What stands before the value of a get: the item's flags. */
+export const FLAGS_BYTES = 4
+
+const REPLY_MAGIC = 0x81
+
+export const STATUS = {
+  success: 0,
+  notFound: 1,
+  exists: 2,
+  tooLarge: 3,
+  invalid: 4,
+  notStored: 5,
+  notNumeric: 6,
+  notAuthenticated: 0x20,
+  denied: 0x24,
+  unknownCommand: 0x81,
+  outOfMemory: 0x82,
+  outcomeUnknown: 0x84,
+  notDone: 0x86,
+} as const
+type Status = (typeof STATUS)[keyof typeof STATUS]
+
+/** Requests, but for the quiet ones. */
+export const OPCODE = {
+  get: 0x00,
+  set: 0x01,
+  add: 0x02,
+  replace: 0x03,
+  delete: 0x04,
+  increment: 0x05,
+  decrement: 0x06,
+  quit: 0x07,
+  flush: 0x08,
+  noop: 0x0a,
+  version: 0x0b,
+  getKey: 0x0c,
+  append: 0x0e,
+  prepend: 0x0f,
+  stat: 0x10,
+  touch: 0x1c,
+  getAndTouch: 0x1d,
+  listMechanisms: 0x20,
+  authenticate: 0x21,
+  authenticateStep: 0x22,
+  getKeyAndTouch: 0x23,
+} as const
+
+/** What is needed of a request to build its reply. */
+export interface Packet {
+  /** As the client sent it; a quiet one has a number of its own. */
+  readonly sentOpcode: number
+  /** The same without the difference between quiet and not. */
+  readonly opcode: number
+  /** Whether only failures are answered; of a get, only what was found. */
+  readonly isQuiet: boolean
+  /** Four bytes that the client wants back, as a signed number. */
+  readonly opaque: number
+  readonly key: string
+}
+
+const header = Buffer.alloc(HEADER_BYTES)
+
+/** Writes the header of a reply. @param bodyBytes The length of extras, key and value together. */
+export function writeHeader(
+  bytes: Buffer,
+  at: number,
+  { sentOpcode, opaque }: Packet,
+  status: Status,
+  extrasBytes: number,
+  keyBytes: number,
+  bodyBytes: number,
+  cas: CasUnique,
+): void {
+  bytes[at] = REPLY_MAGIC
+  bytes[at + 1] = sentOpcode
+  bytes[at + 2] = 0
+  bytes[at + 3] = keyBytes
+  bytes[at + 4] = extrasBytes
+  bytes[at + 5] = 0
+  bytes[at + 6] = 0
+  bytes[at + 7] = status
+  writeWord(bytes, at + 8, bodyBytes)
+  writeWord(bytes, at + 12, opaque)
+  writeWord(bytes, at + 16, highWordOf(cas))
+  writeWord(bytes, at + 20, lowWordOf(cas))
+}
+
+/** What the reply to a get says of the item. */
+export interface Described {
+  readonly flags: number
+  readonly casUnique: CasUnique
+}
+
+/**
+ * Writes all of the reply to a get but the value itself.
+ * @returns where the value follows.
+ */
+export function writeValueHead(
+  bytes: Buffer,
+  at: number,
+  packet: Packet,
+  { flags, casUnique }: Described,
+  valueBytes: number,
+): number {
+  const keyBytes = hasKey(packet) ? packet.key.length : 0
+  const bodyBytes = FLAGS_BYTES + keyBytes + valueBytes
+  writeHeader(bytes, at, packet, STATUS.success, FLAGS_BYTES, keyBytes, bodyBytes, casUnique)
+  const keyStart = at + HEADER_BYTES + FLAGS_BYTES
+  writeWord(bytes, at + HEADER_BYTES, flags)
+  if (keyBytes > 0) bytes.write(packet.key, keyStart, 'latin1')
+  return keyStart + keyBytes
+}
+
+const valueHead = Buffer.alloc(HEADER_BYTES + FLAGS_BYTES + KEY_BYTES_MAX)
+
+/** All of the reply to a get but the value itself. */
+export function valueHeadPacket(packet: Packet, item: Described, valueBytes: number): string {
+  const end = writeValueHead(valueHead, 0, packet, item, valueBytes)
+  return valueHead.toString('latin1', 0, end)
+}
+
+/** Whether the reply names the key. */
+function hasKey({ opcode }: Packet): boolean {
+  return opcode === OPCODE.getKey || opcode === OPCODE.getKeyAndTouch
+}
+
+/** Writes 32 bits. */
+export function writeWord(bytes: Buffer, at: number, word: number): void {
+  bytes[at] = word >>> 24
+  bytes[at + 1] = word >>> 16
+  bytes[at + 2] = word >>> 8
+  bytes[at + 3] = word
+}
+
+function textOf(
+  packet: Packet,
+  status: Status,
+  { key = '', value = '', cas = 0 }: { key?: string; value?: string; cas?: CasUnique } = {},
+): string {
+  writeHeader(header, 0, packet, status, 0, key.length, key.length + value.length, cas)
+  return header.toString('latin1') + key + value
+}
+
+/** The reply to a request that succeeded and has no more to say than this. */
+export function successPacket(packet: Packet, value = ''): string {
+  return packet.isQuiet ? '' : textOf(packet, STATUS.success, { value })
+}
+
+export function errorPacket(packet: Packet, status: Status, why: string): string {
+  return textOf(packet, status, { value: why })
+}
+
+export function missPacket(packet: Packet): string {
+  if (packet.isQuiet) return ''
+  if (!hasKey(packet)) return failurePacket(packet, 'NOT_FOUND')
+  return textOf(packet, STATUS.notFound, { key: packet.key })
+}
+
+/** The end of statistics. */
+export function endPacket(packet: Packet): string {
+  return textOf(packet, STATUS.success)
+}
+
+/** @param text Whole lines of the text protocol's statistics, without their end. */
+export function statPackets(packet: Packet, text: string): string {
+  const lines = text.matchAll(/^STAT (\S+) (.*)\r\n/gm)
+  return [...lines]
+    .map(([, key = '', value = '']) => textOf(packet, STATUS.success, { key, value }))
+    .join('')
+}
+
+/** @param text The text protocol's whole reply to `stats`. */
+export function statsPackets(packet: Packet, text: string): string {
+  if (/^\w*ERROR/.test(text)) return failurePacket(packet, 'NOT_FOUND')
+  const isDetail = text.startsWith('PREFIX ')
+  const detail = isDetail ? textOf(packet, STATUS.success, { key: 'detailed', value: text }) : ''
+  return detail + statPackets(packet, text) + endPacket(packet)
+}
+
+/**
+ * The replies to plain sets that were logged together.
+ * @param lastUnique The CAS unique of the last one; the others have those before it.
+ */
+export function storedPackets(packets: readonly Packet[], lastUnique: number): string {
+  const bytes = packets.length === 1 ? header : Buffer.allocUnsafe(packets.length * HEADER_BYTES)
+  let cas = lastUnique - packets.length
+  let end = 0
+  for (const packet of packets) {
+    cas++
+    if (packet.isQuiet) continue
+    writeHeader(bytes, end, packet, STATUS.success, 0, 0, 0, cas)
+    end += HEADER_BYTES
+  }
+  return bytes.toString('latin1', 0, end)
+}
+
+/**
+ * The reply to a write.
+ * @param line What the text protocol answers.
+ * @param cas The item's CAS unique, if it was stored.
+ */
+export function writePacket(packet: Packet, line: string, cas: CasUnique): string {
+  const isStored = line === 'STORED'
+  const isNumber = /^\d/.test(line)
+  if (!isStored && !isNumber && line !== 'DELETED' && line !== 'OK') {
+    return failurePacket(packet, line)
+  }
+  if (packet.isQuiet) return ''
+  const value = isNumber ? numberText(parseCas(line) ?? 0) : ''
+  return textOf(packet, STATUS.success, { value, cas: isStored || isNumber ? cas : 0 })
+}
+
+/** An unsigned number of 64 bits. */
+function numberText(number: CasUnique): string {
+  writeWord(header, 0, highWordOf(number))
+  writeWord(header, 4, lowWordOf(number))
+  return header.toString('latin1', 0, 8)
+}
+
+/** @param line The error that the text protocol answers, without its line end. */
+export function failurePacket(packet: Packet, line: string): string {
+  const [status, why] = failureOf(packet.opcode, line)
+  return errorPacket(packet, status, why)
+}
+
+const NOT_FOUND = [STATUS.notFound, 'Not found'] as const
+const EXISTS = [STATUS.exists, 'Data exists for key.'] as const
+
+function failureOf(opcode: number, line: string): readonly [Status, string] {
+  switch (line) {
+    case 'NOT_FOUND':
+      return NOT_FOUND
+    case 'EXISTS':
+      return EXISTS
+    case 'NOT_STORED':
+      if (opcode === OPCODE.add) return EXISTS
+      return opcode === OPCODE.replace ? NOT_FOUND : [STATUS.notStored, 'Not stored.']
+  }
+  const [, kind, why = line] = /^(CLIENT|SERVER)_ERROR (.*)/.exec(line) ?? []
+  if (line.startsWith(DENIED)) return [STATUS.denied, why]
+  if (kind !== 'SERVER') {
+    const isNumeric = !why.startsWith('cannot increment')
+    if (isNumeric) return [STATUS.invalid, why]
+    return [STATUS.notNumeric, 'Non-numeric server-side value for incr or decr']
+  }
+  if (why.startsWith('object too large')) return [STATUS.tooLarge, 'Too large.']
+  if (why.startsWith('out of ')) return [STATUS.outOfMemory, why]
+  return [why.startsWith('outcome unknown') ? STATUS.outcomeUnknown : STATUS.notDone, why]
+}

@@ -1,0 +1,100 @@
+/**
+ * Writes sets that came in binary packets as plain commands, one after the other, as clients of the
+ * text protocol send them. For speed it makes no string and no object.
+ */
+import { KEY_BYTES_MAX } from '../bounds.ts'
+import { SETS_BYTES_MAX } from './text.ts'
+
+const MAGIC = 0x80
+const HEADER_BYTES = 24
+const EXTRAS_BYTES = 8
+/** Up to this length a loop copies a value faster than `Buffer.copy`. */
+const LOOP_BYTES_MAX = 128
+/** What a command has besides key and value: its verb, three numbers of up to ten digits, blanks, line ends. */
+const WORDS_BYTES_MAX = 4 + 3 * 11 + 4
+/** The longest command. A longer one is left to others, as it is not worth the copy. */
+const TEXT_BYTES_MAX = 64 * 1024
+
+const SPACE = 32
+const LF = 10
+const CR = 13
+const ZERO = 48
+const SET = Buffer.from('set ')
+
+export class SetsText {
+  readonly #bytes = Buffer.allocUnsafeSlow(TEXT_BYTES_MAX)
+  #end = 0
+
+  clear(): void {
+    this.#end = 0
+  }
+
+  /** All commands since `clear`. The bytes are valid until the next one. */
+  get text(): Buffer {
+    return this.#bytes.subarray(0, this.#end)
+  }
+
+  /**
+   * Adds the set whose packet begins at `start`.
+   * @returns where the packet ends; 0 if it is not complete before `end`, or is no plain command.
+   */
+  add(from: Buffer, start: number, end: number, valueBytesMax: number): number {
+    const keyStart = start + HEADER_BYTES + EXTRAS_BYTES
+    if (keyStart >= end || from[start] !== MAGIC) return 0
+    if (from[start + 2] !== 0 || from[start + 4] !== EXTRAS_BYTES) return 0
+    const keyBytes = from[start + 3] as number
+    const packetEnd = start + HEADER_BYTES + wordAt(from, start + 8)
+    const keyEnd = keyStart + keyBytes
+    const valueBytes = packetEnd - keyEnd
+    const exptime = wordAt(from, start + HEADER_BYTES + 4)
+    if (packetEnd > end || valueBytes < 0 || valueBytes > valueBytesMax) return 0
+    if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) return 0
+    if (wordAt(from, start + 16) !== 0 || wordAt(from, start + 20) !== 0) return 0 // it compares
+    const limit = this.#end === 0 ? TEXT_BYTES_MAX : SETS_BYTES_MAX
+    if (this.#end + WORDS_BYTES_MAX + keyBytes + valueBytes > limit) return 0
+
+    const bytes = this.#bytes
+    let to = this.#end
+    for (let at = 0; at < SET.length; at++) bytes[to++] = SET[at] as number
+    for (let at = keyStart; at < keyEnd; at++) {
+      const byte = from[at] as number
+      if (byte === SPACE || byte === LF) return 0
+      bytes[to++] = byte
+    }
+    to = writeNumber(bytes, to, wordAt(from, start + HEADER_BYTES))
+    to = writeNumber(bytes, to, exptime)
+    to = writeLineEnd(bytes, writeNumber(bytes, to, valueBytes))
+    if (valueBytes > LOOP_BYTES_MAX) from.copy(bytes, to, keyEnd, packetEnd)
+    else for (let at = 0; at < valueBytes; at++) bytes[to + at] = from[keyEnd + at] as number
+    this.#end = writeLineEnd(bytes, to + valueBytes)
+    return packetEnd
+  }
+}
+
+/** Reads an unsigned number of 32 bits. */
+function wordAt(bytes: Buffer, at: number): number {
+  const high = (bytes[at] as number) * 0x100_0000 + ((bytes[at + 1] as number) << 16)
+  return high + ((bytes[at + 2] as number) << 8) + (bytes[at + 3] as number)
+}
+
+/** Writes a blank and a number. @returns where it ends. */
+function writeNumber(bytes: Buffer, start: number, number: number): number {
+  bytes[start] = SPACE
+  let at = start + 1
+  for (let power = 10; number >= power; power *= 10) at++
+  const end = at + 1
+  let rest = number
+  while (rest > 9) {
+    const tens = Math.floor(rest / 10)
+    bytes[at--] = ZERO + rest - 10 * tens
+    rest = tens
+  }
+  bytes[at] = ZERO + rest
+  return end
+}
+
+function writeLineEnd(bytes: Buffer, at: number): number {
+  bytes[at] = CR
+  bytes[at + 1] = LF
+  return at + 2
+}

@@ -1,0 +1,563 @@
+/**
+ * Finds requests in the bytes of a client's connection: memcached's text protocol.
+ *
+ * In: chunks as they arrive, split anywhere. Out: requests in order, each either something to do or
+ * the error line to answer. Bad input never throws. Where memcached would find the next request
+ * after an error, so does this. Memory is bounded by the largest request.
+ *
+ * Keys are latin1 strings, one character for each byte. A write comes out as a canonical command
+ * (see commands.ts). If the client wrote it in canonical form it is a part of the chunk, not a
+ * copy, and can be used only as long as the chunk. An owner that wants to reuse a chunk's memory
+ * calls `settle` first, which copies the unfinished request.
+ *
+ * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
+ */
+import {
+  canonicalStore,
+  ITEM_SIZE_MAX,
+  KEY_BYTES_MAX,
+  type StoreVerb,
+} from '../commands/commands.ts'
+import { PlainCommand } from '../commands/plain-commands.ts'
+import { isOpen, onceOf } from '../commands/session-lines.ts'
+import {
+  canonicalExptime,
+  canonicalFlags,
+  canonicalUint64,
+  parseLength,
+  withoutPlus,
+} from '../numbers.ts'
+import { isKeyLine, KeyLine } from './key-line.ts'
+import { areFlags, type MetaRequest, parseMetaSet } from './meta.ts'
+import { FORMAT_ERROR } from './replies.ts'
+import { answer, parseLine, parseOther, type Request } from './requests.ts'
+
+export type { Request } from './requests.ts'
+
+/**
+ * When a longer line has not ended yet the connection is closed, unless it is the line of a get.
+ */
+const LINE_BYTES_MAX = 2_048
+const GET_LINE_BYTES_MAX = 1024 * 1024
+/** The keys of a longer line are made into strings as they are needed. */
+const LONG_LINE_BYTES = 16 * 1024
+/** So many keys come with the request. */
+const FIRST_KEYS = 100
+/** A shorter line, counted with its line end, is no command. */
+const LINE_BYTES_MIN = 4
+const AUTH_LINE_BYTES_MIN = 7
+const AUTH_BYTES_MAX = 16_384
+/**
+ * Plain sets that are returned as one request have at most this many bytes, which fit into an entry
+ * of the log.
+ */
+export const SETS_BYTES_MAX = 16 * 1024
+
+const BAD_CHUNK = 'CLIENT_ERROR bad data chunk'
+export const TOO_LARGE = 'SERVER_ERROR object too large for cache'
+export const NO_MEMORY_FOR_ITEM = 'SERVER_ERROR out of memory storing object'
+const NO_MEMORY_FOR_LINE = 'SERVER_ERROR out of memory reading request'
+
+/** The length of `get `, with the space. */
+const GET_BYTES = 4
+
+const LF = 10
+const CR = 13
+const SPACE = 32
+const LOWER_E = 101
+const LOWER_G = 103
+const LOWER_T = 116
+const BINARY_MAGIC = 0x80
+const EMPTY = Buffer.alloc(0)
+const plain = new PlainCommand()
+
+/** A storage command whose data block has not arrived completely. */
+interface PendingStore {
+  /**
+   * Where the command's line starts in the buffer if the client wrote it in canonical form;
+   * negative if not.
+   */
+  readonly lineStart: number
+  readonly valueStart: number
+  readonly valueBytes: number
+  /** The command's line in canonical form. */
+  readonly header: string
+  readonly noreply: boolean
+  readonly meta: MetaRequest | undefined
+}
+
+/** The limits in force now; they may change while the decoder is used. */
+export interface DecoderLimits {
+  /** Longer values are refused. */
+  readonly itemSizeMax: number
+}
+
+const DEFAULT_LIMITS: DecoderLimits = { itemSizeMax: ITEM_SIZE_MAX }
+
+export class RequestDecoder {
+  #buffer: Buffer = EMPTY
+  #start = 0
+  #end = 0
+  /** There is no line end between `#start` and this offset. */
+  #scanned = 0
+  /** Whether `#buffer` is the decoder's own memory, which it may write to, and not a chunk. */
+  #owned = false
+  #pending: PendingStore | null = null
+  /**
+   * How many bytes of a refused data block are still to be dropped, and the line to answer after
+   * that.
+   */
+  #swallow: { left: number; readonly line: string } | null = null
+  /** Whether the rest of a line is dropped, as there is no memory for it. */
+  #isLineDropped = false
+  /** The length of the block with user and password, while it is awaited. */
+  #authBytes: number | null = null
+  #atStart = true
+  /** The number that the next request has, if it is a write; canonical. */
+  #once: Buffer | null = null
+  /** The end of the sets that `#readPlainSets` found last. */
+  #setsEnd = 0
+  #closed = false
+  readonly #limits: DecoderLimits
+  /** Whether the client has to log in before its requests are taken. */
+  needsAuth = false
+  /**
+   * The length of the last request's line, with its line end. All of it stays in memory as long as
+   * any part of it is used.
+   */
+  lineBytes = 0
+
+  constructor(limits = DEFAULT_LIMITS) {
+    this.#limits = limits
+  }
+
+  push(chunk: Buffer): void {
+    if (this.#closed) return
+    const left = this.#end - this.#start
+    if (left === 0) {
+      if (this.#pending) this.#pending = { ...this.#pending, valueStart: 0 }
+      this.#buffer = chunk
+      this.#start = this.#scanned = 0
+      this.#end = chunk.length
+      this.#owned = false
+      return
+    }
+    if (!this.#owned || this.#end + chunk.length > this.#buffer.length) {
+      const wanted = this.#pending ? this.#blockEnd(this.#pending) - this.#start : 0
+      const grown = Buffer.allocUnsafe(Math.max(2 * (left + chunk.length), wanted))
+      this.#buffer.copy(grown, 0, this.#start, this.#end)
+      this.#rebase(grown)
+    }
+    chunk.copy(this.#buffer, this.#end)
+    this.#end += chunk.length
+  }
+
+  /**
+   * Counts the sets in a chunk that has only plain sets, if nothing of earlier chunks is left.
+   * @returns how many there are, up to `max`. 0 means that the chunk has something else: pass it to
+   * `push`.
+   */
+  countSets(chunk: Buffer, max: number): number {
+    if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return 0
+    const count = this.#readPlainSets(chunk, 0, chunk.length, max)
+    if (this.#setsEnd !== chunk.length) return 0
+    this.#atStart = false
+    return count
+  }
+
+  /**
+   * Finds the key in a chunk that is one plain get of one key, if nothing of earlier chunks is
+   * left.
+   * @returns null if the chunk has something else: pass it to `push`.
+   */
+  soleKey(chunk: Buffer): string | null {
+    if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return null
+    const keyEnd = plainKeyEnd(chunk, 0, chunk.length)
+    if (keyEnd < 0 || keyEnd + 2 < chunk.length) return null
+    this.#atStart = false
+    return chunk.toString('latin1', GET_BYTES, keyEnd)
+  }
+
+  /**
+   * Ends the use of the last chunk; copies what is left of it.
+   * @param hasRoom Whether there may be memory now for the whole unfinished request.
+   */
+  settle(hasRoom = true): void {
+    const left = this.#end - this.#start
+    if (this.#owned || left === 0) return
+    const wanted = this.#pending && hasRoom ? this.#blockEnd(this.#pending) - this.#start : 0
+    const kept = Buffer.allocUnsafe(Math.max(left, wanted))
+    this.#buffer.copy(kept, 0, this.#start, this.#end)
+    this.#rebase(kept)
+  }
+
+  /** How many bytes of the unfinished request are here. */
+  get heldBytes(): number {
+    return this.#end - this.#start
+  }
+
+  /** How long the unfinished request gets, at most, if it is a long one; otherwise 0. */
+  get awaitedBytes(): number {
+    if (this.#pending) {
+      const bytes = this.#blockEnd(this.#pending) - this.#start
+      return bytes > LONG_LINE_BYTES ? bytes : 0
+    }
+    if (this.#swallow || this.#authBytes !== null) return 0
+    return this.heldBytes > LONG_LINE_BYTES ? GET_LINE_BYTES_MAX : 0
+  }
+
+  /**
+   * Gives up the unfinished request, for which there is no memory. Its rest is dropped as it comes,
+   * and then an error is answered.
+   */
+  refuse(): void {
+    const pending = this.#pending
+    if (pending) {
+      const { valueStart, valueBytes, noreply } = pending
+      this.#pending = null
+      this.#advance(valueStart)
+      this.#refuseBlock(valueBytes, noreply ? '' : NO_MEMORY_FOR_ITEM)
+    } else this.#isLineDropped = true
+    this.next() // drops what is here
+  }
+
+  /**
+   * @returns the next request, or null until more bytes come. Nothing follows a `quit`.
+   * @param setsMax Up to this many plain sets that have arrived completely are returned as one
+   * request.
+   */
+  next(setsMax = 1): Request | null {
+    const request = this.#next(setsMax)
+    const once = this.#once
+    if (!once || !request) return request
+    this.#once = null
+    if (request.kind === 'write' && !isOpen(request.command)) return { ...request, once }
+    return request.kind === 'answer' || request.kind === 'quit' ? request : answer(FORMAT_ERROR)
+  }
+
+  #next(setsMax: number): Request | null {
+    while (!this.#closed) {
+      if (this.#swallow) {
+        const dropped = Math.min(this.#swallow.left, this.#end - this.#start)
+        this.#advance(this.#start + dropped)
+        this.#swallow.left -= dropped
+        if (this.#swallow.left > 0) return null
+        const { line } = this.#swallow
+        this.#swallow = null
+        return answer(line)
+      }
+      if (this.#isLineDropped) return this.#dropLine()
+      if (this.#authBytes !== null) return this.#takeAuthBlock(this.#authBytes)
+      if (this.#pending) return this.#takeBlock(this.#pending)
+      if (this.#start === this.#end) {
+        // otherwise an idle connection would keep the memory of its largest value
+        this.#buffer = EMPTY
+        this.#start = this.#end = this.#scanned = 0
+        return null
+      }
+      if (this.#atStart && this.#buffer[this.#start] === BINARY_MAGIC) {
+        return { kind: 'binary', rest: this.#takeRest() }
+      }
+      this.#atStart = false
+
+      if (!this.needsAuth) {
+        const request = this.#takePlain(this.#once ? 1 : setsMax)
+        if (request) return request
+      }
+      const lineEnd = this.#buffer.indexOf(LF, this.#scanned)
+      if (lineEnd === -1 || lineEnd >= this.#end) {
+        this.#scanned = this.#end
+        return this.#isLineTooLong() ? this.close() : null
+      }
+      const request = this.needsAuth ? this.#takeAuthLine(lineEnd) : this.#takeLine(lineEnd)
+      if (request) return request
+    }
+    return null
+  }
+
+  /** Ends the input here, and returns what was not taken. */
+  #takeRest(): Buffer {
+    const rest = this.#buffer.subarray(this.#start, this.#end)
+    this.#advance(this.#end)
+    this.#closed = true
+    return rest
+  }
+
+  /** Ends the input here. @returns the last request. */
+  close(): Request {
+    this.#closed = true
+    return { kind: 'quit' }
+  }
+
+  /** Takes the bytes up to `offset` out of the buffer. */
+  #advance(offset: number): void {
+    this.#start = this.#scanned = offset
+  }
+
+  /** Goes on in another buffer, where the bytes from `#start` on were copied to its beginning. */
+  #rebase(buffer: Buffer): void {
+    const shift = this.#start
+    this.#buffer = buffer
+    this.#owned = true
+    this.#start = 0
+    this.#end -= shift
+    this.#scanned -= shift
+    if (this.#pending) {
+      const { lineStart, valueStart } = this.#pending
+      this.#pending = {
+        ...this.#pending,
+        lineStart: lineStart - shift,
+        valueStart: valueStart - shift,
+      }
+    }
+  }
+
+  #dropLine(): Request | null {
+    const found = this.#buffer.indexOf(LF, this.#start)
+    const isEnd = found !== -1 && found < this.#end
+    this.#advance(isEnd ? found + 1 : this.#end)
+    if (!isEnd) return null
+    this.#isLineDropped = false
+    return answer(NO_MEMORY_FOR_LINE)
+  }
+
+  #isLineTooLong(): boolean {
+    const length = this.#end - this.#start
+    if (length <= LINE_BYTES_MAX) return false
+    if (this.needsAuth) return true
+    const begin = this.#buffer.toString('latin1', this.#start, this.#start + 106)
+    return !/^ {0,100}get(s|-local)? /.test(begin) || length > GET_LINE_BYTES_MAX
+  }
+
+  /**
+   * Reads the most frequent requests in one pass over the bytes: a get of one key, or plain sets
+   * that have arrived completely. The only string that it makes is the key.
+   * @returns null for any other request; then nothing was taken.
+   */
+  #takePlain(setsMax: number): Request | null {
+    const start = this.#start
+    if (this.#buffer[start] === LOWER_G) return this.#takePlainGet()
+    const count = this.#readPlainSets(this.#buffer, start, this.#end, setsMax)
+    if (count === 0) return null
+    const end = this.#setsEnd
+    this.#advance(end)
+    // the usual case, unless requests are pipelined
+    const isAll = start === 0 && end === this.#buffer.length
+    const bytes = isAll ? this.#buffer : this.#buffer.subarray(start, end)
+    if (count > 1) return { kind: 'sets', commands: bytes, count }
+    return { kind: 'write', command: bytes, noreply: false }
+  }
+
+  /** Finds plain sets that follow each other. @returns how many, up to `max`. */
+  #readPlainSets(buffer: Buffer, start: number, end: number, max: number): number {
+    const bytesMax = this.#limits.itemSizeMax
+    let count = 0
+    this.#setsEnd = start
+    while (count < max && this.#setsEnd < end && plain.readFirst(buffer, this.#setsEnd, end)) {
+      // A delete is left to the full parser: its last word may be `noreply`.
+      if (plain.isDelete || plain.valueEnd - plain.valueStart > bytesMax) break
+      if (count > 0 && plain.end - start > SETS_BYTES_MAX) break
+      if (count === 0) this.lineBytes = plain.valueStart - start
+      this.#setsEnd = plain.end
+      count++
+    }
+    return count
+  }
+
+  #takePlainGet(): Request | null {
+    const start = this.#start
+    const keyEnd = plainKeyEnd(this.#buffer, start, this.#end)
+    if (keyEnd < 0) return null
+    this.#advance(keyEnd + 2)
+    this.lineBytes = keyEnd + 2 - start
+    const key = this.#buffer.toString('latin1', start + GET_BYTES, keyEnd)
+    return { kind: 'get', keys: [key], withCas: false }
+  }
+
+  /** Reads the line up to `lineEnd`. @returns null while its data block is awaited. */
+  #takeLine(lineEnd: number): Request | null {
+    const lineStart = this.#start
+    const hasCr = lineEnd > lineStart && this.#buffer[lineEnd - 1] === CR
+    const textEnd = hasCr ? lineEnd - 1 : lineEnd
+    this.#advance(lineEnd + 1)
+    this.lineBytes = lineEnd + 1 - lineStart
+    if (this.lineBytes > LONG_LINE_BYTES) {
+      const request = parseLongGet(this.#buffer.subarray(lineStart, textEnd))
+      if (request) return request
+    }
+    const line = this.#buffer.toString('latin1', lineStart, textEnd)
+
+    if (this.lineBytes < LINE_BYTES_MIN) return answer(FORMAT_ERROR)
+    const words = splitWords(line)
+    const verb = words[0]
+    if (verb === undefined) return answer('ERROR')
+    if (this.#buffer[lineStart] === SPACE) return parseOther(words) ?? this.close()
+    switch (verb) {
+      case 'set':
+      case 'add':
+      case 'replace':
+      case 'append':
+      case 'prepend':
+      case 'cas':
+        return this.#takeStore(verb, words, lineStart, hasCr ? line.length : -1)
+      case 'ms':
+        return this.#takeMetaSet(words)
+      case 'once':
+        this.#once = onceOf(line)
+        return this.#once ? null : answer(FORMAT_ERROR)
+    }
+    const request = parseLine(words)
+    return request === null || request.kind === 'quit' ? this.close() : request
+  }
+
+  #takeStore(
+    verb: StoreVerb,
+    words: readonly string[],
+    lineStart: number,
+    lineLength: number,
+  ): Request | null {
+    const [, key = '', flagsText = '', exptimeText = '', bytesText = '', casText = ''] = words
+    // A `cas` line without its CAS unique still announces a data block.
+    if (words.length < 5) return answer(FORMAT_ERROR)
+    const noreply = words.at(-1) === 'noreply'
+    const valueBytes = parseLength(bytesText)
+    if (valueBytes === null) return answer(FORMAT_ERROR)
+
+    const flags = canonicalFlags(withoutPlus(flagsText))
+    const exptime = canonicalExptime(withoutPlus(exptimeText))
+    const cas = verb === 'cas' ? canonicalUint64(casText) : ''
+    const isKeyGood = key.length <= KEY_BYTES_MAX
+    if (!isKeyGood || flags === null || exptime === null || cas === null) {
+      return this.#refuseBlock(valueBytes, noreply ? '' : FORMAT_ERROR)
+    }
+    if (valueBytes > this.#limits.itemSizeMax)
+      return this.#refuseBlock(valueBytes, noreply ? '' : TOO_LARGE)
+    // append and prepend keep the item's own flags and exptime.
+    const isJoin = verb === 'append' || verb === 'prepend'
+    const header = isJoin
+      ? canonicalStore(verb, key, '0', '0', valueBytes, cas)
+      : canonicalStore(verb, key, flags, exptime, valueBytes, cas)
+    // With numbers spelled canonically, the lengths are equal only if there is no extra word or
+    // space.
+    const isCanonical =
+      !isJoin && lineLength === header.length - 2 && exptimeText === exptime && flagsText === flags
+    this.#pending = {
+      lineStart: isCanonical ? lineStart : -1,
+      valueStart: this.#start,
+      valueBytes,
+      header,
+      noreply,
+      meta: undefined,
+    }
+    // A canonical command is returned as one piece, so its line is not taken out of the buffer yet.
+    this.#start = isCanonical ? lineStart : this.#start
+    return this.#takeBlock(this.#pending)
+  }
+
+  #takeMetaSet(words: readonly string[]): Request | null {
+    const valueBytes = words.length < 3 ? null : parseLength(words[2] ?? '')
+    if (valueBytes === null || !areFlags(words.slice(3))) return answer(FORMAT_ERROR)
+    const parsed = parseMetaSet(words, valueBytes)
+    if ('error' in parsed) return this.#refuseBlock(valueBytes, parsed.error)
+    if (valueBytes > this.#limits.itemSizeMax) return this.#refuseBlock(valueBytes, TOO_LARGE)
+    const { header, meta } = parsed
+    const [lineStart, valueStart] = [-1, this.#start]
+    this.#pending = { lineStart, valueStart, valueBytes, header, noreply: false, meta }
+    return this.#takeBlock(this.#pending)
+  }
+
+  /** Drops the announced data block and then answers `line`, so that the next request is found. */
+  #refuseBlock(valueBytes: number, line: string): null {
+    this.#swallow = { left: valueBytes + 2, line }
+    return null
+  }
+
+  #blockEnd(pending: PendingStore): number {
+    return pending.valueStart + pending.valueBytes + 2
+  }
+
+  #takeBlock(pending: PendingStore): Request | null {
+    const blockEnd = this.#blockEnd(pending)
+    if (this.#end < blockEnd) return null
+    this.#pending = null
+    this.#advance(blockEnd)
+    const { noreply, meta } = pending
+    if (this.#buffer[blockEnd - 2] !== CR || this.#buffer[blockEnd - 1] !== LF) {
+      return answer(noreply ? '' : BAD_CHUNK)
+    }
+    let command: Buffer
+    if (pending.lineStart >= 0) command = this.#buffer.subarray(pending.lineStart, blockEnd)
+    else {
+      const block = this.#buffer.subarray(pending.valueStart, blockEnd)
+      command = Buffer.concat([Buffer.from(pending.header, 'latin1'), block])
+    }
+    return meta ? { kind: 'write', command, noreply, meta } : { kind: 'write', command, noreply }
+  }
+
+  // ---------------------------------------------------------------- login
+
+  /**
+   * Reads the line of a login: `set <key> <flags> <exptime> <bytes>`, with `<user> <password>` as
+   * data block. Clients of memcached log in like this; key, flags and exptime mean nothing.
+   */
+  #takeAuthLine(lineEnd: number): Request | null {
+    const lineStart = this.#start
+    const words = splitWords(this.#buffer.toString('latin1', lineStart, lineEnd).trimEnd())
+    this.#advance(lineEnd + 1)
+    if (lineEnd + 1 - lineStart < AUTH_LINE_BYTES_MIN) return this.close()
+    const bytes = words[0] === 'set' ? parseLength(words[4] ?? '') : null
+    if (bytes === null) return answer('CLIENT_ERROR unauthenticated')
+    if (bytes > AUTH_BYTES_MAX) return answer('CLIENT_ERROR auth token too long')
+    this.#authBytes = bytes
+    return this.#takeAuthBlock(bytes)
+  }
+
+  #takeAuthBlock(bytes: number): Request | null {
+    const start = this.#start
+    const end = start + bytes
+    if (this.#end < end + 2) return null
+    this.#authBytes = null
+    this.#advance(end + 2)
+    if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) {
+      return answer('CLIENT_ERROR bad command line termination')
+    }
+    const text = this.#buffer.toString('latin1', start, end)
+    const blank = text.indexOf(' ')
+    if (blank === -1) return answer('CLIENT_ERROR bad authentication token format')
+    return { kind: 'auth', user: text.slice(0, blank), password: text.slice(blank + 1) }
+  }
+}
+
+/**
+ * @returns where the key ends of the plain get that begins at `start`; negative if it is anything
+ * else, or has not arrived completely.
+ */
+function plainKeyEnd(buffer: Buffer, start: number, end: number): number {
+  const keyStart = start + GET_BYTES
+  if (buffer[start + 1] !== LOWER_E || buffer[start + 2] !== LOWER_T) return -1
+  if (buffer[start + 3] !== SPACE) return -1
+  const limit = Math.min(end - 1, keyStart + KEY_BYTES_MAX + 1)
+  for (let at = keyStart; at < limit; at++) {
+    const byte = buffer[at]
+    if (byte === SPACE || byte === LF) return -1
+    if (byte === CR) return at > keyStart && buffer[at + 1] === LF ? at : -1
+  }
+  return -1
+}
+
+/** @returns null if the line is anything else. */
+function parseLongGet(line: Buffer): Request | null {
+  const verbEnd = line.indexOf(SPACE)
+  const verb = line.toString('latin1', 0, verbEnd)
+  if (verb !== 'get' && verb !== 'gets' && verb !== 'get-local') return null
+  const words = line.subarray(verbEnd)
+  if (!isKeyLine(words)) return answer(FORMAT_ERROR)
+  const more = new KeyLine(Buffer.from(words))
+  const keys = more.take(FIRST_KEYS)
+  if (verb === 'get-local') return { kind: 'getLocal', keys, more }
+  return { kind: 'get', keys, withCas: verb === 'gets', more }
+}
+
+function splitWords(line: string): string[] {
+  return line.split(' ').filter((word) => word !== '')
+}

@@ -1,0 +1,198 @@
+/**
+ * Keeps a server that was started without users from opening a cluster that requires a login.
+ *
+ * Every hello between servers says whom its sender admits. A server without users holds reads and writes
+ * until it has heard from other members. It refuses all clients while some require a login and none serves
+ * anonymous clients. Once it serves it never stops, so that users can be introduced by a rolling restart.
+ *
+ * A marker file remembers that the cluster requires a login. Without it, a restarted server that hears
+ * nobody would answer local reads from its own data.
+ */
+import type { Users } from '../../auth/users.ts'
+import type { Io, Timer } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
+import { replaceFile } from '../../io/replace-file.ts'
+import type { Admits } from '../peers/peer-messages.ts'
+import type { ServerId } from '../raft/types.ts'
+import type { Node } from '../replica/replica.ts'
+import type { Shards } from '../shards/shards.ts'
+
+const MARKER = 'login-required'
+const TICK_MS = 250
+/** How long members have to answer before the decision is made without them. */
+const ANSWER_TICKS = 4
+/** How often a leader that refuses clients tries to transfer leadership. */
+const TRANSFER_TICKS = 20
+/** More than a cluster has members. */
+const HEARD_MAX = 512
+
+const REFUSED =
+  'this server serves no client: it was started without --auth-file, but its cluster requires a login; restart it with --auth-file, or with --allow-anonymous to serve everybody'
+const UNDECIDED = 'no leader is known: no other member has answered since this server started'
+
+interface Options {
+  readonly io: Io
+  readonly logger: Logger
+  readonly directory: string
+  readonly users?: Users | undefined
+  readonly allowAnonymous?: boolean | undefined
+}
+
+/** The server's current place in its cluster. */
+export interface Membership {
+  readonly node: Node
+  readonly shards: () => Shards | null
+  /** Asks another server for its hello. */
+  readonly greet: (id: ServerId) => void
+}
+
+export class Admission {
+  /** Called when `isServing` has become true, or `whyRefused` has become a reason. */
+  onChange = () => {}
+  readonly #options: Options
+  readonly #heard = new Map<ServerId, Admits>()
+  #isServing: boolean
+  #isMarked: boolean
+  /** Whether it was a member of a cluster without a login before this start. */
+  readonly #wasAnonymous: boolean
+  #membership: Membership | null = null
+  #timer: Timer | null = null
+  #ticks = 0
+  /** Those since the configuration has named this server, and so the other members too. */
+  #memberTicks = 0
+  #hasWarned = false
+  #hasLoggedRefusal = false
+  #markerWrites: Promise<unknown> = Promise.resolve()
+
+  private constructor(options: Options, isMarked: boolean, hasCluster: boolean) {
+    this.#options = options
+    this.#isMarked = isMarked
+    this.#wasAnonymous = hasCluster && !isMarked
+    this.#isServing = options.users !== undefined || options.allowAnonymous === true
+    if (this.#isServing) this.#setMarker(options.users !== undefined)
+  }
+
+  /** @param hasCluster Whether the data directory belongs to a cluster already. */
+  static async open(options: Options, hasCluster: boolean): Promise<Admission> {
+    const names = await options.io.disk.list(options.directory)
+    return new Admission(options, names.includes(MARKER), hasCluster)
+  }
+
+  /** Until this is true, reads and writes wait. */
+  get isServing(): boolean {
+    return this.#isServing
+  }
+
+  get whyNotServing(): string {
+    return this.whyRefused ?? UNDECIDED
+  }
+
+  /** Why no client may even connect; null if clients may. */
+  get whyRefused(): string | null {
+    return !this.#isServing && (this.#isMarked || this.#hasHeard('users')) ? REFUSED : null
+  }
+
+  /** What this server's hellos say. */
+  get admits(): Admits {
+    if (this.#options.users) return 'users'
+    return this.#isServing || (this.#wasAnonymous && !this.#isMarked) ? 'anybody' : 'nobody'
+  }
+
+  /** @param admits Absent from earlier versions, which may have no users: they must not lock anybody out. */
+  hear(id: ServerId, admits: Admits = 'anybody'): void {
+    if (this.#isServing) return this.#warnOfLogin(id, admits)
+    if (this.#heard.has(id) || this.#heard.size < HEARD_MAX) this.#heard.set(id, admits)
+    this.update()
+    if (this.whyRefused !== null) this.onChange()
+  }
+
+  join(membership: Membership): void {
+    this.#membership = membership
+    this.#timer?.cancel()
+    this.#tick()
+  }
+
+  /** To be called when the server leaves its group or stops. @returns when the marker is written. */
+  async leave(): Promise<void> {
+    this.#membership = null
+    this.#timer?.cancel()
+    await this.#markerWrites
+  }
+
+  /** To be called when the members may have changed. */
+  update(): void {
+    if (this.#isServing || !this.#membership) return
+    const { node, shards, greet } = this.#membership
+    const members = node.raft.config.members.map(({ id }) => id)
+    const all = [...members, ...(shards()?.addresses().keys() ?? [])]
+    const others = all.filter((id) => id !== node.raft.id)
+    const unheard = others.filter((id) => !this.#heard.has(id))
+    const mayServe =
+      this.#hasHeard('anybody') ||
+      (!this.#hasHeard('users') && this.#hasHeardEnough(this.#membership, unheard.length))
+    if (!mayServe) return others.forEach(greet)
+    this.#isServing = true
+    this.#setMarker(false)
+    if (this.#hasLoggedRefusal) {
+      this.#options.logger.info({}, 'serving clients now: not all other members require a login')
+    }
+    for (const [id, admits] of this.#heard) this.#warnOfLogin(id, admits)
+    this.onChange()
+  }
+
+  /** Whether the lack of a member with users means that the cluster has none. */
+  #hasHeardEnough({ node: { raft }, shards }: Membership, unheardCount: number): boolean {
+    const { members, floor } = raft.config
+    if (!members.some(({ id }) => id === raft.id)) return false
+    const isLate = this.#memberTicks > ANSWER_TICKS
+    if (this.#heard.size > 0) return unheardCount === 0 || isLate
+    // Only a sole voter can serve without having heard anybody. A founder waits for its second member.
+    if (members.some(({ id, voter }) => voter && id !== raft.id)) return false
+    const isAlone = unheardCount === 0 && (shards()?.place.count ?? 1) === 1
+    return this.#wasAnonymous ? isAlone || isLate : isAlone && floor === 1
+  }
+
+  #tick(): void {
+    this.update()
+    if (this.#isServing || !this.#membership) return
+    const { node } = this.#membership
+    const { raft } = node
+    this.#timer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
+    if (raft.config.members.some(({ id }) => id === raft.id)) this.#memberTicks++
+    if (++this.#ticks <= ANSWER_TICKS || this.whyRefused === null) return
+    if (!this.#hasLoggedRefusal) this.#options.logger.error({}, REFUSED)
+    this.#hasLoggedRefusal = true
+    this.#setMarker(true)
+    // Load balancers send clients to the leader.
+    if (raft.role === 'leader' && this.#ticks % TRANSFER_TICKS === 0) {
+      node.relieve(raft.id, 'this server serves no client')
+    }
+  }
+
+  #hasHeard(admits: Admits): boolean {
+    return [...this.#heard.values()].includes(admits)
+  }
+
+  #warnOfLogin(id: ServerId, admits: Admits): void {
+    if (admits !== 'users' || this.#options.users || this.#hasWarned) return
+    this.#hasWarned = true
+    this.#options.logger.warn(
+      {},
+      `server ${id} requires a login, but this server gives every key to anybody: restart it with --auth-file`,
+    )
+  }
+
+  /** A full disk must not keep a server from starting, so a failure is only logged. */
+  #setMarker(isMarked: boolean): void {
+    if (isMarked === this.#isMarked) return
+    this.#isMarked = isMarked
+    const { io, logger, directory } = this.#options
+    const path = `${directory}/${MARKER}`
+    this.#markerWrites = this.#markerWrites
+      .then(async () => {
+        if (isMarked) await replaceFile(io.disk, directory, MARKER, [])
+        else await io.disk.remove(path)
+      })
+      .catch((error) => logger.warn({}, `${path} could not be updated: ${error.message}`))
+  }
+}

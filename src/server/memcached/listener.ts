@@ -1,0 +1,158 @@
+/**
+ * Accepts clients' connections up to a limit, closes those that are idle, stuck or do not log in, and
+ * ends all of them in order when the server stops.
+ */
+
+import { endStream } from '../../io/end-stream.ts'
+import type { Address, Io, Listener, ServerTls, SocketFile, Stream, Timer } from '../../io/io.ts'
+import type { ClientStore } from '../service/client-store.ts'
+import type { ConnectionFacts } from '../service/stats-reply.ts'
+import { Connection } from './connection.ts'
+import type { FlushQueue } from './flush-queue.ts'
+import { Garbage } from './garbage.ts'
+import { Shared } from './shared.ts'
+import { Strangers } from './unauthenticated.ts'
+
+/**
+ * Beyond the limit, this many clients at a time are told why they are refused, and others are just
+ * disconnected: each takes a file descriptor until it closes.
+ */
+const REFUSED_MAX = 32
+/** How often connections are checked for being idle or stuck. */
+const CHECK_MS = 1_000
+/** What a connection takes about, besides its requests and replies. */
+const CONNECTION_BYTES = 16 * 1024
+/** How long a stop waits for requests that are under way. */
+const DRAIN_MS = 1_000
+
+export interface ClientsOptions {
+  readonly io: Io
+  readonly address: Address
+  /** A Unix socket for clients as well. */
+  readonly socket?: SocketFile | undefined
+  /** Absent: clients speak no TLS. */
+  readonly tls?: ServerTls | undefined
+  /** Why no client is served now; null if clients are. */
+  readonly whyRefused?: () => string | null
+  readonly connectionsMax: number
+  readonly idleTimeoutMs: number
+  /** How much memory unfinished requests and replies of all clients may take. */
+  readonly memoryBytes?: number | undefined
+}
+
+export class Clients {
+  readonly #shared: Shared
+  readonly #garbage = new Garbage()
+  readonly #options: ClientsOptions
+  readonly #store: ClientStore
+  readonly #connections = new Set<Connection>()
+  readonly #strangers = new Strangers<Connection>()
+  readonly #listeners: Listener[] = []
+  #checkTimer: Timer | null = null
+  #refusedCount = 0
+  #isStopped = false
+
+  constructor(options: ClientsOptions, store: ClientStore) {
+    this.#options = options
+    this.#store = store
+    this.#shared = new Shared(options.io, options.memoryBytes)
+  }
+
+  /** The connections that have replies to write. */
+  get flushes(): FlushQueue {
+    return this.#shared.flushes
+  }
+
+  async listen(): Promise<void> {
+    const { address, socket, tls } = this.#options
+    const { network } = this.#options.io
+    const onStream = (stream: Stream) => this.#accept(stream)
+    this.#listeners.push(await network.listen(address, onStream, true, tls))
+    if (socket) this.#listeners.push(await network.listenAtFile(socket, onStream, true))
+  }
+
+  get count(): number {
+    return this.#connections.size
+  }
+
+  /** Connections may come and go while these are taken. */
+  *facts(nowMs: number): Generator<ConnectionFacts, void> {
+    for (const connection of this.#connections) yield connection.facts(nowMs)
+  }
+
+  /** Accepts no more connections; those that are open stay open. */
+  async close(): Promise<void> {
+    this.#isStopped = true
+    this.#checkTimer?.cancel()
+    await Promise.all(this.#listeners.map((listener) => listener.close()))
+  }
+
+  destroy(): void {
+    for (const connection of this.#connections) connection.destroy()
+  }
+
+  /** Ends all connections after their requests under way; resolves after a second at most. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      const late = this.#options.io.timers.after(DRAIN_MS, resolve)
+      const drained = [...this.#connections].map((connection) => connection.drain())
+      void Promise.all(drained).then(() => {
+        late.cancel()
+        resolve()
+      })
+    })
+  }
+
+  #accept(stream: Stream): void {
+    const { io, connectionsMax } = this.#options
+    const { stats } = this.#store
+    const why = this.#options.whyRefused?.()
+    if (why) return this.#refuseConnection(stream, `SERVER_ERROR ${why}`)
+    if (this.#connections.size >= connectionsMax) {
+      stats.add('rejected_connections')
+      const stranger = this.#strangers.takeOldest()
+      if (!stranger) return this.#refuseConnection(stream, 'ERROR Too many open connections')
+      this.#connections.delete(stranger) // it closes a little later
+      stranger.destroy()
+    }
+    stats.add('total_connections')
+    const connection: Connection = new Connection(stream, this.#store, io, this.#shared, () => {
+      this.#connections.delete(connection)
+      this.#strangers.delete(connection)
+    })
+    if (this.#connections.size === 0) this.#checkConnections()
+    this.#connections.add(connection)
+    this.#strangers.add(connection, io.clock.monotonicMs())
+  }
+
+  /** About how much memory all clients take. */
+  get #heldBytes(): number {
+    const { requests, replies } = this.#shared
+    return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
+  }
+
+  #refuseConnection(stream: Stream, line: string): void {
+    if (this.#refusedCount >= REFUSED_MAX) return stream.destroy()
+    this.#refusedCount++
+    stream.handle({ onData: () => {}, onEnd: () => {}, onClose: () => void this.#refusedCount-- })
+    stream.write(`${line}\r\n`)
+    endStream(stream, this.#options.io.timers)
+  }
+
+  /** Checks all connections every second, as long as there are any. */
+  #checkConnections(): void {
+    const { io, idleTimeoutMs } = this.#options
+    if (this.#checkTimer || this.#isStopped) return
+    this.#checkTimer = io.timers.after(CHECK_MS, () => {
+      this.#checkTimer = null
+      const nowMs = io.clock.monotonicMs()
+      for (const connection of this.#connections) connection.check(nowMs, idleTimeoutMs)
+      for (const stranger of this.#strangers.takeLate(nowMs)) {
+        this.#store.stats.add('idle_kicks')
+        stranger.destroy()
+      }
+      if (this.#garbage.check(this.#heldBytes)) io.process.freeMemory?.()
+      if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()
+    })
+  }
+}

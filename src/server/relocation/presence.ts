@@ -1,0 +1,304 @@
+/**
+ * Tells other servers where this one is, and finds out whether another process is the same server.
+ *
+ * In and out: notices, as datagrams. A server whose data directory may be a copy (place.ts) asks
+ * the others again and again, and takes no part in anything until they, or a person, have confirmed
+ * it (confirmation.ts). A server that nobody leads, or that has another address in the log, tells
+ * the others where it is, because all load balancers may be dead.
+ */
+import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
+import type { Registration, ServerAddress } from '../../protocol/cluster/balancer.ts'
+import type { Twins } from '../peers/duplicates.ts'
+import { settledMsOf } from '../peers/peer-codec.ts'
+import type { Here, Inquiry, InquiryResp, Notice, Superseded } from '../peers/peer-messages.ts'
+import type { ServerId } from '../raft/types.ts'
+import { Confirmation, type Position, type Progress } from './confirmation.ts'
+import type { Settlement } from './fingerprint.ts'
+
+/** How often others are asked within an election timeout. */
+const ASKS = 6
+/** A server that still waits logs that again after this time. */
+const REMIND_MS = 30_000
+/** How many servers are remembered that told where they are: more than a cluster has. */
+const TOLD_MAX = 64
+
+export interface PresenceOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly directory: string
+  /** The command with which a person confirms that the directory was moved. */
+  readonly moveCommand: string
+  readonly self: ServerAddress
+  readonly life: string
+  readonly protocol: number
+  readonly electionTimeoutMs: number
+  readonly twins: Twins
+  readonly send: (message: Notice, to: Address) => void
+  /** null if this server does not know its group yet. */
+  readonly position: () => Position | null
+  /** Servers that load balancers know. */
+  readonly registered: () => readonly Registration[]
+  /** Nobody has confirmed this server for a while. Load balancers may know where the others are. */
+  readonly onStillWaiting: () => void
+  /** Another process is that server now, at `address`: the old one's streams do not count. */
+  readonly onReplaced: (id: ServerId, address: Address) => void
+  /**
+   * The process with this `life` has to stop, as another one is that server. One of the two has
+   * spoken from `address`.
+   */
+  readonly onTwin: (id: ServerId, life: string, address: Address) => void
+  /** Resolves once it is on the disk which servers `twins` knows to be confirmed. */
+  readonly remember: () => Promise<void>
+  /** A server has told where it is. */
+  readonly onTold: () => void
+  /** Another process is this server, so this one has to end. */
+  readonly onSuperseded: (why: string) => void
+}
+
+/** What a server goes on with once it is confirmed. */
+export interface Confirmed extends Settlement {
+  readonly term: number
+}
+
+interface Waiting {
+  readonly why: string
+  readonly position: Position
+  readonly confirmation: Confirmation
+  readonly end: (confirmed: Confirmed | null) => void
+}
+
+interface Told {
+  readonly server: Omit<Registration, 'silentMs'>
+  readonly atMs: number
+}
+
+export class Presence {
+  /** When this server's directory was confirmed; 0 if nobody had to. */
+  settledMs = 0
+  readonly #options: PresenceOptions
+  readonly #told = new Map<ServerId, Told>()
+  #waiting: Waiting | null = null
+  #timer: Timer | null = null
+  #remindAtMs = 0
+  /** Where another process of this id was said to be. */
+  #otherAt: Address | null = null
+
+  constructor(options: PresenceOptions) {
+    this.#options = options
+  }
+
+  // ---------------------------------------------------------------- a server that may be a copy
+
+  /**
+   * Asks until it is certain that no other process is this server.
+   * @param why Why its directory may be a copy.
+   * @returns null if this process stops before that.
+   */
+  confirm(why: string, position: Position, settledMs: number): Promise<Confirmed | null> {
+    const confirmation = new Confirmation(this.#options.self.id, position, settledMs)
+    return new Promise((resolve) => {
+      const end = (confirmed: Confirmed | null) => {
+        this.#waiting = null
+        this.#timer?.cancel()
+        resolve(confirmed)
+      }
+      this.#waiting = { why, position, confirmation, end }
+      this.#remindAtMs = this.#nowMs + 5 * this.#options.electionTimeoutMs
+      this.#ask()
+    })
+  }
+
+  /** How far this server's log goes, and its members, while it waits. */
+  get position(): Position | null {
+    return this.#waiting?.position ?? null
+  }
+
+  /**
+   * Why this server takes no part, as the rest of a sentence that begins with `this server`; null
+   * if it does take part.
+   */
+  get whyWaiting(): string | null {
+    if (!this.#waiting) return null
+    const { why, confirmation } = this.#waiting
+    const { progress } = confirmation
+    const missing = progress.kind === 'asking' ? progress.missing.join(', ') : ''
+    const what = missing
+      ? `waits until ${missing} confirm${missing.includes(',') ? '' : 's'} that no other process has its id`
+      : 'knows nobody who could confirm that no other process has its id'
+    return `${what}, as ${why}; if the original is stopped for good, stop this one, type ${this.#options.moveCommand} and start it again`
+  }
+
+  #ask(): void {
+    const waiting = this.#waiting
+    if (!waiting) return
+    const { io, logger, electionTimeoutMs, self, life, protocol } = this.#options
+    this.#timer = io.timers.after(electionTimeoutMs / ASKS, () => this.#ask())
+    if (this.#nowMs >= this.#remindAtMs) {
+      this.#remindAtMs = this.#nowMs + REMIND_MS
+      logger.warn({}, `this server ${this.whyWaiting}`)
+      this.#options.onStillWaiting()
+    }
+    const { id: from, ...address } = self
+    const { settledMs } = waiting.confirmation
+    for (const [to, addresses] of this.#addressesToAsk(waiting)) {
+      const whoAsks = { from, life, protocol, ...address }
+      const message: Inquiry = { type: 'inquiry', to, settledMs, ...whoAsks }
+      for (const at of addresses) this.#options.send(message, at)
+    }
+  }
+
+  /**
+   * The addresses of all servers to ask. This server's own id is among them with other addresses
+   * than this one: whoever answers there is the original.
+   */
+  #addressesToAsk({ position, confirmation }: Waiting): Map<ServerId, Address[]> {
+    const { self, registered } = this.#options
+    const asked = new Map<ServerId, Address[]>()
+    const add = (id: ServerId, host: string, port: number) => {
+      if (id === self.id && host === self.sip && port === self.sport) return
+      const known = asked.get(id) ?? []
+      if (known.some((each) => each.host === host && each.port === port)) return
+      asked.set(id, [...known, { host, port }])
+    }
+    for (const { id, sip, sport } of [
+      ...position.members,
+      ...confirmation.members,
+      ...registered(),
+    ]) {
+      add(id, sip, sport)
+    }
+    if (this.#otherAt) add(self.id, this.#otherAt.host, this.#otherAt.port)
+    return asked
+  }
+
+  #answered(answer: InquiryResp): void {
+    const waiting = this.#waiting
+    if (!waiting || answer.life !== this.#options.life) return
+    const before = waiting.confirmation.settledMs
+    const progress = waiting.confirmation.answered(answer, this.#options.io.clock.wallMs())
+    const { settledMs } = waiting.confirmation
+    if (progress.kind === 'another') return this.#end(progress)
+    if (progress.kind === 'settled') {
+      const { term, owed } = progress
+      this.settledMs = settledMs // or a notice to those confirmed earlier would end this one
+      return waiting.end({ settledMs, term, owed })
+    }
+    if (settledMs === before) return
+    this.#timer?.cancel()
+    this.#ask() // this tells all others at once that this one counts
+  }
+
+  #end({ at }: Extract<Progress, { kind: 'another' }>): void {
+    const { onSuperseded } = this.#options
+    this.#timer?.cancel()
+    onSuperseded(this.#whySuperseded(at))
+  }
+
+  #whySuperseded(at: string | null): string {
+    const { self, directory } = this.#options
+    const where = at === null ? '' : `, at ${at}`
+    return `another process runs as server ${self.id}${where}: what is in ${directory} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
+  }
+
+  // ---------------------------------------------------------------- what others say
+
+  receive(message: Notice, from: Address): void {
+    switch (message.type) {
+      case 'here': {
+        const { from: id, life, sip, sport } = message
+        const greeting = { life, stream: null, settledMs: settledMsOf(message) }
+        const { isWelcome, stop } = this.#options.twins.greet(id, greeting)
+        if (stop) this.#options.onTwin(id, stop, { host: sip, port: sport })
+        if (isWelcome) this.#hear(message)
+        return
+      }
+      case 'inquiry':
+        return this.#answer(message, from)
+      case 'inquiryResp':
+        return this.#answered(message)
+      case 'superseded':
+        return this.#leave(message)
+    }
+  }
+
+  #leave({ life, settledMs, at }: Superseded): void {
+    const isLater = settledMs > this.settledMs
+    const isThis = life === this.#options.life && settledMs === this.settledMs
+    if (!this.#waiting && (isLater || isThis)) this.#options.onSuperseded(this.#whySuperseded(at))
+  }
+
+  #answer(message: Inquiry, to: Address): void {
+    const { self, life, twins, send, onSuperseded, onReplaced } = this.#options
+    const { from, settledMs, sip, sport } = message
+    const position = this.#waiting?.position ?? this.#options.position()
+    if (!position || message.life === life) return
+    const resp = {
+      ...({ type: 'inquiryResp', from: self.id, to: from, life: message.life, settledMs } as const),
+      knownMs: twins.settledMs(from),
+      at: null,
+      ...position,
+    }
+    if (from === self.id) {
+      if (this.#waiting) return // both of them ask: the others say who came first
+      if (settledMs > this.settledMs)
+        return onSuperseded(this.#whySuperseded(addressText({ host: sip, port: sport })))
+      const at = addressText({ host: self.sip, port: self.sport })
+      return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to)
+    }
+    if (settledMs > 0) {
+      if (settledMs < resp.knownMs) return // another one was confirmed since
+      const isNews = settledMs > resp.knownMs
+      twins.settled(from, settledMs)
+      if (isNews) {
+        onReplaced(from, { host: sip, port: sport })
+        this.#hear(message)
+      }
+      const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to)
+      this.#options.remember().then(answer, () => {}) // it asks again
+      return
+    }
+    send({ ...resp, verdict: twins.asked(from, message.life, this.#nowMs) }, to)
+  }
+
+  // ---------------------------------------------------------------- where servers are
+
+  /** Tells others where this server is. */
+  announce(members: readonly ServerAddress[]): void {
+    const { self, life, protocol, send } = this.#options
+    const { id: from, ...address } = self
+    for (const { id: to, sip, sport } of members) {
+      if (to === from) continue
+      const message: Here = { type: 'here', from, to, life, protocol, ...address }
+      send(message, { host: sip, port: sport })
+    }
+  }
+
+  #hear({ from: id, cip, cport, sip, sport, protocol }: Here | Inquiry): void {
+    const [oldest] = this.#told.keys()
+    if (oldest !== undefined && this.#told.size >= TOLD_MAX) this.#told.delete(oldest)
+    this.#told.delete(id)
+    const server = { id, cip, cport, sip, sport, protocol }
+    this.#told.set(id, { server, atMs: this.#nowMs })
+    this.#options.onTold()
+  }
+
+  /** Adds what servers told about themselves. Of each server the newest news counts. */
+  withTold(registered: readonly Registration[]): Registration[] {
+    const byId = new Map(registered.map((server) => [server.id, server]))
+    for (const [id, { server, atMs }] of this.#told) {
+      const silentMs = Math.floor(this.#nowMs - atMs)
+      const known = byId.get(id)
+      if (!known || silentMs < known.silentMs) byId.set(id, { ...server, silentMs })
+    }
+    return [...byId.values()]
+  }
+
+  get #nowMs(): number {
+    return this.#options.io.clock.monotonicMs()
+  }
+
+  stop(): void {
+    this.#waiting?.end(null)
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Lists of keys: `lru_crawler metadump` and `mgdump` of all, and `stats cachedump` of some that this
+ * server has. Pure.
+ *
+ * The lists of all keys are made in parts, as the client takes them, and nothing is held for them
+ * meanwhile.
+ *
+ * Source: memcached's doc/protocol.txt, crawler.c and the behaviour of 1.6.45.
+ */
+import { keyWord, needsBase64 } from '../../protocol/commands/commands.ts'
+import { FORMAT_ERROR } from '../../protocol/memcached/replies.ts'
+import { canonicalUint32 } from '../../protocol/numbers.ts'
+import { itemBytes } from '../keystore/item-store.ts'
+import type { ItemsPart } from '../keystore/state-machine.ts'
+import type { ListQuestion } from '../peers/peer-messages.ts'
+import type { ListedItem, ListedPart, OnListed } from '../shards/routing/lists.ts'
+import type { PartsOfReply } from './client-store.ts'
+
+/** The slab class that all items are reported in. */
+export const CLASS = 1
+const CLASSES_MAX = 64
+/** So many items are looked at for one part, which then has less than 256 KiB. */
+const PART_LOOKS = 256
+/** A longer `cachedump`, or one that looks at more items, would keep other clients waiting. */
+const CACHEDUMP_BYTES_MAX = 256 * 1024
+const CACHEDUMP_LOOKS_MAX = 10_000
+
+export const NO_CLUSTER = 'this server belongs to no cluster'
+
+/** How each byte is written where it can't stand for itself. */
+const ESCAPES = Array.from({ length: 256 }, (_, byte) => {
+  return `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
+})
+
+export interface ItemLists {
+  /**
+   * The next part of a walk over all items (`StateMachine.itemsAfter`); null while this server
+   * belongs to no cluster.
+   */
+  readonly itemsAfter: (key: string | null, looksMax: number) => ItemsPart | null
+  /** The same for all shards; absent if there will never be more than one. */
+  readonly ofAllShards?: (what: ListQuestion, done: OnListed) => void
+  /** What to take from the times at which items expire to get Unix time. */
+  readonly logTimeAheadMs: number
+}
+
+/** The same lists with only the keys that begin with this prefix. */
+export function listsWithin(prefix: string, lists: ItemLists): ItemLists {
+  if (prefix === '') return lists
+  const { ofAllShards } = lists
+  const within = <T extends ListedPart>(part: T): T => {
+    return { ...part, items: part.items.filter(([key]) => key.startsWith(prefix)) }
+  }
+  return {
+    logTimeAheadMs: lists.logTimeAheadMs,
+    itemsAfter(key, looksMax) {
+      const part = lists.itemsAfter(key, looksMax)
+      return part && within(part)
+    },
+    ...(ofAllShards && {
+      ofAllShards: (what: ListQuestion, done: OnListed) =>
+        ofAllShards(what, (part) => done(typeof part === 'string' ? part : within(part))),
+    }),
+  }
+}
+
+/**
+ * @param kind `metadump` describes each item, `mgdump` has the line that asks for it.
+ * @param classes Slab classes with commas between them, `all` or `hash`.
+ */
+export function dumpReply(
+  kind: 'metadump' | 'mgdump',
+  classes: string,
+  lists: ItemLists,
+): string | PartsOfReply {
+  const isAll = classes === 'all' || classes === 'hash'
+  const ids = isAll ? [CLASS] : classes.split(',').map((id) => Number(canonicalUint32(id) ?? 0))
+  if (!ids.every((id) => id > 0 && id < CLASSES_MAX)) return 'BADCLASS invalid class id\r\n'
+  const end = kind === 'metadump' ? 'END\r\n' : 'EN\r\n'
+  if (!ids.includes(CLASS)) return `OK\r\n${end}`
+  const lineOf = kind === 'metadump' ? metadumpLine : mgdumpLine
+  const { ofAllShards } = lists
+  if (ofAllShards) return dumpOfAll(lineOf, lists, end, ofAllShards)
+  return dump(lineOf, lists, end, (last) => lists.itemsAfter(last, PART_LOOKS) ?? NO_CLUSTER)
+}
+
+type LineOf = (key: string, item: ListedItem, lists: ItemLists) => string
+
+/** @param partAfter The items behind this key, or why there are none. */
+function* dump(
+  lineOf: LineOf,
+  lists: ItemLists,
+  end: string,
+  partAfter: (last: string | null) => ListedPart | string,
+): Generator<string, string> {
+  let before = 'OK\r\n'
+  for (let last: string | null = null; ; ) {
+    const part = partAfter(last)
+    if (typeof part === 'string') {
+      yield `${before}SERVER_ERROR ${part}\r\n`
+      return end // for which clients wait
+    }
+    yield before + part.items.map(([key, item]) => lineOf(key, item, lists)).join('')
+    if (part.last === null) return end
+    last = part.last
+    before = ''
+  }
+}
+
+/** The same, where other servers have to be asked for parts of the list. */
+function dumpOfAll(
+  lineOf: LineOf,
+  lists: ItemLists,
+  end: string,
+  ofAllShards: NonNullable<ItemLists['ofAllShards']>,
+): PartsOfReply {
+  let part: ListedPart | string = { items: [], last: null }
+  let isLast = false
+  const lines = dump(lineOf, lists, end, () => part)
+  const prepare = (done: () => void) => {
+    if (isLast) return done()
+    const after = typeof part === 'string' ? null : part.last
+    ofAllShards({ after, looksMax: PART_LOOKS, isLocal: true }, (next) => {
+      part = next
+      isLast = typeof next === 'string' || next.last === null
+      done()
+    })
+  }
+  return { next: () => lines.next(), prepare }
+}
+
+/** Ends as memcached's lines do, with a blank and without a carriage return. */
+function metadumpLine(key: string, item: ListedItem, lists: ItemLists): string {
+  const { value, expiresAtMs, accessedS, casUnique, isFetched, flags } = item
+  const exptime = expiresAtMs === 0 ? -1 : unixTime(expiresAtMs, lists)
+  const fetch = isFetched ? 'yes' : 'no'
+  const size = itemBytes(key.length, value.length)
+  return `key=${uriEncoded(key)} exp=${exptime} la=${accessedS} cas=${casUnique} fetch=${fetch} cls=${CLASS} size=${size} flags=${flags} \n`
+}
+
+function mgdumpLine(key: string): string {
+  const [word, ...mark] = keyWord(key)
+  return `mg ${word}${mark.length > 0 ? ' b' : ''}\r\n`
+}
+
+/** @param limit How many items at most; 0 for all. */
+export function cachedumpReply(classText: string, limit: string, lists: ItemLists): string {
+  const [classId, most] = [canonicalUint32(classText), canonicalUint32(limit)]
+  if (classId === null || most === null) return `${FORMAT_ERROR}\r\n`
+  if (Number(classId) >= CLASSES_MAX) return 'CLIENT_ERROR Illegal slab id\r\n'
+  let left = Number(classId) === CLASS ? Number(most) || Number.POSITIVE_INFINITY : 0
+  let reply = ''
+  let last: string | null = null
+  for (let looks = 0; left > 0 && looks < CACHEDUMP_LOOKS_MAX; looks += PART_LOOKS) {
+    const part = lists.itemsAfter(last, PART_LOOKS)
+    for (const [key, { value, expiresAtMs }] of part?.items ?? []) {
+      if (needsBase64(key)) continue // it has bytes that a line can't show
+      reply += `ITEM ${key} [${value.length} b; ${unixTime(expiresAtMs, lists)} s]\r\n`
+      if (--left === 0 || reply.length > CACHEDUMP_BYTES_MAX) return `${reply}END\r\n`
+    }
+    last = part?.last ?? null
+    if (last === null) break
+  }
+  return `${reply}END\r\n`
+}
+
+/** In seconds; 0 stays 0. */
+function unixTime(logMs: number, { logTimeAheadMs }: ItemLists): number {
+  return logMs === 0 ? 0 : Math.floor((logMs - logTimeAheadMs) / 1000)
+}
+
+/** As memcached encodes keys: everything but letters, digits and `-._~`. */
+function uriEncoded(key: string): string {
+  return key.replace(/[^\w.~-]/g, (char) => ESCAPES[char.charCodeAt(0)] as string)
+}

@@ -1,0 +1,340 @@
+/**
+ * The replies to `stats`, from what a server knows of itself. Pure.
+ *
+ * Names and spelling are memcached's, so that its tools and libraries find what they look for.
+ * Figures that a store without eviction does not have are absent, or 0 where tools add them up.
+ * Figures that memcached does not have come last: what `store status` shows of this server (its
+ * version, its load balancers and its disk), and `log_syncs`.
+ *
+ * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
+ */
+
+import { type Address, addressText, describeRemote, type SocketFile } from '../../io/io.ts'
+import type { ReadMode } from '../../protocol/cluster/status.ts'
+import { bytesOf } from '../../protocol/latin1.ts'
+import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
+import type { DiskFacts } from '../limits/disk-watch.ts'
+import type { PartsOfReply } from './client-store.ts'
+import { CLASS, cachedumpReply, dumpReply, type ItemLists } from './dump-reply.ts'
+import type { Stats } from './stats.ts'
+
+export interface ServerFacts extends ItemLists {
+  /** This program's version; null if it is not known. */
+  readonly version: string | null
+  /** The load balancers with which this server registers. */
+  readonly balancers: readonly Address[]
+  /** Which shard this server is in, if there are several. */
+  readonly shard?: number | undefined
+  readonly pid: number
+  readonly uptimeS: number
+  readonly wallMs: number
+  readonly userCpuMs: number
+  readonly systemCpuMs: number
+  readonly itemCount: number
+  readonly itemBytes: number
+  readonly logSyncCount: number
+  /** null before the server belongs to a cluster. */
+  readonly disk: DiskFacts | null
+  /** Infinity if there is no limit. */
+  readonly memoryLimitBytes: number
+  readonly itemSizeMax: number
+  readonly readMode: ReadMode
+  readonly connectionsMax: number
+  readonly idleTimeoutS: number
+  readonly verbosity: number
+  readonly client: Address
+  readonly socket?: SocketFile | undefined
+  readonly isAuthNeeded: boolean
+  readonly mayShutDown: boolean
+  readonly connectionCount: number
+  readonly connections: () => Iterable<ConnectionFacts>
+}
+
+export interface ConnectionFacts {
+  readonly remote: Address
+  readonly idleS: number
+}
+
+/** As in memcached, a subcommand can be abbreviated: the first that begins so counts. */
+const SUBCOMMANDS = [
+  'reset',
+  'detail',
+  'settings',
+  'cachedump',
+  'conns',
+  'items',
+  'slabs',
+  'sizes',
+] as const
+
+const END = 'END\r\n'
+/** The size of memcached's slab pages. */
+const PAGE_BYTES = 2 ** 20
+/** What memcached counts for each slab class. */
+const CLASS_COUNTS = [
+  'get_hits',
+  'cmd_set',
+  'delete_hits',
+  'incr_hits',
+  'decr_hits',
+  'cas_hits',
+  'cas_badval',
+  'touch_hits',
+] as const
+/** So many lines about connections are one part of their reply. */
+const PART_LINES = 400
+
+/** @returns the reply to `stats` and these words; a long one in parts. */
+export function statsReply(
+  words: readonly string[],
+  stats: Stats,
+  facts: ServerFacts,
+): string | PartsOfReply {
+  const [word, argument = '', limit] = words
+  if (word === undefined) return list(general(stats, facts))
+  if (word === DUMPS.metadump) return dumpReply('metadump', argument, facts)
+  if (word === DUMPS.mgdump) return dumpReply('mgdump', argument, facts)
+  switch (subcommandOf(word)) {
+    case 'reset':
+      stats.reset()
+      return 'RESET\r\n'
+    case 'detail':
+      return detailReply(argument, stats)
+    case 'settings':
+      return list(settings(stats, facts))
+    case 'cachedump':
+      return limit === undefined
+        ? 'CLIENT_ERROR bad command line\r\n'
+        : cachedumpReply(argument, limit, facts)
+    case 'conns':
+      return connections(facts)
+    case 'items':
+      return list(items(stats, facts))
+    case 'slabs':
+      return list(slabs(stats, facts))
+    case 'sizes':
+      return list([['sizes_status', 'disabled']])
+    default:
+      return 'ERROR\r\n'
+  }
+}
+
+/** Whether this tells of other users' keys or connections, or changes what is counted. */
+export function isAboutOthers([word]: readonly string[]): boolean {
+  return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
+}
+
+function subcommandOf(word: string) {
+  return SUBCOMMANDS.find((subcommand) => subcommand.startsWith(word))
+}
+
+type Line = readonly [name: string, value: string | number]
+
+function list(lines: readonly Line[]): string {
+  return textOf(lines) + END
+}
+
+function textOf(lines: readonly Line[]): string {
+  return lines.map(([name, value]) => `STAT ${name} ${value}\r\n`).join('')
+}
+
+function detailReply(word: string, stats: Stats): string {
+  switch (word) {
+    case 'on':
+    case 'off':
+      stats.isDetailed = word === 'on'
+      return 'OK\r\n'
+    case 'dump':
+      return stats.detail
+    default:
+      return 'CLIENT_ERROR usage: stats detail on|off|dump\r\n'
+  }
+}
+
+function general(stats: Stats, facts: ServerFacts): Line[] {
+  const { total_items, ...counts } = stats.counts
+  const { total_connections, rejected_connections, ...commands } = counts
+  return [
+    ['pid', facts.pid],
+    ['uptime', facts.uptimeS],
+    ['time', Math.floor(facts.wallMs / 1000)],
+    ['version', PROTOCOL_VERSION],
+    ['pointer_size', 64],
+    ['rusage_user', seconds(facts.userCpuMs)],
+    ['rusage_system', seconds(facts.systemCpuMs)],
+    ['max_connections', facts.connectionsMax],
+    ['curr_connections', facts.connectionCount],
+    ['total_connections', total_connections],
+    ['rejected_connections', rejected_connections],
+    ['connection_structures', facts.connectionCount],
+    ...Object.entries(commands),
+    ['get_expired', 0],
+    ['get_flushed', 0],
+    ['bytes_read', stats.bytesRead],
+    ['bytes_written', stats.bytesWritten],
+    ['limit_maxbytes', memoryLimit(facts)],
+    ['accepting_conns', 1],
+    ['listen_disabled_num', 0],
+    ['time_in_listen_disabled_us', 0],
+    ['threads', 1],
+    ['bytes', facts.itemBytes],
+    ['curr_items', facts.itemCount],
+    ['total_items', total_items],
+    ['evictions', 0],
+    ['reclaimed', 0],
+    ['lrutail_reflocked', 0],
+    ['conn_yields', 0],
+    ['lru_crawler_starts', 0],
+    ['crawler_reclaimed', 0],
+    ['crawler_items_checked', 0],
+    ['moves_to_cold', 0],
+    ['moves_to_warm', 0],
+    ['moves_within_lru', 0],
+    ['direct_reclaims', 0],
+    ...(facts.version === null ? [] : ([['store_version', facts.version]] as const)),
+    ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
+    ['load_balancers', facts.balancers.map(addressText).join() || '-'],
+    ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
+    ['log_syncs', facts.logSyncCount],
+    ...disk(facts.disk),
+  ]
+}
+
+function disk(facts: DiskFacts | null): Line[] {
+  if (!facts) return []
+  const { freeBytes, keptBytes, logBytes, keystoreBytes } = facts
+  return [
+    ...(freeBytes === null ? [] : ([['disk_free', freeBytes]] as const)),
+    ['disk_kept_free', keptBytes],
+    ['log_bytes', logBytes],
+    ['keystore_bytes', keystoreBytes],
+  ]
+}
+
+function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
+  return [
+    ['maxbytes', memoryLimit(facts)],
+    ['maxconns', facts.connectionsMax],
+    ['tcpport', facts.client.port],
+    ['udpport', 0],
+    ['inter', facts.client.host],
+    ['verbosity', facts.verbosity],
+    ['oldest', 0],
+    ['evictions', 'off'],
+    ['domain_socket', facts.socket ? bytesOf(facts.socket.path) : 'NULL'],
+    ['umask', (facts.socket?.mode ?? 0o700).toString(8)],
+    ['shutdown_command', yesNo(facts.mayShutDown)],
+    ['growth_factor', '1.25'],
+    ['chunk_size', 48],
+    ['num_threads', 1],
+    ['stat_key_prefix', ':'],
+    ['detail_enabled', yesNo(isDetailed)],
+    ['cas_enabled', 'yes'],
+    ['binding_protocol', 'ascii'],
+    ['auth_enabled_sasl', 'no'],
+    ['auth_enabled_ascii', yesNo(facts.isAuthNeeded)],
+    ['item_size_max', facts.itemSizeMax],
+    ['read_mode', facts.readMode],
+    ['maxconns_fast', 'yes'],
+    ['flush_enabled', 'yes'],
+    ['dump_enabled', 'yes'],
+    ['lru_crawler', 'no'],
+    ['lru_maintainer_thread', 'no'],
+    ['idle_timeout', facts.idleTimeoutS],
+    ['client_flags_size', 4],
+  ]
+}
+
+/** In parts, as there may be many. */
+function* connections({
+  client,
+  socket,
+  connections: open,
+}: ServerFacts): Generator<string, string> {
+  const own = `tcp:${addressText(client)}`
+  let lines: Line[] = [
+    ['0:addr', own],
+    ['0:state', 'conn_listening'],
+    ['0:secs_since_last_cmd', 0],
+  ]
+  let at = 0
+  if (socket) {
+    at++
+    lines.push(
+      [`${at}:addr`, bytesOf(`unix:${socket.path}`)],
+      [`${at}:state`, 'conn_listening'],
+      [`${at}:secs_since_last_cmd`, 0],
+    )
+  }
+  for (const { remote, idleS } of open()) {
+    at++
+    const from = bytesOf(describeRemote(remote))
+    const isLocal = from.startsWith('unix:')
+    lines.push(
+      [`${at}:addr`, isLocal ? from : `tcp:${from}`],
+      [`${at}:listen_addr`, isLocal ? from : own],
+      [`${at}:state`, idleS === 0 ? 'conn_parse_cmd' : 'conn_read'],
+      [`${at}:secs_since_last_cmd`, idleS],
+    )
+    if (lines.length < PART_LINES) continue
+    yield textOf(lines)
+    lines = []
+  }
+  yield textOf(lines)
+  return END
+}
+
+/**
+ * What memcached says of its lists by last use. Here is none: all items are where memcached has
+ * them without a maintainer, and what would be done to such a list is 0.
+ */
+function items({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[] {
+  if (itemCount === 0) return []
+  const zeros = [
+    ...['evicted', 'evicted_nonzero', 'evicted_time', 'tailrepairs', 'reclaimed'],
+    ...['expired_unfetched', 'evicted_unfetched', 'evicted_active', 'crawler_reclaimed'],
+    ...['crawler_items_checked', 'lrutail_reflocked', 'moves_to_cold', 'moves_to_warm'],
+    ...['moves_within_lru', 'direct_reclaims', 'hits_to_hot', 'hits_to_warm', 'hits_to_temp'],
+  ]
+  const lines: Line[] = [
+    ['number', itemCount],
+    ['age', 0],
+    ['mem_requested', itemBytes],
+    ['outofmemory', counts.store_no_memory],
+    ['hits_to_cold', counts.get_hits],
+    ...zeros.map((name): Line => [name, 0]),
+  ]
+  return lines.map(([name, value]) => [`items:${CLASS}:${name}`, value])
+}
+
+/** A chunk is what an item takes on average, so none is free. */
+function slabs({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[] {
+  const total: Line = ['total_malloced', itemBytes]
+  if (itemCount === 0) return [['active_slabs', 0], total]
+  const chunkBytes = Math.ceil(itemBytes / itemCount)
+  const chunksPerPage = Math.max(1, Math.floor(PAGE_BYTES / chunkBytes))
+  const lines: Line[] = [
+    ['chunk_size', chunkBytes],
+    ['chunks_per_page', chunksPerPage],
+    ['total_pages', Math.ceil(itemCount / chunksPerPage)],
+    ['total_chunks', itemCount],
+    ['used_chunks', itemCount],
+    ['free_chunks', 0],
+    ['free_chunks_end', 0],
+    ...CLASS_COUNTS.map((name): Line => [name, counts[name]]),
+  ]
+  const ofClass = lines.map(([name, value]): Line => [`${CLASS}:${name}`, value])
+  return [...ofClass, ['active_slabs', 1], total]
+}
+
+function memoryLimit({ memoryLimitBytes }: ServerFacts): number {
+  return Number.isFinite(memoryLimitBytes) ? memoryLimitBytes : 0
+}
+
+function seconds(ms: number): string {
+  return (ms / 1000).toFixed(6)
+}
+
+function yesNo(is: boolean): string {
+  return is ? 'yes' : 'no'
+}

@@ -1,0 +1,198 @@
+/**
+ * Counts what memcached's `stats` shows: requests of this server's clients, since its start or the
+ * last reset. The counts are neither replicated nor stored.
+ *
+ * Names are memcached's own. Reads are counted by key, and everything else by command.
+ */
+
+import { isStoreVerb } from '../../protocol/commands/commands.ts'
+
+const COUNTS = [
+  'cmd_get',
+  'cmd_set',
+  'cmd_flush',
+  'cmd_touch',
+  'cmd_meta',
+  'get_hits',
+  'get_misses',
+  'delete_misses',
+  'delete_hits',
+  'incr_misses',
+  'incr_hits',
+  'decr_misses',
+  'decr_hits',
+  'cas_misses',
+  'cas_hits',
+  'cas_badval',
+  'touch_hits',
+  'touch_misses',
+  'store_too_large',
+  'store_no_memory',
+  'auth_cmds',
+  'auth_errors',
+  'total_items',
+  'total_connections',
+  'rejected_connections',
+  'idle_kicks',
+] as const
+
+export type Count = (typeof COUNTS)[number]
+
+/** No more prefixes than this are counted: if all keys differed, they would fill the memory. */
+const PREFIXES_MAX = 10_000
+const DELIMITER = ':'
+
+/** What has to be known of a write to count it. */
+export interface WriteKind {
+  readonly verb: string
+  /** Empty if it is not needed. */
+  readonly key: string
+}
+
+const PLAIN_SET: WriteKind = { verb: 'set', key: '' }
+/** `set `, as four bytes read at once. */
+const SET_START = Buffer.from('set ').readUInt32LE(0)
+
+interface PrefixCounts {
+  get: number
+  hit: number
+  set: number
+  del: number
+}
+
+export class Stats {
+  /** Requests that their users had no right to. */
+  deniedCount = 0
+  readonly #counts = Object.fromEntries(COUNTS.map((name) => [name, 0])) as Record<Count, number>
+  /** Reads and writes since the start; never reset. */
+  requestCount = 0
+  /** Bytes from clients, and to clients. */
+  bytesRead = 0
+  bytesWritten = 0
+  readonly #prefixes = new Map<string, PrefixCounts>()
+  /** Whether requests are also counted by prefix: what comes before the first `:` of a key. */
+  isDetailed = false
+
+  get counts(): Readonly<Record<Count, number>> {
+    return this.#counts
+  }
+
+  add(name: Count, by = 1): void {
+    this.#counts[name] += by
+  }
+
+  reset(): void {
+    for (const name of COUNTS) this.#counts[name] = 0
+    this.bytesRead = 0
+    this.bytesWritten = 0
+    this.#prefixes.clear()
+  }
+
+  /** Counts a get of one key. */
+  read(key: string, isHit: boolean): void {
+    this.#counts.cmd_get++
+    this.#counts[isHit ? 'get_hits' : 'get_misses']++
+    if (this.isDetailed) this.#readPrefix(key, isHit)
+  }
+
+  /** Counts a get of one key that also sets its expiry time. */
+  touched(key: string, isHit: boolean): void {
+    this.#counts.cmd_touch++
+    this.#counts[isHit ? 'touch_hits' : 'touch_misses']++
+    if (this.isDetailed) this.#readPrefix(key, isHit)
+  }
+
+  /** Reads from a canonical command what is needed to count it later, when its bytes are gone. */
+  kindOf(command: Buffer): WriteKind {
+    if (!this.isDetailed && command.readUInt32LE(0) === SET_START) return PLAIN_SET
+    const verb = command.toString('latin1', 0, command.indexOf(' '))
+    return { verb, key: verb === 'touch' || this.isDetailed ? keyOf(command) : '' }
+  }
+
+  /**
+   * Counts a write that was applied.
+   * @param line The reply.
+   */
+  wrote({ verb, key }: WriteKind, line: string): void {
+    const counts = this.#counts
+    switch (verb) {
+      case 'delete':
+        counts[line === 'DELETED' ? 'delete_hits' : 'delete_misses']++
+        break
+      case 'incr':
+      case 'decr':
+        if (line === 'NOT_FOUND') counts[`${verb}_misses`]++
+        else if (isNumber(line)) counts[`${verb}_hits`]++
+        break
+      case 'touch':
+        counts.cmd_touch++
+        counts[line === 'TOUCHED' ? 'touch_hits' : 'touch_misses']++
+        break
+      case 'flush_all':
+        counts.cmd_flush++
+        return
+      case 'open': // a session
+        return
+      case 'cas':
+        if (line === 'STORED') counts.cas_hits++
+        else counts[line === 'EXISTS' ? 'cas_badval' : 'cas_misses']++
+        counts.cmd_set++
+        break
+      default:
+        counts.cmd_set++
+    }
+    if (line === 'STORED') counts.total_items++
+    if (this.isDetailed) this.#wrotePrefix(verb, key)
+  }
+
+  /** Counts plain sets that were applied. Not for detailed counts, which need the keys. */
+  set(count: number): void {
+    this.#counts.cmd_set += count
+    this.#counts.total_items += count
+  }
+
+  /** The whole reply to `stats detail dump`. */
+  get detail(): string {
+    const lines = [...this.#prefixes].map(([prefix, { get, hit, set, del }]) => {
+      return `PREFIX ${prefix} get ${get} hit ${hit} set ${set} del ${del}\r\n`
+    })
+    return `${lines.join('')}END\r\n`
+  }
+
+  #readPrefix(key: string, isHit: boolean): void {
+    const prefix = this.#prefixOf(key)
+    if (!prefix) return
+    prefix.get++
+    if (isHit) prefix.hit++
+  }
+
+  #wrotePrefix(verb: string, key: string): void {
+    const isDelete = verb === 'delete'
+    const prefix = isDelete || isStoreVerb(verb) ? this.#prefixOf(key) : null
+    if (prefix) prefix[isDelete ? 'del' : 'set']++
+  }
+
+  #prefixOf(key: string): PrefixCounts | null {
+    const end = key.indexOf(DELIMITER)
+    if (end === -1) return null
+    const prefix = key.slice(0, end)
+    const known = this.#prefixes.get(prefix)
+    if (known || this.#prefixes.size >= PREFIXES_MAX) return known ?? null
+    const counts = { get: 0, hit: 0, set: 0, del: 0 }
+    this.#prefixes.set(prefix, counts)
+    return counts
+  }
+}
+
+function isNumber(line: string): boolean {
+  return /^\d/.test(line)
+}
+
+/** The key as it is written in a canonical command that has one. */
+function keyOf(command: Buffer): string {
+  const start = command.indexOf(' ') + 1
+  const lineEnd = command.indexOf('\r\n')
+  const blank = command.indexOf(' ', start)
+  const end = blank === -1 ? lineEnd : Math.min(blank, lineEnd)
+  return command.toString('latin1', start, end)
+}

@@ -1,0 +1,254 @@
+/**
+ * Passes on to another shard what clients of this server ask of it.
+ *
+ * Writes go to the shard's leader in runs of a session (requests/outbox.ts), and so take effect once,
+ * whatever becomes of that leader. Reads go to the leader as well, as long as it is known, and
+ * otherwise to any member. They leave together with requests for this server's own shard. What waits has
+ * bounds of its own here, so a shard that does not answer holds up no requests for others.
+ */
+import type { Io, Timer } from '../../../io/io.ts'
+import { PROTOCOL } from '../../../protocol/cluster/versions.ts'
+import type { ForwardResp, PeerMessage, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
+import { EMPTY_CONFIG } from '../../raft/config.ts'
+import type { ServerId } from '../../raft/types.ts'
+import type { Tally } from '../../requests/metrics.ts'
+import { type Waiter, Writes } from '../../requests/writes.ts'
+import { type FoundItems, RemoteReads } from './remote-reads.ts'
+
+/** How often members are asked who leads, while somebody waits to know. */
+const ASK_MS = 50
+
+export interface RemoteShardOptions {
+  readonly io: Io
+  readonly shard: number
+  readonly self: ServerId
+  readonly tally: Tally
+  readonly requestTimeoutMs: number
+  /** That of its ranges, as far as is known. */
+  readonly epoch: () => number
+  /** See `WritesOptions`. */
+  readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
+  /** What is known of the shard. */
+  readonly view: () => ShardView | null
+  readonly send: (message: PeerMessage) => number | null
+  /** Writes all messages to the network that were sent since the last call. */
+  readonly flush: () => void
+  /** Asks the shard's members who leads. */
+  readonly askWhoLeads: () => void
+  readonly onAnswered: () => void
+  /** Nothing more can be answered for now. */
+  readonly onSettled: () => void
+}
+
+/** Nothing of another shard is ever applied here. */
+const NOTHING_APPLIED = { appliedPlace: 0 }
+
+export class RemoteShard {
+  readonly #options: RemoteShardOptions
+  readonly #writes: Writes
+  readonly #reads: RemoteReads
+  /** As `Writes` has to know it of its own group. */
+  readonly #leadership: {
+    readonly id: ServerId
+    readonly role: 'follower'
+    readonly config: typeof EMPTY_CONFIG
+    term: number
+    leaderId: ServerId | null
+  }
+  /** Counts members that were asked in place of a leader. */
+  #turn = 0
+  #isTurnDue = false
+  #timer: Timer | null = null
+  #timerAtMs = Number.POSITIVE_INFINITY
+  #askAtMs = 0
+  #isStopped = false
+
+  constructor(options: RemoteShardOptions) {
+    const { io, self, tally, requestTimeoutMs, send } = options
+    this.#options = options
+    const config = { ...EMPTY_CONFIG, protocol: PROTOCOL }
+    this.#leadership = { id: self, role: 'follower', config, term: 0, leaderId: null }
+    const firstId = Math.floor(io.random.float() * 2 ** 52)
+    const neverHere = () => ({ refused: 'notLeader' }) as const
+    this.#writes = new Writes({
+      raft: this.#leadership,
+      isElsewhere: true,
+      firstId,
+      clock: io.clock,
+      tally,
+      requestTimeoutMs,
+      propose: neverHere,
+      appliedRun: () => 0,
+      proposeRun: () => ({ id: neverHere(), refusals: [] }),
+      send,
+      epoch: options.epoch,
+      onMoved: options.onMoved,
+      onFinished: () => {},
+      onAnswered: options.onAnswered,
+      onResult: () => {},
+    })
+    this.#reads = new RemoteReads({
+      firstId,
+      send: (to, id, keys) => send({ type: 'reads', from: self, to, id, keys }) !== null,
+    })
+    this.viewChanged()
+  }
+
+  /** @param command A canonical command; valid only during the call. */
+  write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
+    this.#writes.write(command, waiter, nowMs, deadlineMs)
+    if (this.isTroubled) this.#wake() // to ask who leads
+  }
+
+  /** @param done Gets what was found, for some of the keys at least; or why nothing was read. */
+  read(keys: readonly string[], nowMs: number, done: (result: FoundItems | string) => void): void {
+    this.#reads.add({ keys, deadlineMs: nowMs + this.#options.requestTimeoutMs, done })
+  }
+
+  get isIdle(): boolean {
+    return this.#writes.isIdle && this.#reads.isIdle
+  }
+
+  /** Whether something would leave with the next `send`. */
+  get isAnyToSend(): boolean {
+    return this.#reads.isAnyNew || this.#writes.isAnyToForward
+  }
+
+  send(nowMs: number): void {
+    this.#writes.dispatchWaiting(nowMs)
+    this.#writes.sendForwards()
+    this.#ask(nowMs)
+    this.#arm()
+  }
+
+  /** Whether it may take long until requests are answered. */
+  get isTroubled(): boolean {
+    return this.#leadership.leaderId === null
+  }
+
+  receive(message: ForwardResp | ReadsResp): void {
+    if (message.type === 'readsResp') {
+      if (!this.#reads.answered(message, this.#nowMs)) this.#wake()
+    } else {
+      this.#writes.receiveOutcomes(message, NOTHING_APPLIED)
+      // This server's own shard may be so quiet that nothing else would send what is due by now.
+      if (this.#writes.isAnyToForward) this.#wake()
+      else this.#arm()
+    }
+    this.#options.onSettled()
+  }
+
+  /** A long message of this server is still coming in. */
+  receiving(id: ServerId): void {
+    this.#reads.receiving(id, this.#nowMs)
+  }
+
+  /** There may be news about who leads. */
+  viewChanged(): void {
+    const { term = 0, leader = null } = this.#options.view() ?? {}
+    const leadership = this.#leadership
+    if (leadership.term === term && leadership.leaderId === leader) return
+    leadership.term = term
+    leadership.leaderId = leader
+    this.#reads.ledBy(leader)
+    this.#writes.retrySoon()
+    this.#wake()
+  }
+
+  /** What was sent to this server may be lost. */
+  outgoingLost(id: ServerId): void {
+    this.#writes.outgoingLost(id)
+    this.#lost(id)
+  }
+
+  /** What this server would have sent may be lost. */
+  incomingClosed(id: ServerId): void {
+    this.#writes.leaderLost(id)
+    this.#lost(id)
+  }
+
+  /** It may lead on: that is what the members are asked. */
+  #lost(id: ServerId): void {
+    this.#reads.lost(id)
+    if (id === this.#leadership.leaderId) this.#leadership.leaderId = null
+    this.#wake()
+  }
+
+  /** The shard has no keys any more, and may never answer: what waits for it is for others. */
+  giveBack(): void {
+    this.#writes.giveBack()
+    this.#reads.endAll(new Map())
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    const why = 'this server is stopping'
+    this.#writes.finishAll(why)
+    this.#reads.endAll(why)
+  }
+
+  // ---------------------------------------------------------------- turns
+
+  get #nowMs(): number {
+    return this.#options.io.clock.monotonicMs()
+  }
+
+  #wake(): void {
+    if (this.#isTurnDue || this.#isStopped) return
+    this.#isTurnDue = true
+    this.#options.io.timers.soon(this.#takeTurn)
+  }
+
+  readonly #takeTurn = (): void => {
+    this.#isTurnDue = false
+    if (this.#isStopped) return
+    const nowMs = this.#nowMs
+    this.#writes.expire(nowMs)
+    const { requestTimeoutMs, shard } = this.#options
+    const failedCount = this.#reads.expire(
+      nowMs,
+      `shard ${shard} did not confirm the read within ${requestTimeoutMs} ms`,
+    )
+    this.#options.tally.refuse('no_leader', failedCount)
+    this.send(nowMs)
+    this.#options.flush()
+    this.#options.onSettled()
+  }
+
+  #ask(nowMs: number): void {
+    const { view, askWhoLeads } = this.#options
+    const { leaderId } = this.#leadership
+    if (this.#reads.isAnyNew) {
+      const members = view()?.members ?? []
+      const any = members[this.#turn++ % Math.max(1, members.length)]?.id
+      const to = leaderId ?? any
+      if (to !== undefined) this.#reads.ask(to, nowMs)
+    }
+    if (leaderId !== null || !this.#isAnyWaiting || nowMs < this.#askAtMs) return
+    this.#askAtMs = nowMs + ASK_MS
+    askWhoLeads()
+  }
+
+  get #isAnyWaiting(): boolean {
+    return this.#writes.dueMs < Number.POSITIVE_INFINITY || this.#reads.isAnyNew
+  }
+
+  /** Sets the timer for the next thing that is due. */
+  #arm(): void {
+    const nowMs = this.#nowMs
+    const isLeaderless = this.#leadership.leaderId === null && this.#isAnyWaiting
+    const atMs = Math.min(
+      ...[this.#writes.dueMs, this.#writes.retryAtMs, this.#writes.sendAtMs, this.#reads.dueMs],
+      isLeaderless ? this.#askAtMs : Number.POSITIVE_INFINITY,
+      this.#reads.isAnyNew ? nowMs + ASK_MS : Number.POSITIVE_INFINITY,
+    )
+    if (atMs === Number.POSITIVE_INFINITY || (this.#timer && this.#timerAtMs <= atMs)) return
+    this.#timer?.cancel()
+    this.#timerAtMs = atMs
+    this.#timer = this.#options.io.timers.after(Math.max(1, atMs - nowMs), () => {
+      this.#timer = null
+      this.#wake()
+    })
+  }
+}

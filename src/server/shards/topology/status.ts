@@ -1,0 +1,79 @@
+/** Puts together what a server knows of all shards, for whoever asks it for the status. Pure. */
+import { isSuccessor } from '../../../protocol/cluster/cluster-id.ts'
+import {
+  clusterOfGroup,
+  groupsOf,
+  rangesOf,
+  shardOfGroup,
+} from '../../../protocol/cluster/shard-map.ts'
+import type { ClusterStatus, MemberStatus, ShardStatus } from '../../../protocol/cluster/status.ts'
+import type { ShardMember, ShardView } from '../../peers/peer-messages.ts'
+import { newestPlan } from '../migration/planner.ts'
+import { progressOf } from '../migration/reshard.ts'
+
+/**
+ * @param own What the server knows of its own shard.
+ * @param views What is known of each shard; null for one that nothing is known of.
+ * @param zone The server's own.
+ */
+export function statusOfAll(
+  own: ClusterStatus,
+  views: readonly (ShardView | null)[],
+  zone?: string,
+): ClusterStatus {
+  const ownShard = shardOfGroup(own.cluster ?? '')
+  const logged = loggedGroups(views[ownShard] ?? null)
+  const shards = views.map((view, shard): ShardStatus => {
+    const ranges = view?.state ? { ranges: rangesOf(view.state) } : {}
+    const place = { shard, group: view?.group ?? logged[shard] ?? null, ...ranges }
+    const members = view?.members.map(({ id }) => id) ?? []
+    if (shard === ownShard) {
+      const { leader, whyNoLeader, membership } = own
+      return { ...place, leader, whyNoLeader, membership, members }
+    }
+    const leader = view?.leader ?? null
+    const whyNoLeader = leader === null ? 'none is known here' : null
+    return { ...place, leader, whyNoLeader, membership: null, members }
+  })
+  const [first] = shards
+  const states = views.map((view) => view?.state ?? null)
+  const { isDone, why: moving } = progressOf(newestPlan(states), views)
+  const others = views.flatMap((view, shard) => {
+    if (!view || shard === ownShard) return []
+    return view.members.map((member) => statusOf(member, view))
+  })
+  return {
+    ...own,
+    cluster: views[0]?.group ?? clusterOfGroup(own.cluster ?? ''),
+    leader: first?.leader ?? null,
+    whyNoLeader: shards.find(({ whyNoLeader }) => whyNoLeader !== null)?.whyNoLeader ?? null,
+    membership: first?.membership ?? null,
+    members: [...own.members.map((member) => withZone(member, zone)), ...others],
+    shards,
+    ...(isDone ? {} : { moving }),
+  }
+}
+
+/** The group of each shard according to the server's own log, for shards that it has not heard from. */
+function loggedGroups(own: ShardView | null): readonly (string | null)[] {
+  if (!own?.state) return []
+  const recovered = own.state.moves?.heard?.groups ?? []
+  return groupsOf(own.state, own.group).map((group) => {
+    return group && (recovered.find((each) => isSuccessor(each, group)) ?? group)
+  })
+}
+
+/** A server knows its own term, and nobody else's. */
+function withZone(member: MemberStatus, zone: string | undefined): MemberStatus {
+  return zone === undefined || member.term === null ? member : { ...member, zone }
+}
+
+function statusOf(member: ShardMember, { group, leader }: ShardView): MemberStatus {
+  return {
+    ...member,
+    cluster: group,
+    role: member.id === leader ? 'leader' : null,
+    ...{ term: null, lastTerm: null, lastIndex: null, commitIndex: null, appliedIndex: null },
+    ...{ lastHeardMsAgo: null, alive: null, note: null },
+  }
+}
