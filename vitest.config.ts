@@ -1,5 +1,6 @@
 import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
+import { NO_SKIPS } from './test/support/no-skips.ts'
 
 const ROOT = import.meta.dirname
 
@@ -24,14 +25,15 @@ const WORKERS = 3
 /** They measure time, or take both cores themselves. */
 const ALONE = [
   'test/e2e/failover.test.ts',
-  'test/release/upgrade.test.ts',
+  'test/compat/release/upgrade.test.ts',
   ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
-  'test/{bench,fuzz,io,memcached-suite}/**/*.test.ts',
+  'test/{stress,unit/io,compat/memcached-suite}/**/*.test.ts',
 ]
 
 const SETTINGS = {
   testTimeout: 60_000,
   hookTimeout: 60_000,
+  setupFiles: ['test/support/setup.ts'],
   server: { deps: { external: [/\/dist\/src\//] } },
   env: {
     // A server takes a second port for it, which another test may have drawn.
@@ -43,6 +45,9 @@ const SETTINGS = {
 
 export default defineConfig({
   test: {
+    // Some files have only long tests (test/support/long.ts).
+    passWithNoTests: true,
+    reporters: process.env.CI ? ['default', NO_SKIPS] : ['default'],
     projects: [
       {
         plugins: [BUILT],

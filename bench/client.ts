@@ -10,7 +10,7 @@
  */
 import { Command } from 'commander'
 import { parseCount, runCommand } from '../bin/lib/flags.ts'
-import { type ServerProcess, TestCluster } from '../test/e2e/cluster.ts'
+import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { LIBRARIES, type LibraryJob, type LibraryResult, WORKS } from './libraries/library.ts'
 import { LibraryProgram } from './libraries/program.ts'

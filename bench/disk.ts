@@ -13,7 +13,7 @@
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { type ServerProcess, TestCluster } from '../test/e2e/cluster.ts'
+import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { bytesUnder, fill, mib, rssOf, say, seconds, valueFor } from './measure.ts'
 
 const VALUE_BYTES = 100

@@ -17,7 +17,7 @@
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { parseCount, runCommand } from '../bin/lib/flags.ts'
-import { placeOf } from '../test/e2e/other-build.ts'
+import { placeOf } from '../test/support/other-build.ts'
 import { endOnSignals } from './ending.ts'
 import { describeLong, runLong } from './long.ts'
 import { describeMarks } from './musts.ts'

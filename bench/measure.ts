@@ -1,7 +1,7 @@
 /** What the benchmarks share: filling a store, reading sizes, saying what was seen. */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import net from 'node:net'
-import { eventually, type ServerProcess } from '../test/e2e/cluster.ts'
+import { eventually, type ServerProcess } from '../test/support/cluster.ts'
 
 const PIPELINE = 500
 

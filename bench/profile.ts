@@ -11,7 +11,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync }
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { parseCount, runCommand } from '../bin/lib/flags.ts'
-import { type ServerProcess, TestCluster } from '../test/e2e/cluster.ts'
+import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { type CpuProfile, describeSelfTimes, selfTimes } from './cpu-profile.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'

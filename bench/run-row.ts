@@ -6,7 +6,7 @@
  * gets slower meanwhile is as slow for all. While one is measured the others wait: started,
  * their keys in memory, with nothing to do but their heartbeats.
  */
-import type { Place } from '../test/e2e/cluster.ts'
+import type { Place } from '../test/support/cluster.ts'
 import { fill, type Measurement, measure, type Plan, warmUp } from './measurement.ts'
 import { type RowResult, summarize } from './results.ts'
 import type { Row } from './rows.ts'

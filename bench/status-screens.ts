@@ -10,8 +10,8 @@
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
-import { commandPath, eventually, TestCluster } from '../test/e2e/cluster.ts'
-import { TextClient } from '../test/e2e/text-client.ts'
+import { commandPath, eventually, TestCluster } from '../test/support/cluster.ts'
+import { TextClient } from '../test/support/text-client.ts'
 import { fill, say } from './measure.ts'
 
 const PAGE = 'docs/STATUS.md'

@@ -15,7 +15,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { eventually, kill } from '../../test/e2e/cluster.ts'
+import { eventually, kill } from '../../test/support/cluster.ts'
 import { atEnd } from '../ending.ts'
 import { connectTo } from '../load/connect.ts'
 import type { Endpoint } from '../load/job.ts'

@@ -5,8 +5,13 @@
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { commandPath, type Place, type ServerProcess, TestCluster } from '../../test/e2e/cluster.ts'
-import { addKey, addTls } from '../../test/guards/guarded-cluster.ts'
+import { addKey, addTls } from '../../test/support/auth/guarded-cluster.ts'
+import {
+  commandPath,
+  type Place,
+  type ServerProcess,
+  TestCluster,
+} from '../../test/support/cluster.ts'
 import { atEnd } from '../ending.ts'
 import type { Endpoint } from '../load/job.ts'
 import { ask, READY_MS } from './programs.ts'

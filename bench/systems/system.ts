@@ -3,7 +3,7 @@
  * stopped after it: it runs on loopback with its data below the system's temporary
  * directory, all of them on one disk.
  */
-import type { Place } from '../../test/e2e/cluster.ts'
+import type { Place } from '../../test/support/cluster.ts'
 import type { Endpoint, Kind, Protocol } from '../load/job.ts'
 
 /** This store again: under `leader` asked at its leader alone, under `text` by clients that speak text. */

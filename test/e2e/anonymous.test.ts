@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
-import { writeSecret } from '../guards/guarded-cluster.ts'
-import { commandPath, eventually, freePorts, io, TestCluster } from './cluster.ts'
+import { writeSecret } from '../support/auth/guarded-cluster.ts'
+import { commandPath, eventually, freePorts, io, TestCluster } from '../support/cluster.ts'
 
 const run = promisify(execFile)
 

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
 import { connect } from '../../src/client/client.ts'
 import { withLogin } from '../../src/client/login.ts'
-import { commandPath, io, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, io, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 const LOGIN = { user: 'anna', password: 'käse: 2 kg' }

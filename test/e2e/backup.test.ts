@@ -5,9 +5,10 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { commandPath, eventually, io, makeDirectory, TestCluster } from './cluster.ts'
-import { Load } from './load.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, eventually, io, makeDirectory, TestCluster } from '../support/cluster.ts'
+import { Load } from '../support/load.ts'
+import { expectWithin } from '../support/speed.ts'
+import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
 
@@ -242,7 +243,7 @@ test('a client that reads slowly, or goes away, holds up nobody', async () => {
   for (let at = 0; at < 50; at++) {
     const startMs = performance.now()
     expect(await client?.set('k', String(at))).toBe('STORED')
-    expect(performance.now() - startMs).toBeLessThan(2_000)
+    expectWithin(performance.now() - startMs, 2_000)
   }
   slow.destroy()
   for (let round = 0; round < 3; round++) {

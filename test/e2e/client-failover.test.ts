@@ -7,9 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
-import { Registers } from './client-registers.ts'
-import { eventually, TestCluster } from './cluster.ts'
-import { ClientHistory, RecordedClient } from './recorded-client.ts'
+import { Registers } from '../support/client-registers.ts'
+import { eventually, TestCluster } from '../support/cluster.ts'
+import { ClientHistory, RecordedClient } from '../support/recorded-client.ts'
 
 const KILLS = process.env.LONG ? 10 : 2
 const CLIENT_COUNT = 8

@@ -8,9 +8,9 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
-import { commandPath, eventually, makeDirectory, TestCluster } from './cluster.ts'
-import { KEYS, Terminal } from './terminal.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, eventually, makeDirectory, TestCluster } from '../support/cluster.ts'
+import { KEYS, Terminal } from '../support/terminal.ts'
+import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })
 

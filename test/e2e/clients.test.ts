@@ -1,4 +1,4 @@
-/** Clients that know nothing of this store, without a library (test/clients has those). */
+/** Clients that know nothing of this store, without a library (test/compat/clients has those). */
 import { execFile, spawnSync } from 'node:child_process'
 import dgram from 'node:dgram'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
-import { commandPath, eventually, type ServerProcess, TestCluster } from './cluster.ts'
+import { commandPath, eventually, type ServerProcess, TestCluster } from '../support/cluster.ts'
 
 const run = promisify(execFile)
 const hasNc = spawnSync('nc', ['-h']).error === undefined

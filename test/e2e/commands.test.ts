@@ -8,8 +8,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
 import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { commandPath, eventually, freePorts, io, kill, makeDirectory } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, eventually, freePorts, io, kill, makeDirectory } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 const store = commandPath('store')

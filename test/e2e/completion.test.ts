@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { commandPath } from './cluster.ts'
+import { commandPath } from '../support/cluster.ts'
 
 const run = promisify(execFile)
 

@@ -4,8 +4,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandPath, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { longTest } from '../support/long.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 const MIB = 1024 * 1024
@@ -109,7 +110,7 @@ test.each(['reader that is gone', 'full disk'] as const)(
   },
 )
 
-test.runIf(process.env.LONG)(
+longTest(
   'what can only be printed fails on a full disk, and not where nobody reads on',
   async () => {
     for (const args of [

@@ -1,8 +1,8 @@
 /** What a server grants its clients: how many, how long, and whether they may end it. */
 import net from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { eventually, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const CONNECTIONS_MAX = 3
 const VERSION = /^VERSION /

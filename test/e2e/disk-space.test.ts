@@ -7,8 +7,8 @@ import { cpSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
-import { eventually, makeDirectory, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { eventually, makeDirectory, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const MIB = 2 ** 20
 const DISK_BYTES = 64 * MIB

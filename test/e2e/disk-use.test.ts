@@ -7,8 +7,9 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, expect, test } from 'vitest'
-import { eventually, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { eventually, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { longTest } from '../support/long.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const MIB = 2 ** 20
 const SEGMENT_BYTES = MIB
@@ -151,34 +152,30 @@ test('files take at most three times the live data and two segments', {
   await expectAll(server, ROUND_COUNT - 1)
 })
 
-test.runIf(process.env.LONG)(
-  'a little data is not written again',
-  { timeout: 60_000 },
-  async () => {
-    cluster = await TestCluster.start()
-    const { servers } = cluster
-    const segments = servers.map((server) => namesOf(server, '.log'))
-    const found = new Set<string>()
-    const look = () => {
-      for (const server of servers) {
-        for (const name of namesOf(server, 'keystore')) found.add(`${server.cport}: ${name}`)
-      }
+longTest('a little data is not written again', { timeout: 60_000 }, async () => {
+  cluster = await TestCluster.start()
+  const { servers } = cluster
+  const segments = servers.map((server) => namesOf(server, '.log'))
+  const found = new Set<string>()
+  const look = () => {
+    for (const server of servers) {
+      for (const name of namesOf(server, 'keystore')) found.add(`${server.cport}: ${name}`)
     }
-    const timer = setInterval(look, WATCH_MS)
-    const client = await connect(await cluster.leader())
-    try {
-      const startMs = performance.now()
-      for (let at = 0; at < SLOW_COUNT; at++) {
-        await delay(startMs + (at * SLOW_MS) / SLOW_COUNT - performance.now())
-        expect(await client.set(keyOf(at), valueFor(at, 0))).toBe('STORED')
-      }
-    } finally {
-      clearInterval(timer)
-      client.close()
+  }
+  const timer = setInterval(look, WATCH_MS)
+  const client = await connect(await cluster.leader())
+  try {
+    const startMs = performance.now()
+    for (let at = 0; at < SLOW_COUNT; at++) {
+      await delay(startMs + (at * SLOW_MS) / SLOW_COUNT - performance.now())
+      expect(await client.set(keyOf(at), valueFor(at, 0))).toBe('STORED')
     }
-    await cluster.ready()
-    look()
-    expect([...found]).toEqual([])
-    expect(servers.map((server) => namesOf(server, '.log'))).toEqual(segments)
-  },
-)
+  } finally {
+    clearInterval(timer)
+    client.close()
+  }
+  await cluster.ready()
+  look()
+  expect([...found]).toEqual([])
+  expect(servers.map((server) => namesOf(server, '.log'))).toEqual(segments)
+})

@@ -5,10 +5,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { eventually, TestCluster } from './cluster.ts'
-import { Load } from './load.ts'
-import { checkPausedLeader } from './paused-leader.ts'
-import { TextClient } from './text-client.ts'
+import { eventually, TestCluster } from '../support/cluster.ts'
+import { Load } from '../support/load.ts'
+import { checkPausedLeader } from '../support/paused-leader.ts'
+import { expectWithin } from '../support/speed.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const DEATHS = process.env.LONG ? 10 : 2
 
@@ -53,7 +54,7 @@ describe('failover', () => {
         `${load.unknown.size} unknown; gaps in ms: ${gaps.join(' ')}`,
     )
     for (const server of cluster.servers) await load.check(server)
-    expect(Math.max(...gaps)).toBeLessThan(1_000)
+    expectWithin(Math.max(...gaps), 1_000)
     expect(load.stored.size).toBeGreaterThan(1_000)
   })
 
@@ -79,7 +80,7 @@ describe('failover', () => {
     )
     expect([...load.refused]).toEqual([])
     for (const server of cluster.servers) await load.check(server)
-    expect(Math.max(...gaps)).toBeLessThan(1_000)
+    expectWithin(Math.max(...gaps), 1_000)
   })
 
   test('all servers killed at once under load: nothing acknowledged is lost', {
@@ -127,7 +128,7 @@ describe('failover', () => {
     const leader = await cluster.leader()
     await cluster.killBalancer()
     await cluster.killServer(leader)
-    expect(await gapMs(load)).toBeLessThan(5_000)
+    expectWithin(await gapMs(load), 5_000)
     cluster.startServer(leader)
     cluster.startBalancer()
     await cluster.ready()

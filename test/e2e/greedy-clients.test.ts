@@ -7,8 +7,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
-import { type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { expectWithin } from '../support/speed.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const MIB = 1024 * 1024
 const CLIENT_MEMORY = 64 * MIB
@@ -69,7 +70,7 @@ test.each(KINDS)('%s, %i of them', { timeout: 60_000 }, async (kind, count) => {
   const before = { bytes: rssBytes(), ...(await cluster.status()) }
   const client = await connected()
   let endMs = Number.POSITIVE_INFINITY
-  const script = join(import.meta.dirname, 'greedy-clients.mjs')
+  const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
   greedy = spawn(process.execPath, [script, `${leader.cport}`, kind, `${count}`])
   greedy.stdout?.once('data', () => {
     endMs = performance.now() + LOOK_MS
@@ -84,7 +85,7 @@ test.each(KINDS)('%s, %i of them', { timeout: 60_000 }, async (kind, count) => {
     mostBytes = Math.max(mostBytes, rssBytes())
     await delay(10)
   }
-  expect(slowestMs).toBeLessThan(SLOWEST_MS)
+  expectWithin(slowestMs, SLOWEST_MS)
   expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
   expect((await cluster.status()).leader).toBe(before.leader)
   client.close()

@@ -13,8 +13,8 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { LogStore } from '../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../src/server/log/record.ts'
-import { appendTo, makeData } from '../server/inspect/data.ts'
-import { commandPath, eventually, io, makeDirectory } from './cluster.ts'
+import { commandPath, eventually, io, makeDirectory } from '../support/cluster.ts'
+import { appendTo, makeData } from '../support/server/inspect/data.ts'
 
 let directory: string
 let data: string

@@ -6,11 +6,11 @@ import { execFile } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { Clients } from '../torture/clients.ts'
-import { History } from '../torture/history.ts'
-import { commandPath, eventually, TestCluster } from './cluster.ts'
-import { checkPausedLeader } from './paused-leader.ts'
-import { TextClient } from './text-client.ts'
+import { Clients } from '../stress/torture/clients.ts'
+import { History } from '../stress/torture/history.ts'
+import { commandPath, eventually, TestCluster } from '../support/cluster.ts'
+import { checkPausedLeader } from '../support/paused-leader.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 /** A server gives up a request after 2 s; what is unknown until then happens now or never. */

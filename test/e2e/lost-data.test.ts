@@ -2,7 +2,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { eventually, TestCluster } from './cluster.ts'
+import { eventually, TestCluster } from '../support/cluster.ts'
 
 let cluster: TestCluster
 

@@ -17,8 +17,9 @@ import {
   kill,
   type ServerProcess,
   TestCluster,
-} from './cluster.ts'
-import { Load } from './load.ts'
+} from '../support/cluster.ts'
+import { Load } from '../support/load.ts'
+import { longTest } from '../support/long.ts'
 
 const run = promisify(execFile)
 const EVICT_AFTER_MS = 5_000
@@ -49,7 +50,7 @@ async function note(server: ServerProcess): Promise<string> {
   return members.find((member) => member.cport === server.cport)?.note ?? ''
 }
 
-test.runIf(process.env.LONG)(
+longTest(
   'five servers down to two, one at a time under load, and all back',
   {
     timeout: 120_000,

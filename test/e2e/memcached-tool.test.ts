@@ -6,8 +6,8 @@ import { execFile, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 /** Where Debian has it. */

@@ -3,10 +3,10 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { HttpCluster } from '../http/cluster.ts'
-import { parseMetrics } from '../http/parse-metrics.ts'
-import { eventually, freePorts, kill } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { eventually, freePorts, kill } from '../support/cluster.ts'
+import { HttpCluster } from '../support/http/cluster.ts'
+import { parseMetrics } from '../support/http/parse-metrics.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const isInstalled = spawnSync('promtool', ['--version'], { stdio: 'ignore' }).status === 0
 

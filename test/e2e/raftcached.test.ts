@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { client, store } from '../bin/programs.ts'
-import { commandPath } from './cluster.ts'
+import { client, store } from '../support/bin/programs.ts'
+import { commandPath } from '../support/cluster.ts'
 
 const run = promisify(execFile)
 const RAFTCACHED = commandPath('store').replace(/store\.js$/, 'raftcached.js')

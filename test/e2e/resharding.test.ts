@@ -11,8 +11,9 @@ import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { shardOfHash } from '../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
-import { commandPath, eventually, io, type ServerProcess, TestCluster } from './cluster.ts'
-import { fill, Reader } from './known-values.ts'
+import { commandPath, eventually, io, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { fill, Reader } from '../support/known-values.ts'
+import { longTest } from '../support/long.ts'
 
 const IS_LONG = Boolean(process.env.LONG)
 const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
@@ -125,7 +126,7 @@ test('values of 100 bytes', { timeout: 2_400_000 }, () => {
     : moveAll({ keyCount: 3_000, bytes: [100, 100], serverCount: 6, counts: [2] })
 })
 
-test.runIf(IS_LONG)('512 MiB of values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
+longTest('512 MiB of values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
   const bytes = [100 * 1_024, 1_024 * 1_024] as const
   return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
 })

@@ -2,7 +2,7 @@
  * Eighteen ways in which an earlier system of this kind, a load balancer with a
  * leader and followers, lost data, hung or fell over. Each is played here with
  * real processes, and survived: a test is named after what went wrong then, and
- * says what is right. Eight of them are only tried where LONG=1 is set.
+ * says what is right.
  */
 import { execFile } from 'node:child_process'
 import dgram from 'node:dgram'
@@ -24,9 +24,9 @@ import {
   type Place,
   type ServerProcess,
   TestCluster,
-} from './cluster.ts'
-import { Load } from './load.ts'
-import { TextClient } from './text-client.ts'
+} from '../support/cluster.ts'
+import { Load } from '../support/load.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 
@@ -44,8 +44,6 @@ const REFUSED = /^SERVER_ERROR not stored: \S.*\r\n$/
 const REFUSED_OR_UNKNOWN = /^SERVER_ERROR (not stored|outcome unknown): \S.*\r\n$/
 
 vi.setConfig({ testTimeout: 60_000 })
-
-const lasting = test.runIf(process.env.LONG)
 
 let cluster: TestCluster
 
@@ -245,7 +243,7 @@ test('1. One server alone: it refuses a set in time; with a second one sets work
   await expectEverywhere('early', null)
 })
 
-lasting('2. Values of 1,000 bytes and more: every follower stores them and lives', async () => {
+test('2. Values of 1,000 bytes and more: every follower stores them and lives', async () => {
   await start(3)
   for (const size of [1_000, 65_536, 1_048_576]) {
     for (const server of live()) {
@@ -258,7 +256,7 @@ lasting('2. Values of 1,000 bytes and more: every follower stores them and lives
   expectAllRunning()
 })
 
-lasting('3. Sixty sets, then a server joins: it has all of them and counts', async () => {
+test('3. Sixty sets, then a server joins: it has all of them and counts', async () => {
   await start(2)
   const values = Array.from({ length: 60 }, (_, at) => `${at} `.repeat(1_000))
   const sets = values.map((value, at) => setRequest(`key-${at}`, value)).join('')
@@ -420,7 +418,7 @@ test('9. Junk datagrams to every port: the leader stays', async () => {
   expectAllRunning()
 })
 
-lasting('10. An unknown server is to be removed: nobody goes', async () => {
+test('10. An unknown server is to be removed: nobody goes', async () => {
   await start(4) // one more than are always kept
   const leader = await cluster.leader()
   const membersOf = async () => (await statusOf(leader)).members.map(({ id, voter }) => [id, voter])
@@ -447,7 +445,7 @@ lasting('10. An unknown server is to be removed: nobody goes', async () => {
   expectAllRunning()
 })
 
-lasting('11. The leader is killed and back at once: one leads, all follow it', async () => {
+test('11. The leader is killed and back at once: one leads, all follow it', async () => {
   await start(2)
   const check = async (value: string) => {
     const restarted = await cluster.leader()
@@ -466,7 +464,7 @@ lasting('11. The leader is killed and back at once: one leads, all follow it', a
   await check('with three')
 })
 
-lasting('12. The load balancer restarts: it knows who leads, and new servers join', async () => {
+test('12. The load balancer restarts: it knows who leads, and new servers join', async () => {
   await start(2)
   for (const isEmpty of [false, true]) {
     const { leader, cluster: name } = await cluster.status()
@@ -509,7 +507,7 @@ test('13. Of two servers the leader is killed: the other one refuses in time', a
   await expectEverywhere('second', null)
 })
 
-lasting('14. Two dead followers: no get waits behind a set', async () => {
+test('14. Two dead followers: no get waits behind a set', async () => {
   await start(5, ...IMPATIENT)
   const leader = await cluster.leader()
   const [one, two] = othersThan(leader)
@@ -537,7 +535,7 @@ lasting('14. Two dead followers: no get waits behind a set', async () => {
   expect(tookMs).toBeLessThan(REQUEST_TIMEOUT_MS + SLACK_MS)
 })
 
-lasting('15. Values with spaces and empty ones: they come back as they are', async () => {
+test('15. Values with spaces and empty ones: they come back as they are', async () => {
   await start(2)
   const values = ['hello world', '', ' ', '  two  spaces  ', '\t', '\r\n', 'END\r\n', '0', '\0\xff']
   for (const value of values) {
@@ -593,7 +591,7 @@ function wantedNs(pid: number): number {
   return ran + waited
 }
 
-lasting('17. A key of several letters: the client asks for it, not for each letter', async () => {
+test('17. A key of several letters: the client asks for it, not for each letter', async () => {
   await start(2)
   for (const key of ['a', 'b', 'c', 'abc']) await store(first(live()), key, `value of ${key}`)
   expect((await client('get', 'abc')).stdout).toBe('abc value of abc\n')

@@ -4,11 +4,10 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Plan } from '../../bin/store/shards/table.ts'
 import type { Overview } from '../../src/admin/overview.ts'
-import { commandPath, eventually, freePorts, type Place, TestCluster } from './cluster.ts'
+import { commandPath, eventually, freePorts, type Place, TestCluster } from '../support/cluster.ts'
 
 const run = promisify(execFile)
 const LOOPBACK: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
-const lasting = test.runIf(process.env.LONG)
 
 let cluster: TestCluster
 
@@ -77,7 +76,7 @@ test('--put and --get name the leader of the shard that has the key', async () =
   })
 })
 
-lasting('a setting is changed in all shards, through whoever is asked', async () => {
+test('a setting is changed in all shards, through whoever is asked', async () => {
   const [{ cport } = { cport: 0 }] = cluster.servers
   const atServer = ['--server', `127.0.0.1:${cport}`]
   const raised = 'item-size: values may have up to 2097152 bytes\n'
@@ -88,53 +87,45 @@ lasting('a setting is changed in all shards, through whoever is asked', async ()
   expect(shards?.map(({ reads }) => reads)).toEqual(['lease', 'lease'])
 })
 
-lasting(
-  'a new server joins the shard that was named, and is removed by the leader of that',
-  {
-    timeout: 60_000,
-  },
-  async () => {
-    const { next } = await plan()
-    const server = await cluster.addServer()
-    const hport = await freePorts(1)
-    cluster.startServer(server, '--zone', 'rack-9', '--hport', `${hport}`)
-    const joined = await eventually('the new voter', async () => {
-      const { members } = await overview()
-      return members.find(({ cport, voter }) => cport === server.cport && voter)
-    })
-    expect(joined).toMatchObject({ shard: next, zone: 'rack-9' })
-    const metrics = await (await fetch(`http://127.0.0.1:${hport}/metrics`)).text()
-    expect(metrics).toContain(`\nraftcached_shard_info{shard="${next}"} 1\n`)
-    expect(await store('remove', joined.id)).toBe(`server ${joined.id} is out of the cluster\n`)
-    await eventually('its end', () => server.process?.exitCode === 0)
-  },
-)
+test('a new server joins the shard that was named, and is removed by the leader of that', {
+  timeout: 60_000,
+}, async () => {
+  const { next } = await plan()
+  const server = await cluster.addServer()
+  const hport = await freePorts(1)
+  cluster.startServer(server, '--zone', 'rack-9', '--hport', `${hport}`)
+  const joined = await eventually('the new voter', async () => {
+    const { members } = await overview()
+    return members.find(({ cport, voter }) => cport === server.cport && voter)
+  })
+  expect(joined).toMatchObject({ shard: next, zone: 'rack-9' })
+  const metrics = await (await fetch(`http://127.0.0.1:${hport}/metrics`)).text()
+  expect(metrics).toContain(`\nraftcached_shard_info{shard="${next}"} 1\n`)
+  expect(await store('remove', joined.id)).toBe(`server ${joined.id} is out of the cluster\n`)
+  await eventually('its end', () => server.process?.exitCode === 0)
+})
 
-lasting(
-  'a shard without a majority is named, and the other one goes on',
-  {
-    timeout: 60_000,
-  },
-  async () => {
-    const { shards } = await plan()
-    const ports = shards[1]?.members.slice(0, 2).map(({ cport }) => cport) ?? []
-    const victims = cluster.servers.filter(({ cport }) => ports.includes(cport))
-    await Promise.all(victims.map((server) => cluster.killServer(server)))
-    const { problems, leader } = await eventually('the problem', async () => {
-      const told = await overview()
-      return told.whyNoLeader?.startsWith('shard 1: 1 of 3 voters answer') && told
-    })
-    expect(leader).not.toBe(null)
-    expect(problems[0]).toMatchObject({ kind: 'noLeader', shard: 1 })
-    await expect(store('status', '--check')).rejects.toMatchObject({
-      ...{ code: 1, stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/) },
-    })
-    await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
-      ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 has not: /m) },
-    })
-    expect(await store('shards')).toMatch(/\nshard 1: .* nobody leads\n! no leader: 1 of 3 /)
-    for (const server of victims) cluster.startServer(server)
-    expect(await store('status', '--wait')).toContain(': 2 shards, each has a leader\n')
-    expect(await store('config', 'reads', 'quorum')).toMatch(/^reads: quorum, /)
-  },
-)
+test('a shard without a majority is named, and the other one goes on', {
+  timeout: 60_000,
+}, async () => {
+  const { shards } = await plan()
+  const ports = shards[1]?.members.slice(0, 2).map(({ cport }) => cport) ?? []
+  const victims = cluster.servers.filter(({ cport }) => ports.includes(cport))
+  await Promise.all(victims.map((server) => cluster.killServer(server)))
+  const { problems, leader } = await eventually('the problem', async () => {
+    const told = await overview()
+    return told.whyNoLeader?.startsWith('shard 1: 1 of 3 voters answer') && told
+  })
+  expect(leader).not.toBe(null)
+  expect(problems[0]).toMatchObject({ kind: 'noLeader', shard: 1 })
+  await expect(store('status', '--check')).rejects.toMatchObject({
+    ...{ code: 1, stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/) },
+  })
+  await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
+    ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 has not: /m) },
+  })
+  expect(await store('shards')).toMatch(/\nshard 1: .* nobody leads\n! no leader: 1 of 3 /)
+  for (const server of victims) cluster.startServer(server)
+  expect(await store('status', '--wait')).toContain(': 2 shards, each has a leader\n')
+  expect(await store('config', 'reads', 'quorum')).toMatch(/^reads: quorum, /)
+})

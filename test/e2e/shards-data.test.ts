@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { releaseFile } from '../release/files.ts'
+import { releaseFile } from '../compat/release/files.ts'
 import {
   commandPath,
   eventually,
@@ -12,8 +12,9 @@ import {
   makeDirectory,
   type ServerProcess,
   TestCluster,
-} from './cluster.ts'
-import { TextClient } from './text-client.ts'
+} from '../support/cluster.ts'
+import { longTest } from '../support/long.ts'
+import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
 
@@ -147,7 +148,7 @@ test('what is in one backup, one export and every list, and a cluster that goes 
   client.close()
 })
 
-test.runIf(process.env.LONG)(
+longTest(
   'a shard that is gone ends lists with an error, and goes on from one survivor',
   async () => {
     const cluster = await launch(4)

@@ -5,9 +5,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { shardOfGroup, shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import { type ServerProcess, TestCluster } from './cluster.ts'
-import { Counter } from './counter.ts'
-import { TextClient } from './text-client.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { Counter } from '../support/counter.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const ROUNDS = process.env.LONG ? 40 : 2
 const CLIENTS = 16

@@ -4,9 +4,9 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { commandPath, eventually, freePorts, io, kill, makeDirectory } from './cluster.ts'
-import { KEYS, Terminal } from './terminal.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, eventually, freePorts, io, kill, makeDirectory } from '../support/cluster.ts'
+import { KEYS, Terminal } from '../support/terminal.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const store = commandPath('store')
 

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Overview } from '../../src/admin/overview.ts'
-import { commandPath, eventually, kill, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import { commandPath, eventually, kill, TestCluster } from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const store = commandPath('store')
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'

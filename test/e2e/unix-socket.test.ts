@@ -4,8 +4,14 @@ import { existsSync, lstatSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandPath, eventually, freePorts, type ServerProcess, TestCluster } from './cluster.ts'
-import { TextClient } from './text-client.ts'
+import {
+  commandPath,
+  eventually,
+  freePorts,
+  type ServerProcess,
+  TestCluster,
+} from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 const hasNc = spawnSync('nc', ['-h'], { encoding: 'utf8' }).stderr?.includes('OpenBSD')

@@ -6,9 +6,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { connect } from '../../src/client/client.ts'
-import { type ServerProcess, TestCluster } from './cluster.ts'
-import { Counter } from './counter.ts'
-import { TextClient } from './text-client.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { Counter } from '../support/counter.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const DEATHS = process.env.LONG ? 20 : 2
 const CLIENTS = 16

@@ -12,8 +12,8 @@ import {
   type Place,
   type ServerProcess,
   TestCluster,
-} from './cluster.ts'
-import { TextClient } from './text-client.ts'
+} from '../support/cluster.ts'
+import { TextClient } from '../support/text-client.ts'
 
 const MIB = 2 ** 20
 const VALUE = 'x'.repeat(64 * 1024)

@@ -1,7 +1,7 @@
 /** Servers without users in a cluster whose other members require a login. */
 import { expect, test } from 'vitest'
 import type { ServerOptions } from '../../src/server/options.ts'
-import { usersOf } from '../guards/users.ts'
+import { usersOf } from '../support/auth/users.ts'
 import type { ServerProcess } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'
 

@@ -1,7 +1,7 @@
 /** Items live as long as they shall, whatever is done to the clocks of the servers' machines. */
 import { expect, test } from 'vitest'
 import { readKeystore, wallTimeOf } from '../../src/server/keystore/keystore-file.ts'
-import type { MemoryDisk } from '../io/memory-disk.ts'
+import type { MemoryDisk } from '../support/io/memory-disk.ts'
 import { DATA } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'
 

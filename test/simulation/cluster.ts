@@ -12,7 +12,7 @@ import type { Limits, SlownessRules } from '../../src/server/limits/capacity-rul
 import type { RaftTiming } from '../../src/server/raft/raft.ts'
 import type { Node } from '../../src/server/replica/replica.ts'
 import { Server, type ServerOptions } from '../../src/server/server.ts'
-import type { CrashPolicy, MemoryDisk } from '../io/memory-disk.ts'
+import type { CrashPolicy, MemoryDisk } from '../support/io/memory-disk.ts'
 import { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'

@@ -3,7 +3,7 @@
  * something and, where it lasts, ends it; `stop` ends all of it.
  */
 import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
-import { CRASH_POLICIES } from '../io/memory-disk.ts'
+import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'
 import { copyDisk } from './faults/copied-disk.ts'
 import { moveKeys } from './faults/move-keys.ts'

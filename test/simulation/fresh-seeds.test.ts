@@ -1,11 +1,11 @@
-/** Seeds that nobody has run before; with LONG=1 a thousand. */
+/** With LONG=1, a thousand seeds that have never run before. Otherwise four fixed seeds. */
 import { test } from 'vitest'
 import { cleanResults } from './clean-results.ts'
 
 const COUNT = process.env.LONG ? 1_000 : 4
 
-test('fresh seeds are clean', { timeout: 1_800_000 }, async () => {
-  const first = Math.floor(Math.random() * 1e9)
+test('further seeds are clean', { timeout: 1_800_000 }, async () => {
+  const first = process.env.LONG ? Math.floor(Math.random() * 1e9) : 1_001
   console.log(`fresh seeds ${first} to ${first + COUNT - 1}`)
   await cleanResults(first, COUNT)
 })

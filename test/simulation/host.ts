@@ -9,7 +9,7 @@ import {
   MemoryDisk,
   type MemoryDiskOptions,
   type Mutation,
-} from '../io/memory-disk.ts'
+} from '../support/io/memory-disk.ts'
 import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'
 

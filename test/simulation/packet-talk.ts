@@ -11,7 +11,7 @@ import {
   readReplyPacket,
   requestPacket,
   word,
-} from '../protocol/packets.ts'
+} from '../support/protocol/packets.ts'
 import type { MetaSet, Operation, Reply } from './model.ts'
 import { type Outcome, STATUSES, unpadded } from './replies.ts'
 import type { Answer, Talk } from './talk.ts'

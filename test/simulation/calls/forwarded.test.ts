@@ -1,6 +1,7 @@
 /** Writes that followers forward, where links or disks are slow. */
 import { expect, test } from 'vitest'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
+import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 
@@ -84,7 +85,7 @@ async function setsMade(
   return counts
 }
 
-test.runIf(process.env.LONG).each([[8, 1_000_000, 100, 0]])(
+longTest.each([[8, 1_000_000, 100, 0]])(
   '%d clients that write %d bytes at %d Mbit/s, with syncs of %d ms, get as far as without sessions',
   { timeout: 120_000 },
   async (...load) => {
@@ -116,7 +117,7 @@ async function madeWhileHeld(settings: object, clients: number, bytes: number) {
   return cluster.network.deliveredBytes / Math.max(1, applied)
 }
 
-test.runIf(process.env.LONG)(
+longTest(
   'while writes are held back, those that wait are not sent again and again',
   {
     timeout: 120_000,

@@ -1,9 +1,10 @@
 /** Single stories about numbered writes of clients. */
 import { expect, test } from 'vitest'
 import type { StoreError } from '../../../src/client/client.ts'
+import { longTest } from '../../support/long.ts'
 import { clientOf, started, within } from './in-sim.ts'
 
-test.runIf(process.env.LONG)(
+longTest(
   'programs that stored much at once and ended do not keep others from writing',
   {
     timeout: 110_000,

@@ -4,9 +4,7 @@ import { BalancerProcess, ServerProcess } from '../cluster.ts'
 import { SETTINGS, SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
 
-const lasting = test.runIf(process.env.LONG)
-
-lasting('the second load balancer founds a shard while the first one is down', async () => {
+test('the second load balancer founds a shard while the first one is down', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0)
   const { world, network } = cluster
   const fail = (_: unknown, error: Error) => {
@@ -27,7 +25,7 @@ lasting('the second load balancer founds a shard while the first one is down', a
   expect(await keys.count()).toBe(100)
 })
 
-lasting.each(['before', 'after'])(
+test.each(['before', 'after'])(
   'no server leaves its shard when the load balancer has died %s the plan was asked for',
   async (when) => {
     const cluster = new SmallCluster(() => {}, {}, 1, 1, 6)

@@ -1,5 +1,6 @@
 /** Calls of the library while the number of shards changes again and again, compared with a plain model. */
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
+import { longTest } from '../../support/long.ts'
 import * as faults from '../calls/faults.ts'
 import { chosenSeeds } from '../calls/in-sim.ts'
 import { Hunt } from '../calls/world-of-calls.ts'
@@ -9,7 +10,7 @@ const SHARDS = 3
 const { upgrade, pauseLong, ...usual } = faults
 
 /** Odd seeds have no faults, and then no call may fail. */
-test.runIf(process.env.LONG).each(chosenSeeds(1))('seed %d', { timeout: 300_000 }, async (seed) => {
+longTest.each(chosenSeeds(1))('seed %d', { timeout: 300_000 }, async (seed) => {
   const isCalm = seed % 2 === 1
   const hunt = new Hunt({
     ...{ seed, shards: SHARDS, lanes: 8, programs: 2, ms: 60_000 },

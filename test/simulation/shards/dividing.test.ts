@@ -3,11 +3,11 @@ import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
+import { longTest } from '../../support/long.ts'
 import { DATA, type ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
 
-const long = test.runIf(process.env.LONG)
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** Six servers, unless more are asked for. */
@@ -157,7 +157,7 @@ test.each(['heard of', 'named'])(
   },
 )
 
-long('reads of a connection never go back while its server changes shards', async () => {
+longTest('reads of a connection never go back while its server changes shards', async () => {
   const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 20_000 }, 1, 3, 9)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(1_000)
@@ -191,7 +191,7 @@ long('reads of a connection never go back while its server changes shards', asyn
   expect(wrong).toEqual([])
 })
 
-long('two shards become one, and the data takes long: clients hear no error', async () => {
+longTest('two shards become one, and the data takes long: clients hear no error', async () => {
   const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 1_000 }, 1, 2, 6)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(2_000)

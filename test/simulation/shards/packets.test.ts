@@ -1,6 +1,6 @@
 /** Pipelines of the binary protocol with quiet requests, for keys of all shards. */
 import { expect, test } from 'vitest'
-import { readReplyPacket, requestPacket, word } from '../../protocol/packets.ts'
+import { readReplyPacket, requestPacket, word } from '../../support/protocol/packets.ts'
 import { chosenSeeds } from '../calls/in-sim.ts'
 import { CLIENT_PORT } from '../cluster.ts'
 import { Host } from '../host.ts'

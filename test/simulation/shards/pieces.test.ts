@@ -1,10 +1,9 @@
 /** How large pieces are, how long they take, and what they bring with them. Most of it only with LONG=1. */
 import { expect, test } from 'vitest'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
-
-const long = test.runIf(process.env.LONG)
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
@@ -46,7 +45,7 @@ test('a delayed flush_all from before the cluster was divided counts for keys th
   expect(leaderOf(cluster, 1)?.node?.machine.items.count).toBe(0)
 })
 
-long(
+longTest(
   'a delayed flush_all that was put off too late for one shard does not remove what moves later',
   async () => {
     const cluster = await clusterOf(2, 4)
@@ -62,7 +61,7 @@ long(
   },
 )
 
-long('a giver that is down does not hold up the piece of another one', async () => {
+longTest('a giver that is down does not hold up the piece of another one', async () => {
   const cluster = await clusterOf(3, 6)
   await new Keys(cluster, 9_000).store()
   const movesIn = (shard: number) => leaderOf(cluster, shard)?.node?.machine.config.shard?.moves
@@ -77,7 +76,7 @@ long('a giver that is down does not hold up the piece of another one', async () 
   )
 })
 
-long(
+longTest(
   'a server that leaves its shard does not let its clients wait for a keystore file',
   async () => {
     const cluster = await clusterOf(1, 4)
@@ -89,7 +88,7 @@ long(
   },
 )
 
-long('a piece is small where long values have hashes that are close', async () => {
+longTest('a piece is small where long values have hashes that are close', async () => {
   const cluster = await clusterOf(2, 4)
   const close = Array.from({ length: 9_000 }, (_, at) => `k${at}`).filter(
     (key) => hashOf(key) >>> 24 === 200,
@@ -100,7 +99,7 @@ long('a piece is small where long values have hashes that are close', async () =
   expect(most('bytes')).toBeLessThanOrEqual(2 * 2 ** 20)
 })
 
-long.each([
+longTest.each([
   [400, 10_000, 8_000],
   [6, 900_000, 18_000],
 ])('over 1 Mbit/s, of %i values of %i bytes none is away for %i ms', async (count, bytes, ms) => {
@@ -112,7 +111,7 @@ long.each([
   expect(most('ms')).toBeLessThan(ms)
 })
 
-long('with syncs of a second pieces grow to their full size', async () => {
+longTest('with syncs of a second pieces grow to their full size', async () => {
   const cluster = await clusterOf(2, 4)
   await new Keys(cluster, 8_000).store()
   for (const host of cluster.hosts) host.syncDelayMs = [800, 1_000]
@@ -121,7 +120,7 @@ long('with syncs of a second pieces grow to their full size', async () => {
   expect(pieces.size).toBeLessThan(14)
 })
 
-long(
+longTest(
   'while clients ask, pieces are on their way for little more than half of the time',
   async () => {
     const cluster = await clusterOf(2, 4)
@@ -140,7 +139,7 @@ long(
   },
 )
 
-long('a shard without room says so, and takes the keys once it has some', async () => {
+longTest('a shard without room says so, and takes the keys once it has some', async () => {
   const cluster = await clusterOf(2, 4)
   const keys = new Keys(cluster, 1_000)
   await keys.store(100)
@@ -153,7 +152,7 @@ long('a shard without room says so, and takes the keys once it has some', async 
   expect(await keys.count()).toBe(1_000)
 })
 
-long(
+longTest(
   'as many shards as there can be become half as many, and as many again',
   { timeout: 900_000 },
   async () => {

@@ -1,21 +1,19 @@
 /** What was decided for a cluster holds for servers that are on their way to another shard. */
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
+import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, leaderOf } from './dividing.ts'
 
-test.runIf(process.env.LONG)(
-  'a server that changes shards takes large values all the time',
-  async () => {
-    const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
-    const bytes = 2 * 1024 * 1024
-    await cluster.pass(4_000)
-    leaderOf(cluster, 0)?.server?.gateway.changeItemSizeMax(bytes)
-    await cluster.pass(1_000)
-    const seen = new Set<number | undefined>()
-    const look = () => {
-      for (const { server } of cluster.servers) seen.add(server?.gateway.itemSizeMax)
-    }
-    expect(await divide(cluster, 2, 20, look)).toBe('done')
-    expect([...seen]).toEqual([bytes])
-  },
-)
+longTest('a server that changes shards takes large values all the time', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
+  const bytes = 2 * 1024 * 1024
+  await cluster.pass(4_000)
+  leaderOf(cluster, 0)?.server?.gateway.changeItemSizeMax(bytes)
+  await cluster.pass(1_000)
+  const seen = new Set<number | undefined>()
+  const look = () => {
+    for (const { server } of cluster.servers) seen.add(server?.gateway.itemSizeMax)
+  }
+  expect(await divide(cluster, 2, 20, look)).toBe('done')
+  expect([...seen]).toEqual([bytes])
+})

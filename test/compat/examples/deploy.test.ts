@@ -1,0 +1,293 @@
+/**
+ * The files of examples/deploy, read by the programs that they are for, or checked against the types
+ * that those publish. Where a program is not installed its tests are skipped.
+ */
+import { execFile, spawnSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, describe, expect, test } from 'vitest'
+import { parseAllDocuments } from 'yaml'
+import { commandPath, freePorts, makeDirectory, TestCluster } from '../../support/cluster.ts'
+import { ROOT } from '../../support/root.ts'
+
+const DEPLOY = join(ROOT, 'examples', 'deploy')
+const SYSTEMD = join(DEPLOY, 'systemd')
+const has = (program: string) => spawnSync(program, ['--version']).error === undefined
+
+const read = (...path: string[]) => readFileSync(join(DEPLOY, ...path), 'utf8')
+const directory = makeDirectory()
+afterAll(() => rmSync(directory, { recursive: true }))
+
+/** What a program prints, on both streams; a failure is thrown with it. */
+async function outputOf(program: string, ...args: string[]): Promise<string> {
+  const { stdout, stderr } = await promisify(execFile)(program, args, { cwd: DEPLOY }).catch(
+    (error) => {
+      throw new Error(`${program} ${args[0]} failed: ${error.stdout}${error.stderr}`)
+    },
+  )
+  return stdout + stderr
+}
+
+interface KubernetesObject {
+  readonly apiVersion: string
+  readonly kind: string
+  readonly metadata: { readonly name: string }
+  readonly spec: {
+    readonly selector?: Labels & { readonly matchLabels?: Labels }
+    readonly serviceName?: string
+    readonly ports?: readonly { readonly port: number }[]
+    readonly template?: {
+      readonly metadata: { readonly labels: Labels }
+      readonly spec: {
+        readonly containers: readonly Container[]
+        readonly volumes?: readonly { readonly name: string; readonly secret?: object }[]
+      }
+    }
+  }
+}
+type Labels = Readonly<Record<string, unknown>>
+interface Container {
+  readonly args: readonly string[]
+  readonly ports: readonly { readonly name: string; readonly containerPort: number }[]
+  readonly env?: readonly { readonly name: string }[]
+  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
+}
+interface ComposeService {
+  readonly build?: object
+  readonly command?: string
+  readonly network_mode?: string
+  readonly ports?: readonly string[]
+}
+
+const objects: KubernetesObject[] = parseAllDocuments(read('kubernetes.yaml')).map((one) =>
+  one.toJS(),
+)
+const kubernetesServices = objects.filter(({ kind }) => kind === 'Service')
+const composeServices: Readonly<Record<string, ComposeService>> = parseAllDocuments(
+  read('compose.yaml'),
+  { merge: true },
+)[0]?.toJS().services
+const dashboard = JSON.parse(read('dashboard.json'))
+
+describe('types', () => {
+  /** Compiles `const value: type = …` for each of them, as TypeScript refuses unknown fields there. */
+  async function expectTypes(name: string, before: string, values: readonly [string, unknown][]) {
+    const folder = join(directory, name)
+    mkdirSync(folder)
+    symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+    const lines = values.map(
+      ([type, value], at) => `export const value${at}: ${type} = ${JSON.stringify(value, null, 1)}`,
+    )
+    writeFileSync(join(folder, 'values.ts'), [before, ...lines].join('\n'))
+    const compilerOptions = {
+      ...{ module: 'nodenext', strict: true, noEmit: true, skipLibCheck: true, types: [] },
+    }
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+    const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
+    expect(await outputOf(process.execPath, compiler, '--project', folder)).toBe('')
+  }
+
+  test('Kubernetes knows every field', () =>
+    expectTypes(
+      'kubernetes',
+      '',
+      objects.map((one) => {
+        const group = one.apiVersion === 'v1' ? 'core/v1' : one.apiVersion.replace('.k8s.io', '')
+        return [`import('kubernetes-types/${group}').${one.kind}`, one]
+      }),
+    ))
+
+  test('Grafana knows every field', () =>
+    expectTypes(
+      'grafana',
+      `
+      import type { GraphFieldConfig } from '@grafana/grafana-foundation-sdk/common'
+      import type * as grafana from '@grafana/grafana-foundation-sdk/dashboard'
+      import type { Dataquery } from '@grafana/grafana-foundation-sdk/prometheus'
+      import type { Options as Stat } from '@grafana/grafana-foundation-sdk/stat'
+      import type { Options as Graph } from '@grafana/grafana-foundation-sdk/timeseries'
+
+      /** A type of the library as JSON: without methods, and with the values of enums. */
+      type Json<T> = T extends string ? \`\${T}\`
+        : T extends readonly (infer U)[] ? Json<U>[]
+        : T extends object ? { [K in keyof T as K extends \`_\${string}\` ? never : K]: Json<T[K]> }
+        : T
+      type Panel<Type, Options, Custom> =
+        Omit<Json<grafana.Panel>, 'type' | 'targets' | 'options' | 'fieldConfig'> & {
+          type: Type
+          targets: Json<Dataquery>[]
+          options: Partial<Json<Options>>
+          fieldConfig: {
+            defaults: Omit<Json<grafana.FieldConfig>, 'custom'> & { custom?: Partial<Json<Custom>> }
+            overrides: []
+          }
+        }
+      type Dashboard = Omit<Json<grafana.Dashboard>, 'panels'> & {
+        panels: (Panel<'stat', Stat, never> | Panel<'timeseries', Graph, GraphFieldConfig>)[]
+      }`,
+      [['Dashboard', dashboard]],
+    ))
+})
+
+test('Kubernetes objects find each other', () => {
+  const sets = objects.filter(({ kind }) => kind === 'StatefulSet')
+  expect(sets.map(({ metadata }) => metadata.name)).toEqual(['raftcached', 'raftcached-lb'])
+  for (const { spec } of sets) {
+    const labels = spec.template?.metadata.labels
+    expect(spec.selector?.matchLabels).toEqual(labels)
+    const own = kubernetesServices.find(({ metadata }) => metadata.name === spec.serviceName)
+    expect(own?.spec.selector).toEqual(labels)
+  }
+  for (const { spec } of kubernetesServices) {
+    const set = sets.find((one) => isSame(one.spec.template?.metadata.labels, spec.selector))
+    const open = set?.spec.template?.spec.containers.flatMap(({ ports }) => ports) ?? []
+    const numbers = open.map(({ containerPort }) => containerPort)
+    expect(numbers).toEqual(expect.arrayContaining(spec.ports?.map(({ port }) => port) ?? []))
+  }
+})
+
+const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
+
+describe.each(['raftcached', 'raftcached-lb'])('the pods of %s', (name) => {
+  const set = objects.find((one) => one.kind === 'StatefulSet' && one.metadata.name === name)
+  const { metadata, spec } = set?.spec.template ?? {}
+  const container = spec?.containers[0]
+  const flag = (wanted: string): string =>
+    container?.args.find((arg) => arg.startsWith(`${wanted}=`))?.slice(wanted.length + 1) ?? ''
+
+  test('answer HTTP under every DNS name of their services and of their own', () => {
+    const pod = `${name}-0`
+    const values: Record<string, string> = { POD_NAME: pod, NAMESPACE: 'cache' }
+    let allowed = flag('--http-host')
+    for (const { name } of container?.env ?? []) {
+      allowed = allowed.replaceAll(`$(${name})`, values[name] ?? '')
+    }
+    const own = kubernetesServices.filter(({ spec }) => isSame(spec.selector, metadata?.labels))
+    const names = [...own.map((one) => one.metadata.name), `${pod}.${set?.spec.serviceName}`]
+    const domains = ['', '.cache', '.cache.svc', '.cache.svc.cluster.local']
+    const wanted = [pod, ...names.flatMap((each) => domains.map((domain) => each + domain))]
+    expect(allowed.split(',').sort()).toEqual(wanted.sort())
+  })
+
+  test('have the cluster key from a Secret', () => {
+    const folder = dirname(flag('--cluster-key'))
+    const mount = container?.volumeMounts.find(({ mountPath }) => mountPath === folder)
+    expect(spec?.volumes?.find((volume) => volume.name === mount?.name)?.secret).toEqual({
+      secretName: 'raftcached-cluster-key',
+      defaultMode: 0o440,
+    })
+  })
+})
+
+test('Compose builds the image once', () => {
+  expect(Object.values(composeServices).filter(({ build }) => build)).toHaveLength(1)
+})
+
+test('each server of Compose is published at the address that clients are told', () => {
+  const published = (composeServices.raftcached?.ports ?? []).flatMap((mapping) => {
+    const [, outside, inside = ''] = mapping.split(':')
+    expect(outside).toBe(inside)
+    const [first = 0, last = first] = inside.split('-').map(Number)
+    return Array.from({ length: last - first + 1 }, (_, at) => first + at)
+  })
+  const servers = Object.values(composeServices).filter(({ command }) =>
+    command?.includes('addsrv'),
+  )
+  expect(servers).toHaveLength(3)
+  for (const { command = '', network_mode } of [...servers, composeServices.lb ?? {}]) {
+    expect(network_mode).toBe('service:raftcached')
+    expect(command).toContain('--cip 0.0.0.0')
+  }
+  for (const { command = '' } of servers) {
+    expect(command).toContain('--advertise-cip 0.0.0.0')
+    const port = Number(/--cport (\d+)/.exec(command)?.[1])
+    expect(published).toEqual(expect.arrayContaining([port, port + 1_000]))
+  }
+})
+
+test('each flag and variable exists', async () => {
+  const commands = [
+    ...Object.values(composeServices).flatMap(({ command }) => command ?? []),
+    ...objects.flatMap(({ spec }) =>
+      (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
+    ),
+    ...['server', 'lb'].map((name) => {
+      const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
+      return [name === 'lb' ? 'addlb' : 'addsrv', ...variables].join(' ')
+    }),
+  ]
+  expect(commands).toHaveLength(8)
+  const help = new Map<string, string>()
+  for (const name of ['addsrv', 'addlb']) {
+    help.set(name, await outputOf(process.execPath, commandPath('store'), name, '--help'))
+  }
+  for (const command of commands) {
+    const [name = '', ...words] = command.split(/\s+/)
+    for (const word of words) {
+      const [flag] = /^--[a-z-]+|RAFTCACHED_\w+/.exec(word) ?? []
+      if (flag) expect(help.get(name)).toMatch(new RegExp(`${flag}\\b`))
+    }
+  }
+})
+
+test.skipIf(!has('systemd-analyze'))('systemd has nothing to say about the units', async () => {
+  const units = readdirSync(SYSTEMD).filter((name) => name.endsWith('.service'))
+  expect(units).toHaveLength(2)
+  const paths = units.map((name) => {
+    // It looks whether the program is there.
+    const text = read('systemd', name).replace('=raftcached add', `=${process.execPath} add`)
+    writeFileSync(join(directory, name), text)
+    return join(directory, name)
+  })
+  expect(await outputOf('systemd-analyze', 'verify', ...paths)).toBe('')
+})
+
+test.skipIf(!has('docker-compose'))('Compose takes its file', async () => {
+  expect(await outputOf('docker-compose', '--file', 'compose.yaml', 'config', '--quiet')).toBe('')
+})
+
+describe.skipIf(!has('promtool'))('Prometheus', () => {
+  test('takes its configuration and the rules', async () => {
+    expect(await outputOf('promtool', 'check', 'config', 'prometheus.yml')).toContain('SUCCESS')
+  })
+
+  test('alerts when it should', async () => {
+    expect(await outputOf('promtool', 'test', 'rules', 'alerts-test.yml')).toContain('SUCCESS')
+  })
+
+  test('takes every query of the dashboard', async () => {
+    const queries: string[] = [
+      ...dashboard.annotations.list,
+      ...dashboard.panels.flatMap(({ targets }: { targets: unknown[] }) => targets),
+    ].map(({ expr }) => expr.replaceAll('$__rate_interval', '1m'))
+    const rules = queries.map((expr, at) => ({ record: `query_${at}`, expr }))
+    const path = join(directory, 'queries.yml')
+    writeFileSync(path, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+    expect(await outputOf('promtool', 'check', 'rules', path)).toContain(`${rules.length} rules`)
+  })
+})
+
+test('servers have every figure that alerts and dashboard use', async ({ skip }) => {
+  const cluster = await TestCluster.prepare(2)
+  try {
+    const port = await freePorts(2)
+    cluster.startBalancer()
+    for (const [at, server] of cluster.servers.entries()) {
+      cluster.startServer(server, '--hport', String(port + at))
+    }
+    await cluster.ready()
+    const replies = await Promise.all(
+      cluster.servers.map((_, at) => fetch(`http://127.0.0.1:${port + at}/metrics`)),
+    )
+    skip(replies[0]?.status === 404, 'servers have no /metrics')
+    const text = (await Promise.all(replies.map((reply) => reply.text()))).join('\n')
+    const served = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
+    const used = `${read('alerts.yml')}${read('dashboard.json')}`
+      .match(/\b(raft|mem)cached_(?!balancer_)[a-z_]+/g)
+      ?.map((name) => name.replace(/_bucket$/, ''))
+    expect(served).toEqual(expect.arrayContaining([...new Set(used)]))
+  } finally {
+    await cluster.stop()
+  }
+})

@@ -1,0 +1,138 @@
+/**
+ * What users install, used where they install it: the package as a tarball and from a git URL,
+ * each in an empty folder, without the lock file of this one.
+ *
+ * `npm run test:install`, and with `-- tarball` or `-- git` one of them. A cluster is started
+ * there; a value is set and read, the leader is ended by kill -9, and the value is read again. The
+ * git URL is that of the last commit. Node and npm are those in PATH.
+ */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { eventually, freePorts, io, makeDirectory } from '../../support/cluster.ts'
+
+const PORTS = 9
+const SERVERS = 3
+/** Of what the cluster says, shown when something fails. */
+const LOG_CHARACTERS = 4_000
+
+const run = promisify(execFile)
+const say = (text: string) => process.stdout.write(`${text}\n`)
+
+async function textOf(program: string, args: readonly string[], cwd: string): Promise<string> {
+  return (await run(program, args, { cwd })).stdout.trim()
+}
+
+/** Resolves with how long it took. */
+async function install(folder: string, spec: string): Promise<string> {
+  const startMs = Date.now()
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }\n')
+  await run('npm', ['install', '--no-audit', '--no-fund', spec], { cwd: folder })
+  return `${((Date.now() - startMs) / 1000).toFixed(1)} s`
+}
+
+async function use(folder: string, port: number): Promise<string> {
+  const program = join(folder, 'node_modules', '.bin', 'raftcached')
+  const balancer = { host: '127.0.0.1', port: port + 2 * SERVERS }
+  const httpPort = balancer.port + 2
+  const ports = ['--cport', port, '--sport', port + SERVERS]
+  const ofBalancer = [
+    '--lbcport',
+    balancer.port,
+    '--lbsport',
+    balancer.port + 1,
+    '--lbhport',
+    httpPort,
+  ]
+  const cluster = spawn(program, ['up', ...ports, ...ofBalancer].map(String), {
+    cwd: folder,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  let log = ''
+  for (const stream of [cluster.stdout, cluster.stderr]) {
+    stream.on('data', (part) => {
+      log = (log + part).slice(-LOG_CHARACTERS)
+    })
+  }
+  const client = (...args: string[]) =>
+    textOf(program, ['client', ...args, '--lbport', String(balancer.port)], folder)
+  const expectHello = async () => {
+    const value = await client('read', 'greeting')
+    if (value !== 'hello') throw new Error(`greeting is ${JSON.stringify(value)}, not hello`)
+  }
+  try {
+    await eventually('all servers vote', async () => {
+      if (cluster.exitCode !== null) throw new Error('it has ended')
+      const { leader, members } = await fetchStatus(io, [balancer])
+      return leader !== null && members.filter(({ voter }) => voter).length === SERVERS
+    })
+    for (const path of ['/', '/page/main.js', '/page/page.css']) {
+      const { status } = await fetch(`http://127.0.0.1:${httpPort}${path}`, { method: 'HEAD' })
+      if (status !== 200) throw new Error(`${path} of the web page is answered with ${status}`)
+    }
+    await client('set', 'greeting', 'hello')
+    await expectHello()
+    const pid = Number(/\bpid (\d+)/.exec(await client('stats'))?.[1])
+    process.kill(pid, 'SIGKILL')
+    await expectHello()
+    return `the page, set, read, kill -9 of the leader (${pid}), read again`
+  } catch (error) {
+    throw new Error(`${(error as Error).message}\nThe cluster said:\n${log}`)
+  } finally {
+    await stop(cluster)
+  }
+}
+
+/** TypeScript 5 resolves packages for `module: commonjs` without reading their `exports`. */
+async function useFromCommonJs(folder: string): Promise<string> {
+  await run('npm', ['install', '--no-audit', '--no-fund', 'typescript@5', '@types/node@20'], {
+    cwd: folder,
+  })
+  const source = `import { type Client, connect } from 'raftcached'
+const open: (cluster: string) => Promise<Client> = connect
+console.log(typeof open)`
+  writeFileSync(join(folder, 'program.ts'), source)
+  const flags = ['--strict', '--module', 'commonjs', '--target', 'es2022']
+  await run(join(folder, 'node_modules', '.bin', 'tsc'), [...flags, 'program.ts'], { cwd: folder })
+  const output = await textOf(process.execPath, ['program.js'], folder)
+  if (output !== 'function') throw new Error(`a CommonJS program printed ${output}, not function`)
+  return 'a CommonJS program in TypeScript compiles and runs'
+}
+
+/** Its members end with it, however it ends. */
+async function stop(cluster: ChildProcess): Promise<void> {
+  if (cluster.exitCode !== null || cluster.signalCode !== null) return
+  const ended = new Promise((resolve) => cluster.once('exit', resolve))
+  cluster.kill('SIGTERM')
+  await ended
+}
+
+const root = process.cwd()
+const directory = makeDirectory()
+try {
+  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory], { cwd: root })
+  const [tarball = ''] = readdirSync(directory)
+  const commit = await textOf('git', ['rev-parse', 'HEAD'], root)
+  const specs = { tarball: join(directory, tarball), git: `git+file://${root}#${commit}` }
+  const port = await freePorts(2 * PORTS)
+  const [only] = process.argv.slice(2)
+  const chosen = Object.entries(specs).filter(([name]) => only === undefined || name === only)
+  if (chosen.length === 0) throw new Error(`no way to install: ${only}; tarball and git are`)
+  const all = chosen.map(async ([name, spec], at) => {
+    const folder = join(directory, name)
+    const took = await install(folder, spec)
+    say(`${name}: installed in ${took}: ${await use(folder, port + at * PORTS)}`)
+    if (name === 'tarball') say(`${name}: ${await useFromCommonJs(folder)}`)
+  })
+  // Nothing of one may run on when the other has failed.
+  const failed = (await Promise.allSettled(all)).flatMap((result) =>
+    result.status === 'rejected' ? [result.reason as Error] : [],
+  )
+  for (const error of failed) say(`failed: ${error.message}`)
+  if (failed.length > 0) process.exitCode = 1
+} finally {
+  rmSync(directory, { recursive: true, force: true })
+}

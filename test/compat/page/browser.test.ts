@@ -1,0 +1,377 @@
+/**
+ * The page in Chromium, at real servers. The tests are one story, in their order: the cluster begins
+ * with four servers and ends with none. Everything is done by keyboard.
+ */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import type { Browser, Page, Request, Route } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { ask } from '../../../src/client/balancer-client.ts'
+import { commandPath, eventually, type ServerProcess } from '../../support/cluster.ts'
+import { logIn, Stage, startBrowser } from './stage.ts'
+import { confirmChange, expectSoon, expectText, openKey, openTab, press } from './tab.ts'
+
+const KEY = '<img src=x onerror=alert(1)>/../é'
+const PATH = `/v1/keys/${encodeURIComponent(KEY)}`
+const VALUE = '{"html":"</textarea><script>alert(2)</script>","id":12345678901234567890}'
+const WELL = 'All is well; reads and writes go on.'
+const START_MS = 120_000
+
+const complaints: string[] = []
+let browser: Browser
+let page: Page
+
+beforeAll(async () => {
+  browser = await startBrowser()
+  page = await openTab(browser, complaints)
+}, START_MS)
+afterAll(() => browser?.close())
+afterEach(() => expect(complaints.splice(0)).toEqual([]))
+
+describe('with users', () => {
+  let stage: Stage
+  const value = () => page.locator('#value')
+  const onNextPut = (handle: (route: Route) => Promise<void>) => {
+    let puts = 0
+    return page.route('**/v1/keys/*', (route) =>
+      route.request().method() === 'PUT' && puts++ === 0 ? handle(route) : route.continue(),
+    )
+  }
+  const visit = async (server: ServerProcess | null, user: string) => {
+    // Not by the address that servers know each other by.
+    await page.goto(stage.urlOf(server).replace('127.0.0.1', 'localhost'))
+    await logIn(page, user)
+    await expectText(page, '#who').toContain(`${user}:`)
+  }
+
+  beforeAll(async () => {
+    stage = await Stage.start(4, 'users')
+    const put = { method: 'PUT', body: VALUE, headers: { 'Raftcached-Flags': '7' } }
+    await eventually('a key', async () => (await stage.ask(`${PATH}?ttl=3600`, put)).ok)
+  }, START_MS)
+  afterEach(() => page.unrouteAll())
+  afterAll(() => stage?.cluster.stop())
+
+  test('the load balancer tells how the cluster is before any login, in under 60 KB', async ({
+    annotate,
+  }) => {
+    const requests = new Map<string, Request>()
+    const note = (request: Request) => requests.set(request.url(), request)
+    page.on('requestfinished', note)
+    await page.goto(stage.urlOf(null))
+    await expectText(page, 'h1').toMatch(/^All servers answer; log in/)
+    page.off('requestfinished', note)
+    const sizes = await Promise.all([...requests.values()].map((request) => request.sizes()))
+    const bytes = sizes.reduce(
+      (sum, size) => sum + size.responseBodySize + size.responseHeadersSize,
+      0,
+    )
+    await annotate(`${bytes} bytes in ${sizes.length} replies`)
+    expect(bytes).toBeGreaterThan(10_000)
+    expect(bytes).toBeLessThan(60_000)
+  })
+
+  test('a wrong password is told, and who may only read is offered no change', async () => {
+    await logIn(page, 'rita', 'wrong')
+    await expectText(page, '#login-note').toBe('Wrong user or password.')
+    await logIn(page, 'rita')
+    await openKey(page, KEY, KEY)
+    expect(await value().isEditable()).toBe(false)
+    expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
+    expect(
+      (await stage.ask('/v1/changes/reshard?count=2', { method: 'POST' }, 'rita')).status,
+    ).toBe(403)
+  })
+
+  test('a server that answers and can not tell how the cluster is says why', async () => {
+    const json = { error: 'notRead', message: 'it has too many connections' }
+    await page.route('**/v1/overview*', (route) => route.fulfill({ status: 503, json }))
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await expectText(page, 'h1').toMatch(/^No server can tell/)
+    await expectText(page, '#reasons').toMatch(/:\d+ says: it has too many connections/)
+  })
+
+  test('when a login ends, its keys are not left for the next one', async () => {
+    await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await expectText(page, 'h1').toMatch(/^Log in/)
+    expect(await page.locator('#key-rows tr, #value:visible').count()).toBe(0)
+    expect(await page.evaluate('document.activeElement.id')).toBe('password')
+  })
+
+  test('a healthy cluster: all is on the first screen', async () => {
+    await visit(stage.running[3] ?? null, 'anna')
+    await expectText(page, 'h1').toBe(WELL)
+    await expectText(page, '#reasons').toMatch(
+      /^The cluster can lose one server and go on. Server \w+ leads.$/,
+    )
+    await expectText(page, '.about p').toBe(
+      'Membership 4 voters, 1 may fail; every server is a voter',
+    )
+    await expectText(page, '[data-title=Sync]').toMatch(/^([\d.,]+ ms\n?){4}$/)
+    await expectText(page, '[data-title=Memory]').toMatch(/^([1-9]\d+B of \S+\n?){4}$/)
+    await expectText(page, '[data-title=Disk]').toMatch(/^(.* free\n?){4}$/)
+    await expectText(page, '#shards').toContain('Shard 0: 100.0 %, 1 key')
+    await expectSoon(() => page.locator('.chart svg').getAttribute('aria-label')).toMatch(
+      /^Up to [1-9]/,
+    )
+    const { y = 720, height = 0 } = (await page.locator('#requests').boundingBox()) ?? {}
+    expect(y + height).toBeLessThan(720)
+  })
+
+  test('events of all servers can be searched', async () => {
+    await page.getByLabel('Search events').fill('CLUSTER as server')
+    const ids = await Promise.all(stage.running.map((server) => stage.idOf(server)))
+    await expectSoon(async () =>
+      (await page.locator('#events code').allTextContents()).sort(),
+    ).toEqual(ids.sort())
+  })
+
+  test('markup in a key and its value stays text', async () => {
+    await openKey(page, '<img ', KEY)
+    await expectText(page, '#item-title').toBe(KEY)
+    await expectText(page, '#facts').toMatch(/^Size73 bytesExpires.*, in \d+ minVersion\d+Flags7$/)
+    expect(await value().inputValue()).toBe(VALUE)
+    await page.getByRole('radio', { name: 'Text' }).press('ArrowRight')
+    expect(await value().inputValue()).toContain('\n  "id": 12345678901234567890\n')
+    await page.keyboard.press('ArrowRight')
+    expect(await value().inputValue()).toMatch(/^7b 22 68 74 /)
+    await page.keyboard.press('ArrowRight')
+    expect(await page.locator('body img, body script').count()).toBe(0)
+  })
+
+  test("a save against somebody else's change is never stored, and both values are shown", async () => {
+    await value().fill('mine')
+    await stage.ask(`${PATH}?ttl=600`, {
+      method: 'PUT',
+      body: 'theirs',
+      headers: { 'Raftcached-Flags': '9' },
+    })
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Never stored\. Somebody else/)
+    expect([await value().inputValue(), await page.locator('#theirs').inputValue()]).toEqual([
+      'mine',
+      'theirs',
+    ])
+    expect(await (await stage.ask(PATH)).text()).toBe('theirs')
+
+    await press(page, 'Save over theirs')
+    await expectText(page, '#outcome').toMatch(/^Stored\./)
+    const reply = await stage.ask(PATH)
+    expect([await reply.text(), reply.headers.get('raftcached-flags')]).toEqual(['mine', '9'])
+    expect((Date.parse(reply.headers.get('expires') ?? '') - Date.now()) / 1_000).toBeCloseTo(
+      600,
+      -2,
+    )
+  })
+
+  test('a save keeps an expiry that was set since the read, and tells of text typed meanwhile', async () => {
+    const touch = `mg ${Buffer.from(KEY).toString('base64')} b T7200 q\r\nget none`
+    await ask(
+      stage.cluster.serversIo,
+      { host: '127.0.0.1', port: stage.running[0]?.cport ?? 0 },
+      touch,
+      'server',
+      10_000,
+    )
+    await onNextPut(async (route) => {
+      await value().fill('later')
+      await route.continue()
+    })
+    await value().fill('sent')
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Stored\./)
+    expect.soft(await page.textContent('#outcome')).toContain('typed since is not saved')
+    const { headers } = await stage.ask(PATH)
+    expect(Date.parse(headers.get('expires') ?? '') - Date.now()).toBeGreaterThan(7_000_000)
+  })
+
+  test('a save whose reply is lost is not known, and a second one finds out', async () => {
+    await onNextPut(async (route) => {
+      await stage.ask(PATH, { method: 'PUT', body: route.request().postData() })
+      await route.abort()
+    })
+    await value().fill('lost')
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Not known\./)
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toBe('Stored. The key has this value already.')
+    await page.keyboard.press('Escape')
+    await expectText(page, ':focus').toBe(KEY)
+  })
+
+  test('keys that would look alike are told apart, and the last of them leave the focus near', async () => {
+    const listed = (key: string | null, name: string) => ({
+      key,
+      path: `/v1/keys/${name}`,
+      size: 0,
+      etag: '',
+      expiresAtMs: null,
+    })
+    const pages = [
+      { keys: Array.from({ length: 50 }, (_, at) => listed(`${at}`, `${at}`)), next: 'x' },
+      { keys: [listed(null, '%FF'), listed('%FF', '%25FF'), listed('a\n', 'a%0A')], next: null },
+    ]
+    await page.route(/keys\?/, (route) => route.fulfill({ json: pages.shift() }))
+    await page.fill('#prefix', '')
+    await page.keyboard.press('Enter')
+    await expectText(page, '#key-note').toMatch(/^50 keys/)
+    await page.press('#more', 'Enter')
+    await expectText(page, '#key-note').toMatch(/^3 more/)
+    expect
+      .soft(await page.locator('#key-rows th').allTextContents())
+      .toEqual(['%FF', '%FF (encoded)', 'a%0A (encoded)'])
+    expect(await page.evaluate('document.activeElement.id')).toBe('keys-title')
+  })
+
+  test('a narrow window scrolls only down; colours follow the system; nothing moves', async () => {
+    await page.setViewportSize({ width: 320, height: 640 })
+    const tooWide = `[...document.querySelectorAll('html, .card, .scrolls')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.id || e.className)`
+    expect(await page.evaluate(tooWide)).toEqual([])
+    expect(await page.locator('[data-title]:visible').count()).toBe(4 * 6)
+    // A screen reader names a cell by the header at its place.
+    expect(await page.locator('#servers').getByRole('columnheader').count()).toBe(10)
+    await page.setViewportSize({ width: 1280, height: 720 })
+    await page.emulateMedia({ colorScheme: 'dark' })
+    expect(await page.evaluate('getComputedStyle(document.body).backgroundColor')).toBe(
+      'rgb(14, 17, 22)',
+    )
+    expect(await page.evaluate('document.getAnimations().length')).toBe(0)
+  })
+
+  test('the content security policy is in force', async () => {
+    await expect(page.evaluate("document.body.innerHTML = '<b>'")).rejects.toThrow(/TrustedHTML/)
+    await page.evaluate(`fetch('${stage.urlOf(null)}/livez').catch(() => {})`)
+    await expectSoon(() => complaints.join()).toContain('connect-src')
+    await page.evaluate('0') // its messages have all come
+    complaints.length = 0
+  })
+
+  test('the server that served the page is removed, and no further one can be', async () => {
+    await press(page, 'Reshard…')
+    await expectText(page, '#effects').toMatch(/^1 to 2 shards on 4 servers.*store shards 2$/)
+    await page.getByLabel('Number of shards').fill('3')
+    await expectText(page, '#effects').toContain('3 shards need 6 servers')
+    await page.keyboard.press('Escape')
+
+    const [first, , , own] = await Promise.all(stage.running.map((server) => stage.idOf(server)))
+    await press(page, `Remove: server ${own}`)
+    await confirmChange(page, /and stops.*Afterwards: 3 voters, 1 may fail/)
+    await expectSoon(() => stage.running.length).toBe(3)
+    await expectText(page, '.about p').toContain('3 voters, 1 may fail')
+    await press(page, `Remove: server ${first}`)
+    await expectText(page, '#effects').toMatch(
+      /^Not possible now. Removing it would leave 2 voters/,
+    )
+    expect(await page.locator('#confirm').isDisabled()).toBe(true)
+    await page.keyboard.press('Escape')
+    const post = async (change: string) =>
+      (await stage.ask(`/v1/changes/${change}`, { method: 'POST' })).status
+    expect([
+      await post(`remove?server=${first}`),
+      await post('remove?server=a%0D%0Ab'),
+      await post('reshard'),
+    ]).toEqual([412, 400, 400])
+  })
+
+  test('the leader hands over, by the page and by the command', async () => {
+    await page.getByRole('button', { name: /^Hand over: / }).press('Enter')
+    await confirmChange(page, /lets it lead/)
+    await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
+    // The button has gone to the row of the new leader.
+    await expectText(page, ':focus').toBe('Servers')
+    // It scrolls when it gets longer, and not every browser lets a keyboard do so unasked.
+    expect(await page.getAttribute('.about ul', 'tabindex')).toBe('0')
+    const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      commandPath('store'),
+      'hand-over',
+      ...flags,
+    ])
+    expect(stdout).toMatch(/^server (\w+) has handed over to server (?!\1)\w+\n$/)
+  })
+
+  test('a change that a browser sends again gets the same answer', async () => {
+    const id = await eventually('a leader that may hand over', async () => {
+      const id = await stage.idOf(await stage.cluster.leader())
+      const reply = await stage.ask(`/v1/changes/hand-over?server=${id}`)
+      return JSON.parse(await reply.text()).obstacle === null && id
+    })
+    const post = async () => {
+      const reply = await stage.ask(`/v1/changes/hand-over?server=${id}&id=1`, { method: 'POST' })
+      return reply.text()
+    }
+    const answers = [...(await Promise.all([post(), post()])), await post()]
+    expect([...new Set(answers)]).toEqual([expect.stringContaining('has handed over')])
+  })
+
+  test('the leader, which served the page, is killed: the page goes on and shows it', async () => {
+    const leader = await stage.cluster.leader()
+    const id = await stage.idOf(leader)
+    const row = `tr[data-key="${id}"]`
+    await visit(leader, 'anna')
+    await expectText(page, `${row} [data-title=Memory]`).toContain(' of ')
+    await page.getByRole('button', { name: `Remove: server ${id}` }).focus()
+    await stage.cluster.killServer(leader)
+
+    await expectText(page, 'h1').toBe(`Server ${id} does not answer; reads and writes go on.`)
+    await expectText(page, '#reasons').toContain(
+      `Start ${id} at 127.0.0.1:${leader.cport} again; if it runs, check the network.No other server may fail now.`,
+    )
+    await expectText(page, `${row} .lane`).toMatch(/led from [^,]* to [^,]*, does not answer/)
+    await expectText(page, `${row} [data-title=Memory]`).toBe('–')
+    await expectText(page, `#servers tr:not(${row}) .lane`).toContain('leads since')
+    await expectText(page, '#source').not.toContain(id)
+    await expectText(page, `${row} :focus`).toBe('Remove…')
+  })
+
+  test('a page that is opened afterwards shows the same gap', async () => {
+    const gap = (await page.locator('.about li').first().innerText()).slice('00:00:00'.length)
+    expect(gap).toMatch(/ after [1-9][\d,]* ms /)
+    await visit(null, 'anna')
+    await expectText(page, '.about li').toContain(gap)
+  })
+
+  test('without a quorum it says whom to start, shows keys, and counts errors', async () => {
+    await openKey(page, '<', KEY)
+    await stage.cluster.killServer(await stage.cluster.leader())
+    await stage.cluster.killBalancer()
+    await expectText(page, 'h1').toBe('Only 1 of 3 voters answers: reads and writes fail.')
+    await expectText(page, '#reasons').toMatch(/Start at least 1 of \w+ at .* and \w+ at /)
+    await expectText(page, '.about li').toContain('nobody leads since then')
+    await press(page, 'Read again')
+    await expectText(page, '#outcome').toContain('it may be out of date')
+    await value().fill('too late')
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Never stored\./)
+    await expectText(page, '#requests .sum').toMatch(/^[1-9]\d* error/)
+  })
+
+  test('without any server it says that it knows nothing', async () => {
+    await stage.cluster.killAll()
+    await expectText(page, 'h1').toMatch(/^No server answers this page/)
+    expect(await page.locator('.stale #servers').count()).toBe(1)
+  })
+})
+
+test(
+  'without users the page is for reading only, and outlives its load balancer',
+  async ({ onTestFinished }) => {
+    // As `store up --cip 0.0.0.0` has it. No browser reaches that address.
+    const stage = await Stage.start(2, 'noUsers', '--advertise-cip', '0.0.0.0')
+    onTestFinished(() => stage.cluster.stop())
+    const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }
+    await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
+    await page.goto(stage.urlOf(null))
+    await expectText(page, '#who').toMatch(/^For reading only/)
+    await openKey(page, '', 'blob')
+    expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
+    expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
+    expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
+    const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })
+    expect(headers.get('location')).toMatch(/^http:\/\/127\.0\.0\.1:/)
+    await stage.cluster.killBalancer()
+    await expectText(page, '#source').toContain('from server')
+  },
+  START_MS,
+)

@@ -1,0 +1,33 @@
+/**
+ * What earlier releases left behind, and what was written for them: test/testdata/release. Its
+ * README describes the files.
+ */
+import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { commandPath } from '../../support/cluster.ts'
+import { ROOT } from '../../support/root.ts'
+
+export { ROOT }
+
+const DIRECTORY = join(ROOT, 'test', 'testdata', 'release')
+
+export const run = promisify(execFile)
+
+/** @returns what it prints. */
+export async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
+  return (await run(process.execPath, [commandPath(name), ...args])).stdout
+}
+
+export function releaseFile(name: string): string {
+  return join(DIRECTORY, name)
+}
+
+export function readRelease(name: string): string {
+  return readFileSync(releaseFile(name), 'utf8')
+}
+
+export function linesOf(text: string): string[] {
+  return text.split('\n').filter(Boolean).sort()
+}

@@ -1,0 +1,147 @@
+/**
+ * A cluster of a release becomes one of this version, process by process, as docs/OPERATING.md
+ * says ("Upgrade"), while clients ask for all there is. The release is built from the git history,
+ * unless `RELEASE` names a built checkout or an installed package of it:
+ *
+ *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 8ffca87
+ */
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { expect, onTestFinished, test } from 'vitest'
+import { connect } from '../../../src/client/client.ts'
+import { byKey } from '../../simulation/linearizability.ts'
+import { Clients, readAll } from '../../stress/torture/clients.ts'
+import type { Reply } from '../../stress/torture/connection.ts'
+import { History, type Recorded } from '../../stress/torture/history.ts'
+import { addKey } from '../../support/auth/guarded-cluster.ts'
+import { commandPath, eventually, type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { placeOf } from '../../support/other-build.ts'
+import { TextClient } from '../../support/text-client.ts'
+import { buildRelease } from './build.ts'
+import { run } from './files.ts'
+
+const READY_MS = 60_000
+/** Clients at work, and every process there. */
+const PEACE_MS = 1_000
+/** By then what is unknown has happened or never will, and what is to expire is gone. */
+const SETTLE_MS = 7_000
+/** Small ones: the log is cut soon, so that a new server needs a snapshot. */
+const SEGMENT_BYTES = 65_536
+const LARGE_VALUE = 'x'.repeat(1_500_000)
+
+/** Counts what clients heard in place of an answer, whatever numbers it names. */
+class HistoryWithErrors extends History {
+  errors: Record<string, number> = {}
+
+  override end(entries: readonly Recorded[], reply: Reply | null, why = 'connection lost'): void {
+    super.end(entries, reply, why)
+    if (reply && !reply.line.startsWith('SERVER_ERROR')) return
+    const error = (reply?.line ?? why).replace(/\d+/g, 'N')
+    this.errors[error] = (this.errors[error] ?? 0) + 1
+  }
+}
+
+let cluster: TestCluster
+
+/** Of the release; what is started once its `command` is empty is this version. */
+async function launchRelease(
+  commit: string,
+  shards: number,
+  ...flags: readonly string[]
+): Promise<{ command: string[] }> {
+  const release = placeOf(await buildRelease(commit))
+  const place = { ...release, command: [...release.command] }
+  const servers = Array.from({ length: 3 * shards }, () => place)
+  cluster = await TestCluster.launch({ balancer: place, servers, shards }, ...flags)
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
+    await cluster.stop()
+  })
+  await cluster.ready(READY_MS)
+  return place
+}
+
+/** Load balancer first, then one server after the other, each stopped in order. */
+async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
+  await cluster.killBalancer('SIGTERM')
+  cluster.startBalancer()
+  await cluster.ready(READY_MS)
+  for (const server of cluster.servers) {
+    await onReplaced()
+    await cluster.killServer(server, 'SIGTERM')
+    cluster.startServer(server)
+    await cluster.ready(READY_MS)
+  }
+  await onReplaced()
+}
+
+const UPGRADES: [commit: string, shards: number, how: string][] = [
+  ['e9968e6', 1, 'without'],
+  ['e9968e6', 1, 'with'],
+  ['8ffca87', 1, 'without'],
+]
+if (process.env.LONG) UPGRADES.push(['8ffca87', 2, 'without'])
+
+test.each(UPGRADES)(
+  'release %s with %i shard(s) becomes this version %s a cluster key, under load, and nothing is lost',
+  async (commit, shards, how) => {
+    const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
+    const history = new HistoryWithErrors()
+    const clients = new Clients([...cluster.servers], history)
+
+    await delay(PEACE_MS)
+    command.length = 0 // What is started from now on is this version.
+    if (how === 'with') {
+      addKey(cluster)
+      cluster.sharedFlags.push('--accept-plain')
+      await replaceAll()
+      cluster.sharedFlags.pop()
+    }
+    await replaceAll()
+    expect((await cluster.status()).gate?.acceptsPlain).toBe(how === 'without')
+    await clients.stop()
+    // A server that is stopped in order ends its connections, and nobody is refused anything.
+    console.log('in place of an answer:', history.errors)
+    const isRefusal = (error: string) => error.startsWith('SERVER_ERROR')
+    expect(Object.keys(history.errors).filter(isRefusal)).toEqual([])
+
+    await cluster.setReads('lease')
+    const args = ['config', 'item-size', '2m', '--lbport', `${cluster.lbcport}`]
+    await run(process.execPath, [commandPath('store'), ...args])
+    const client = await TextClient.connect((await cluster.leader()).cport)
+    const isStored = async () => (await client?.set('large', LARGE_VALUE)) === 'STORED'
+    await eventually('a large value is stored', isStored)
+    client?.close()
+
+    const logged = cluster.log.length
+    cluster.startServer(await cluster.addServer())
+    await cluster.ready(READY_MS)
+    expect(cluster.log.slice(logged)).toContain('installed a snapshot')
+
+    await delay(SETTLE_MS)
+    const keys = [...byKey(history.entries).keys()]
+    const readFrom = (server: ServerProcess) => readAll(server, keys, history)
+    const [first, ...others] = await Promise.all(cluster.servers.map(readFrom))
+    for (const other of others) expect(other).toEqual(first)
+    const { violations, undecidedKeys, keyCount } = history.check()
+    console.log(`${history.entries.length} operations on ${keyCount} keys`)
+    expect([violations, undecidedKeys, history.surprises]).toEqual([[], [], []])
+  },
+  300_000,
+)
+
+test('an update leaves an item its flags and expiry, whichever servers are of release e9968e6', async () => {
+  const { command } = await launchRelease('e9968e6', 1)
+  command.length = 0
+  await replaceAll(async () => {
+    for (const { cport } of cluster.servers) {
+      const library = await connect({ servers: [`127.0.0.1:${cport}`] })
+      await library.set('k', '1', { expiresInS: 1_000, flags: 7 })
+      await library.update('k', (value) => `${value}2`)
+      await library.close()
+      const client = await TextClient.connect(cport)
+      expect(await client?.request('mg k s f t\r\n')).toMatch(/^HD s2 f7 t(1000|99\d)$/)
+      client?.close()
+    }
+  })
+}, 120_000)

@@ -1,0 +1,334 @@
+/** Many clients of one server, which together may take little memory. */
+
+import { describe, expect, test } from 'vitest'
+import { usersOf } from '../../../support/auth/users.ts'
+import type { Client } from '../../../support/server/memcached/client.ts'
+import { Crowd, HALF, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
+
+describe('sets that stop before their last byte', () => {
+  function stopped(count: number): Crowd {
+    const crowd = new Crowd()
+    const whole = setOf('k', MIB)
+    for (let at = 0; at < count; at++) {
+      const client = crowd.add()
+      for (let sent = 0; sent < whole.length && !client.isPaused; sent += 64 * KIB) {
+        client.receive(whole.slice(sent, Math.min(sent + 64 * KIB, whole.length - 1)))
+      }
+    }
+    return crowd
+  }
+
+  test('take no more than their part of the memory, however many there are', () => {
+    const crowd = stopped(200)
+    expect(crowd.shared.requests.bytes).toBeGreaterThan(HALF / 2)
+    expect(crowd.shared.requests.bytes).toBeLessThan(HALF + MIB)
+  })
+
+  test('leave something for others', () => {
+    const crowd = stopped(20)
+    const other = crowd.add()
+    other.receive(setOf('small', 10 * KIB))
+    other.receive(setOf('long', 40 * KIB).slice(0, 30 * KIB))
+    expect(other.isPaused).toBe(false)
+    other.receive(setOf('long', 40 * KIB).slice(30 * KIB))
+    crowd.settle()
+    expect(other.replies()).toBe('STORED\r\nSTORED\r\n')
+  })
+
+  test('are ended after a while if others wait for their memory, and those go on', () => {
+    const crowd = stopped(6)
+    const other = crowd.add()
+    const whole = setOf('long', MIB)
+    other.receive(whole.slice(0, 64 * KIB))
+    expect(other.isPaused).toBe(true)
+    crowd.pass(12)
+    expect(other.isPaused).toBe(false)
+    other.receive(whole.slice(64 * KIB))
+    crowd.settle()
+    expect(other.replies()).toBe('STORED\r\n')
+  })
+
+  test('are ended also where others are refused, and nobody waits', () => {
+    const crowd = stopped(200)
+    crowd.pass(40)
+    const other = crowd.add()
+    other.receive(setOf('long', 100 * KIB).slice(0, 64 * KIB))
+    other.receive(setOf('long', 100 * KIB).slice(64 * KIB))
+    crowd.settle()
+    expect(other.replies()).toBe('STORED\r\n')
+  })
+
+  test('may stand still for long if nobody else needs their memory', () => {
+    const crowd = stopped(2)
+    crowd.pass(100)
+    expect(crowd.clients.some(({ isDestroyed }) => isDestroyed)).toBe(false)
+  })
+
+  test('give it back when they leave', () => {
+    const crowd = stopped(50)
+    for (const { connection } of crowd.clients) connection.onClose()
+    crowd.settle()
+    expect(crowd.shared.requests.bytes).toBe(0)
+    expect(crowd.shared.requests.isAnyoneWaiting).toBe(false)
+  })
+
+  test('are refused where nothing is left, and the connection goes on', () => {
+    const crowd = stopped(200)
+    const refused = crowd.add()
+    const whole = setOf('long', MIB)
+    refused.receive(whole.slice(0, 64 * KIB))
+    refused.receive(whole.slice(64 * KIB))
+    refused.receive('get long\r\n')
+    crowd.settle()
+    expect(refused.replies()).toBe('SERVER_ERROR out of memory storing object\r\nEND\r\n')
+  })
+
+  test('many short requests are all answered, whatever others hold', () => {
+    const crowd = stopped(200)
+    const client = crowd.add()
+    for (let round = 0; round < 3; round++) {
+      client.receive('incr missing 1\r\n'.repeat(4_000))
+      crowd.settle()
+      expect(client.replies()).toBe('NOT_FOUND\r\n'.repeat(4_000))
+    }
+  })
+
+  test('a value that waits for a read before it counts as well', () => {
+    const crowd = new Crowd()
+    for (let at = 0; at < 10; at++) {
+      const client = crowd.add()
+      const text = `get k j\r\n${setOf('k', 500 * KIB)}`
+      for (let from = 0; from < text.length; from += 64 * KIB) {
+        client.receive(text.slice(from, from + 64 * KIB))
+      }
+    }
+    expect(crowd.shared.requests.bytes).toBeGreaterThan(10 * 500 * KIB)
+    expect(crowd.shared.requests.bytes).toBeLessThan(11 * 500 * KIB)
+    crowd.settle()
+    expect(crowd.clients.map((client) => client.replies())).toEqual(
+      Array.from({ length: 10 }, () => expect.stringMatching(/END\r\nSTORED\r\n$/)),
+    )
+    expect(crowd.shared.requests.bytes).toBe(0)
+  })
+
+  test('and so are lines that do not end', () => {
+    const crowd = stopped(200)
+    const refused = crowd.add()
+    refused.receive(`get ${'key '.repeat(10_000)}`)
+    refused.receive('key key')
+    refused.receive(' key\r\nmn\r\n')
+    crowd.settle()
+    expect(refused.replies()).toBe('SERVER_ERROR out of memory reading request\r\nMN\r\n')
+  })
+})
+
+describe('replies that are not taken', () => {
+  const requests = {
+    get: 'get long\r\n',
+    'get of many': `get${' long'.repeat(100)}\r\n`,
+    gat: `gat 100${' long'.repeat(100)}\r\n`,
+    'meta get': 'mg long v\r\n',
+    'get-local': `get-local${' long'.repeat(100)}\r\n`,
+  }
+
+  function stalled(request: string, count: number): Crowd {
+    const crowd = new Crowd()
+    crowd.store.apply(setOf('long', 500 * KIB))
+    crowd.store.apply('set k 0 0 1\r\nx\r\n')
+    for (let at = 0; at < count; at++) {
+      crowd.add(false).receive(request)
+    }
+    crowd.settle()
+    return crowd
+  }
+
+  test.each(Object.entries(requests))('%s: they are bounded, and others are served', (_, text) => {
+    const crowd = stalled(text, 200)
+    const bytes = crowd.clients.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
+    expect(bytes).toBeGreaterThan(HALF / 4)
+    expect(bytes).toBeLessThan(HALF + MIB)
+    const other = crowd.add()
+    other.receive('get k\r\nget k k\r\nmg k v\r\n')
+    other.receive('get k\r\n')
+    crowd.settle()
+    expect(other.replies().match(/x\r\n/g)).toHaveLength(5)
+  })
+
+  test.each(Object.entries(requests))('%s: who takes its reply gets all of it', (_, text) => {
+    const crowd = stalled(text, 60)
+    const [first, ...others] = crowd.clients as [Client, ...Client[]]
+    const expected = stalled(text, 1).clients[0] as Client
+    for (let round = 0; round < 200; round++) {
+      for (const client of [first, expected]) client.drain()
+      crowd.settle()
+    }
+    for (const other of others) other.connection.onClose()
+    for (let round = 0; round < 200; round++) {
+      first.drain()
+      crowd.settle()
+    }
+    expect(first.replies().length).toBeGreaterThan(500 * KIB * (text.match(/long/g)?.length ?? 0))
+  })
+
+  test('those that take nothing are ended after a while if others wait', () => {
+    const crowd = stalled(requests.get, 20)
+    const other = crowd.add()
+    other.receive('get long\r\n')
+    crowd.settle()
+    expect(other.replies()).toBe('')
+    crowd.pass(35)
+    expect(other.replies().length).toBeGreaterThan(500 * KIB)
+  })
+})
+
+describe('who leaves holds nothing, and waits for nothing', () => {
+  test.each(['get long', 'gat 100 long', 'mg long v'])('before its %s is answered', (line) => {
+    const crowd = new Crowd()
+    const { shared } = crowd
+    crowd.store.apply(setOf('long', 500 * KIB))
+    for (const heldBytes of [0, 5 * MIB]) {
+      shared.replies.add(heldBytes) // others hold it
+      const client = crowd.add()
+      client.receive(`${line}\r\n`)
+      client.connection.destroy()
+      crowd.settle()
+      expect([shared.requests.bytes, shared.replies.bytes]).toEqual([0, heldBytes])
+      expect(shared.replies.isAnyoneWaiting).toBe(false)
+    }
+  })
+
+  test('after a wrong password', () => {
+    const crowd = new Crowd()
+    crowd.store.users = usersOf('me:x')
+    const client = crowd.add()
+    client.receive(`set a 0 0 4\r\nme y\r\n${'z'.repeat(60_000)}`)
+    client.connection.destroy()
+    client.pass(1, 0)
+    crowd.settle()
+    expect(crowd.shared.requests.bytes).toBe(0)
+  })
+})
+
+describe('while others hold much', () => {
+  test('a get alone, with a request behind it, holds up none of the next ones', () => {
+    const crowd = new Crowd()
+    crowd.store.apply('set k 0 0 1\r\nx\r\n')
+    crowd.shared.replies.add(5 * MIB)
+    const client = crowd.add()
+    for (const [chunks, reply] of [
+      [['get k\r\n', 'mn\r\n'], /END\r\nMN\r\n$/],
+      [['get k\r\n'], /END\r\n$/],
+      [['get k\r\n'], /END\r\n$/],
+    ] as const) {
+      for (const chunk of chunks) client.receive(chunk)
+      crowd.settle()
+      expect(client.replies()).toMatch(reply)
+    }
+  })
+
+  test('who has waited for 5 s for a long request takes what is left', () => {
+    const crowd = new Crowd()
+    const whole = setOf('k', 900 * KIB)
+    const slow = Array.from({ length: 5 }, () => crowd.add())
+    for (const client of slow) client.receive(whole.slice(0, 20_000))
+    const other = crowd.add()
+    other.receive(whole.slice(0, 20_000))
+    expect(other.isPaused).toBe(true)
+    for (let second = 0; second < 7; second++) {
+      for (const client of slow) client.receive('x') // it goes on, so it is not disconnected
+      crowd.pass(1)
+    }
+    expect(other.isPaused).toBe(false)
+  })
+
+  test('who has waited once does not go before others later', () => {
+    const crowd = new Crowd()
+    crowd.store.apply(setOf('long', MIB))
+    const { replies } = crowd.shared
+    const [once, never] = [crowd.add(), crowd.add()]
+    const get = (client: typeof once) => {
+      client.receive('get long\r\n')
+      crowd.settle()
+      return client.replies().length
+    }
+    replies.add(7 * MIB)
+    expect(get(once)).toBe(0)
+    replies.add(-7 * MIB)
+    crowd.settle()
+    expect(once.replies().length).toBeGreaterThan(MIB)
+    crowd.pass(8)
+    replies.add(7 * MIB)
+    expect([get(once), get(never)]).toEqual([0, 0])
+  })
+
+  test('and has 10 s to go on from then', () => {
+    const crowd = new Crowd()
+    const { requests } = crowd.shared
+    const begun = setOf('k', 900 * KIB).slice(0, 20_000)
+    requests.add(7 * MIB)
+    const [client, other] = [crowd.add(), crowd.add()]
+    client.receive(begun)
+    crowd.pass(4)
+    expect(client.isPaused).toBe(true)
+    requests.add(-7 * MIB)
+    crowd.settle()
+    expect(client.isPaused).toBe(false)
+    requests.add(6 * MIB)
+    crowd.pass(5)
+    other.receive(begun)
+    expect(other.isPaused).toBe(true)
+    crowd.pass(2)
+    expect(client.isDestroyed).toBe(false)
+  })
+
+  test('who wants little does not wait behind many who want much', () => {
+    const crowd = new Crowd()
+    crowd.shared.requests.add(7 * MIB)
+    for (let at = 0; at < 20; at++) crowd.add().receive(setOf('k', 900 * KIB).slice(0, 17_000))
+    const client = crowd.add()
+    client.receive(setOf('k', 100 * KIB).slice(0, 17_000))
+    expect(client.isPaused).toBe(true)
+    crowd.shared.requests.add(-2 * MIB)
+    crowd.settle()
+    expect(client.isPaused).toBe(false)
+  })
+
+  test('a login that comes in two pieces is taken', () => {
+    const crowd = new Crowd()
+    const password = 'p'.repeat(16_381)
+    crowd.store.users = usersOf(`me:${password}`)
+    crowd.shared.requests.add(8 * MIB)
+    const client = crowd.add()
+    const login = `set a 0 0 16384\r\nme ${password}\r\n`
+    client.receive(login.slice(0, -1))
+    client.receive(login.slice(-1))
+    crowd.settle()
+    expect(client.replies()).toBe('STORED\r\n')
+  })
+})
+
+describe('what is not taken is bounded', () => {
+  const unsentBytes = ({ clients }: Crowd) =>
+    clients.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
+
+  test('of values that are read under a lease', () => {
+    const crowd = new Crowd()
+    crowd.store.isLeased = true
+    crowd.store.apply(setOf('long', 500 * KIB))
+    for (let at = 0; at < 40; at++) crowd.add(false).receive('get long\r\n')
+    crowd.settle()
+    expect(unsentBytes(crowd)).toBeLessThan(HALF + MIB)
+  })
+
+  test('of short answers', () => {
+    const crowd = new Crowd()
+    for (let at = 0; at < 20; at++) {
+      const client = crowd.add(false)
+      for (let round = 0; round < 20 && !client.isPaused; round++) {
+        client.receive('version\r\n'.repeat(5_000))
+        crowd.settle()
+      }
+    }
+    expect(unsentBytes(crowd)).toBeLessThan(HALF + MIB)
+  })
+})

@@ -1,0 +1,12 @@
+/** A few seeds of the simulator. test/simulation has more, and `npm run sim` runs thousands. */
+import { expect, test } from 'vitest'
+import { cleanResults } from '../simulation/clean-results.ts'
+
+test('a cluster under simulated faults keeps every invariant', async () => {
+  for (const { stats } of await cleanResults(101, 3)) expect(stats.storedCount).toBeGreaterThan(0)
+})
+
+test('so does a cluster that migrates keys between shards', async () => {
+  const [result] = await cleanResults(8, 1)
+  expect(result?.pieceCount).toBeGreaterThan(0)
+})

@@ -1,0 +1,243 @@
+/**
+ * The HTTP port of a server, with real sockets, over a store of one replica that answers by itself.
+ * A test can hold its answers back.
+ */
+
+import http, { type IncomingHttpHeaders } from 'node:http'
+import net from 'node:net'
+import { expect } from 'vitest'
+import { serverRoutes } from '../../../src/http/app.ts'
+import { EventLog } from '../../../src/http/events.ts'
+import { type FrontOptions, HttpFront } from '../../../src/http/front.ts'
+import type { ItemLists } from '../../../src/server/service/dump-reply.ts'
+import { eventually, freePorts, io } from '../cluster.ts'
+import { ReplicaStore, START_MS } from '../server/memcached/client.ts'
+import { whyUndescribed } from './described.ts'
+
+export const KIB = 1024
+export const MIB = 1024 * KIB
+const STATUS = { problems: [] }
+
+/** What it comes to within half a minute. */
+export const expectSoon = <T>(get: () => T) => expect.poll(get, { timeout: 30_000 })
+
+export class WillingStore extends ReplicaStore {
+  /** Whether reads and writes wait for `confirm` and `finishWrite`. */
+  isHeld = false
+
+  override write(...args: Parameters<ReplicaStore['write']>): void {
+    super.write(...args)
+    if (!this.isHeld) setImmediate(() => this.finishWrite())
+  }
+
+  override barrier(...args: Parameters<ReplicaStore['barrier']>): void {
+    super.barrier(...args)
+    if (!this.isHeld) setImmediate(() => this.confirm())
+  }
+
+  get lists(): ItemLists {
+    return {
+      itemsAfter: (key, looksMax) => this.machine.itemsAfter(key, looksMax),
+      logTimeAheadMs: 0,
+    }
+  }
+
+  /** What is held back is answered, and nothing is held back any more. */
+  release(): void {
+    this.isHeld = false
+    while (this.barriers.length + this.writes.length > 0) {
+      this.confirm()
+      this.finishWrite()
+    }
+  }
+}
+
+export interface Answer {
+  readonly status: number
+  readonly headers: IncomingHttpHeaders
+  /** One character for each byte. */
+  readonly body: string
+}
+
+interface Question {
+  readonly headers?: http.OutgoingHttpHeaders
+  readonly body?: string | Buffer
+}
+
+export class Served {
+  readonly store: WillingStore
+  readonly front: HttpFront
+  readonly events: EventLog
+  readonly #wires: Wire[] = []
+
+  private constructor(store: WillingStore, front: HttpFront, events: EventLog) {
+    this.store = store
+    this.front = front
+    this.events = events
+  }
+
+  static async start(options: Partial<FrontOptions> = {}): Promise<Served> {
+    const store = new WillingStore()
+    const silent = { info: () => {}, warn: () => {}, error: () => {} }
+    const events = new EventLog(silent, io.clock)
+    const front = await HttpFront.start({
+      timers: io.timers,
+      address: { host: '127.0.0.1', port: await freePorts(1) },
+      connectionsMax: 1_000,
+      memoryBytes: 64 * MIB,
+      hosts: () => [],
+      origins: () => [],
+      routes: serverRoutes({
+        ...{
+          store,
+          lists: () => store.lists,
+          status: async () => STATUS,
+          events,
+          metrics: () => '',
+        },
+        unixMs: () => START_MS,
+        // The clock of a machine that has no battery.
+        io: { timers: io.timers, clock: { ...io.clock, wallMs: () => 0 } },
+      }),
+      ...options,
+    })
+    return new Served(store, front, events)
+  }
+
+  get port(): number {
+    return this.front.address.port
+  }
+
+  /** @throws where the reply is none that the description has. */
+  async ask(method: string, path: string, question?: Question): Promise<Answer> {
+    const answer = await ask(this.port, method, path, question)
+    const why = whyUndescribed(method, path, answer)
+    if (why !== null) throw new Error(`not described: ${why}`)
+    return answer
+  }
+
+  /** A connection of its own, on which a test writes what it likes. */
+  async connect(): Promise<Wire> {
+    const wire = await Wire.connect(this.port)
+    this.#wires.push(wire)
+    return wire
+  }
+
+  async stop(): Promise<void> {
+    for (const wire of this.#wires) wire.destroy()
+    this.store.release()
+    await this.front.stop()
+  }
+}
+
+export function ask(
+  port: number,
+  method: string,
+  path: string,
+  { headers = {}, body = '' }: Question = {},
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const length = body.length > 0 ? { 'Content-Length': Buffer.byteLength(body) } : {}
+    const request = http.request({
+      ...{ host: '127.0.0.1', port, method, path, agent: false },
+      headers: { ...length, ...headers },
+    })
+    request.once('error', reject)
+    request.once('response', (response) => {
+      const chunks: Buffer[] = []
+      response.on('data', (chunk) => chunks.push(chunk))
+      response.once('error', reject)
+      response.once('end', () => {
+        const { statusCode: status = 0, headers } = response
+        resolve({ status, headers, body: Buffer.concat(chunks).toString('latin1') })
+      })
+    })
+    request.end(body)
+  })
+}
+
+export class Wire {
+  readonly #socket: net.Socket
+  /** All that came, one character for each byte. */
+  text = ''
+  /** Whether the server has ended its half. */
+  isEnded = false
+  isClosed = false
+
+  private constructor(socket: net.Socket) {
+    this.#socket = socket
+    socket.setEncoding('latin1')
+    socket.on('data', (text) => {
+      this.text += text
+    })
+    socket.on('end', () => {
+      this.isEnded = true
+    })
+    socket.on('error', () => {})
+    socket.on('close', () => {
+      this.isClosed = true
+    })
+  }
+
+  static connect(port: number): Promise<Wire> {
+    return new Promise((resolve, reject) => {
+      const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
+      socket.once('error', reject)
+      socket.once('connect', () => resolve(new Wire(socket)))
+    })
+  }
+
+  /** Bytes that the system has not taken yet. */
+  get unsentBytes(): number {
+    return this.#socket.writableLength
+  }
+
+  send(text: string | Buffer): void {
+    this.#socket.write(typeof text === 'string' ? Buffer.from(text, 'latin1') : text)
+  }
+
+  /** A request, with this body or none. */
+  ask(method: string, path: string, body: string | null = null, ...headers: string[]): void {
+    const length = body === null ? [] : [`Content-Length: ${body.length}`]
+    const head = [`${method} ${path} HTTP/1.1`, 'Host: localhost', ...length, ...headers]
+    this.send(`${head.join('\r\n')}\r\n\r\n${body ?? ''}`)
+  }
+
+  /** Waits until all that came has this in it. */
+  hear(pattern: RegExp): Promise<unknown> {
+    return eventually(`${pattern} in ${this.text.slice(0, 500)}`, () => pattern.test(this.text))
+  }
+
+  /** The statuses of all replies so far, whose bodies have no `HTTP/1.1`. */
+  get statuses(): number[] {
+    return [...this.text.matchAll(/HTTP\/1\.1 (\d+) /g)].map(([, status]) => Number(status))
+  }
+
+  async hearStatuses(...statuses: number[]): Promise<void> {
+    await eventually(
+      `${statuses} and not ${this.statuses}`,
+      () => this.statuses.length >= statuses.length,
+    )
+    if (`${this.statuses}` !== `${statuses}`) {
+      throw new Error(`expected ${statuses}, got ${this.statuses}: ${this.text.slice(0, 1_000)}`)
+    }
+  }
+
+  /** Takes nothing more until `resume`. */
+  pause(): void {
+    this.#socket.pause()
+  }
+
+  resume(): void {
+    this.#socket.resume()
+  }
+
+  /** Ends its half. */
+  end(): void {
+    this.#socket.end()
+  }
+
+  destroy(): void {
+    this.#socket.destroy()
+  }
+}

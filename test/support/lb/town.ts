@@ -1,0 +1,310 @@
+/**
+ * Load balancers and servers in virtual time: the real coordinator and the real link, and between
+ * them datagrams as they are on the wire, late, doubled, lost and out of order where a test wants
+ * that. Of a server there is what it would have on its disk; who leads is looked up, not elected.
+ */
+import type { Address, Io, Timer } from '../../../src/io/io.ts'
+import { type Action, type ClusterRecord, Coordinator } from '../../../src/lb/coordinator.ts'
+import {
+  decodeToBalancer,
+  decodeToServer,
+  encodeDatagram,
+  type Report,
+  type ToBalancer,
+  type ToServer,
+} from '../../../src/protocol/cluster/balancer.ts'
+import { parseObject } from '../../../src/protocol/cluster/shape.ts'
+import { BalancerLink } from '../../../src/server/peers/balancer-link.ts'
+
+const TICK_MS = 100
+const FORM_MS = 60
+
+/** What a server has on its disk. */
+export interface Data {
+  id: string
+  cluster: string | null
+  lastIndex: number
+}
+
+export interface Net {
+  /** Of each datagram, in milliseconds. */
+  readonly delay: () => number
+  readonly isLost: () => boolean
+  readonly isDoubled: () => boolean
+}
+
+const GOOD_NET: Net = { delay: () => 1, isLost: () => false, isDoubled: () => false }
+
+interface Due {
+  readonly atMs: number
+  readonly fn: () => void
+}
+
+export class Town {
+  nowMs = 1_000_000
+  readonly balancers = new Map<string, BalancerHost>()
+  readonly servers: ServerHost[] = []
+  /** Ids of the servers that have a vote, by cluster. */
+  readonly voters = new Map<string, Set<string>>()
+  readonly net: Net
+  #due: Due[] = []
+  #count = 0
+
+  constructor(net = GOOD_NET) {
+    this.net = net
+  }
+
+  name(prefix: string): string {
+    return `${prefix}${this.#count++}`
+  }
+
+  after(ms: number, fn: () => void): Timer {
+    const due = { atMs: this.nowMs + ms, fn }
+    this.#due.push(due)
+    return {
+      cancel: () => {
+        this.#due = this.#due.filter((other) => other !== due)
+      },
+    }
+  }
+
+  run(ms: number): this {
+    const endMs = this.nowMs + ms
+    for (;;) {
+      let next: Due | undefined
+      for (const due of this.#due) if (!next || due.atMs < next.atMs) next = due
+      if (!next || next.atMs > endMs) break
+      this.#due.splice(this.#due.indexOf(next), 1)
+      this.nowMs = Math.max(this.nowMs, next.atMs)
+      next.fn()
+    }
+    this.nowMs = endMs
+    return this
+  }
+
+  deliver(fn: () => void): void {
+    if (this.net.isLost()) return
+    this.after(this.net.delay(), fn)
+    if (this.net.isDoubled()) this.after(this.net.delay(), fn)
+  }
+
+  /** A load balancer with a record, or a new one; several are in every server's list, in this order. */
+  balancer(name: string, record: ClusterRecord | null = null): BalancerHost {
+    this.balancers.get(name)?.stop()
+    const balancer = new BalancerHost(this, name, record)
+    this.balancers.set(name, balancer)
+    return balancer
+  }
+
+  server(host: string, data: Data = { id: this.name('s'), cluster: null, lastIndex: 0 }) {
+    const server = new ServerHost(this, host, data)
+    this.servers.push(server)
+    return server
+  }
+
+  /** Servers of a cluster with data, all of them voters; they run from now on. */
+  members(cluster: string, ...hosts: readonly string[]): ServerHost[] {
+    return this.data(cluster, hosts.length).map((data, at) => this.server(hosts[at] ?? '', data))
+  }
+
+  data(cluster: string, count: number): Data[] {
+    const all = Array.from({ length: count }, () => ({ id: this.name('m'), cluster, lastIndex: 9 }))
+    this.voters.set(cluster, new Set(all.map(({ id }) => id)))
+    return all
+  }
+
+  /** Of the voters that run, where they are enough, the oldest member. */
+  leaderOf(cluster: string | null): ServerHost | undefined {
+    const voters = [...(this.voters.get(cluster ?? '') ?? [])]
+    const there = voters.flatMap((id) => {
+      const isIt = ({ data, isRunning }: ServerHost) =>
+        isRunning && data.cluster === cluster && data.id === id
+      return this.servers.find(isIt) ?? []
+    })
+    return 2 * there.length > voters.length ? there[0] : undefined
+  }
+
+  clusters(): string[] {
+    const running = this.servers.filter(({ isRunning }) => isRunning)
+    return [...new Set(running.map(({ data }) => data.cluster ?? 'none'))]
+  }
+}
+
+export class BalancerHost {
+  readonly name: string
+  readonly #town: Town
+  readonly #coordinator: Coordinator
+  record: ClusterRecord | null
+  #isRunning = true
+
+  constructor(town: Town, name: string, record: ClusterRecord | null) {
+    this.#town = town
+    this.name = name
+    this.record = record
+    this.#coordinator = new Coordinator({
+      nowMs: town.nowMs,
+      record,
+      random: () => 0,
+      createClusterId: () => town.name('c'),
+      directory: `/data/${name}`,
+    })
+    this.#tick()
+  }
+
+  #tick(): void {
+    if (!this.#isRunning) return
+    this.#perform(this.#coordinator.tick(this.#town.nowMs))
+    this.#town.after(TICK_MS, () => this.#tick())
+  }
+
+  receive(bytes: Buffer, from: Address): void {
+    const message = decodeToBalancer(bytes)
+    if (!message) throw new Error(`not understood: ${bytes}`)
+    if (this.#isRunning) {
+      this.#perform(this.#coordinator.receive(this.#town.nowMs, message, from))
+    }
+  }
+
+  #perform(actions: readonly Action[]): void {
+    for (const action of actions) {
+      if (action.kind === 'save') {
+        this.record = action.record
+        this.#coordinator.clusterSaved(action.record)
+      } else {
+        const bytes = encodeDatagram(action.message)
+        this.#town.deliver(() => {
+          for (const server of this.#town.servers) {
+            if (server.host === action.to.host) server.receive(bytes, this.name)
+          }
+        })
+      }
+    }
+  }
+
+  why(): string {
+    return this.#coordinator.whyNoLeader(this.#town.nowMs)
+  }
+
+  leader(): string | null {
+    return this.#coordinator.leader(this.#town.nowMs)?.id ?? null
+  }
+
+  notes(): (string | null)[] {
+    return this.#coordinator.status(this.#town.nowMs).map(({ note }) => note)
+  }
+
+  stop(): void {
+    this.#isRunning = false
+  }
+}
+
+export class ServerHost {
+  readonly host: string
+  readonly data: Data
+  readonly said: string[] = []
+  isRunning = true
+  /** Why it ended by itself. */
+  ended: string | null = null
+  readonly #town: Town
+  readonly #life: string
+  readonly #link: BalancerLink
+  #isFrozen = false
+  #missed: (() => void)[] = []
+
+  constructor(town: Town, host: string, data: Data) {
+    this.#town = town
+    this.host = host
+    this.data = data
+    this.#life = town.name('life')
+    const say = (_: object, text: string) => void this.said.push(text)
+    this.#link = new BalancerLink({
+      io: {
+        clock: { monotonicMs: () => town.nowMs, passedMs: () => town.nowMs, wallMs: () => 0 },
+        timers: {
+          after: (ms: number, fn: () => void) => town.after(ms, () => this.#whenAwake(fn)),
+          soon: () => {},
+        },
+      } as unknown as Io,
+      logger: { info: say, warn: say, error: say },
+      balancers: [...town.balancers.keys()].map((name) => ({ host: name, port: 1 })),
+      directory: `/data/${host}`,
+      report: () => this.#report(),
+      send: (message, to) => this.#send(message, to),
+      onForm: (cluster) => this.#form(cluster),
+      onCluster: (cluster) => this.#join(cluster),
+      onCampaign: () => {},
+      onSuperseded: (why) => this.#end(why),
+      onCopy: (why) => this.#end(why),
+    })
+    this.#link.register()
+  }
+
+  #end(why: string): void {
+    this.ended = why
+    this.stop()
+  }
+
+  stop(): void {
+    this.isRunning = false
+    this.#link.stop()
+  }
+
+  /** Its machine is suspended; what was sent to it and its timers wait. */
+  freeze(): void {
+    this.#isFrozen = true
+  }
+
+  wake(): void {
+    this.#isFrozen = false
+    for (const fn of this.#missed.splice(0)) fn()
+  }
+
+  #whenAwake(fn: () => void): void {
+    if (this.#isFrozen) this.#missed.push(fn)
+    else fn()
+  }
+
+  receive(bytes: Buffer, from: string): void {
+    const message = decodeToServer(parseObject(bytes.toString()))
+    if (!message) throw new Error(`not understood: ${bytes}`)
+    this.#whenAwake(() => {
+      if (this.isRunning) this.#link.receive(message as ToServer, { host: from, port: 1 })
+    })
+  }
+
+  #send(message: ToBalancer, to: Address): void {
+    const bytes = encodeDatagram(message)
+    const from = { host: this.host, port: 2 }
+    this.#town.deliver(() => this.#town.balancers.get(to.host)?.receive(bytes, from))
+  }
+
+  #report(): Report {
+    const { id, cluster, lastIndex } = this.data
+    const leader = cluster === null ? undefined : this.#town.leaderOf(cluster)
+    const isVoter = this.#town.voters.get(cluster ?? '')?.has(id) ?? false
+    const address = { cip: this.host, cport: 1, sip: this.host, sport: 2 }
+    return {
+      ...{ id, ...address, cluster, life: this.#life, requestCount: 0, voter: isVoter },
+      ...{ role: leader === this ? 'leader' : 'follower', leader: leader?.data.id ?? null },
+      ...{ term: 1, lastTerm: 1, lastIndex, commitIndex: lastIndex, appliedIndex: lastIndex },
+    }
+  }
+
+  #form(cluster: string): void {
+    if (this.data.lastIndex > 0) return
+    this.#town.after(FORM_MS, () => {
+      if (!this.isRunning) return
+      Object.assign(this.data, { cluster, lastIndex: 1 })
+      this.#town.voters.set(cluster, new Set([this.data.id]))
+      this.#link.register()
+    })
+  }
+
+  #join(cluster: string): void {
+    this.data.cluster ??= cluster
+    if (this.data.cluster !== cluster || this.data.lastIndex > 0) return
+    if (!this.#town.leaderOf(cluster)) return // nobody adds it
+    this.data.lastIndex = 1
+    this.#town.voters.get(cluster)?.add(this.data.id)
+  }
+}

@@ -1,0 +1,37 @@
+/** Items as views give them, from and to pairs of key and item. */
+import { highWordOf, lowWordOf } from '../../../../src/protocol/cas-unique.ts'
+import { FoundItem, type Item } from '../../../../src/server/keystore/arena.ts'
+import { viewOf } from '../../../../src/server/keystore/copier.ts'
+import type { Items } from '../../../../src/server/keystore/keystore-file.ts'
+
+export type KeyedItem = readonly [key: string, item: Item]
+
+/** Each stands behind its key, in memory that all use in turn. */
+export function foundItems(pairs: readonly KeyedItem[]): Items {
+  return { count: pairs.length, [Symbol.iterator]: () => generate(pairs) }
+}
+
+function* generate(pairs: readonly KeyedItem[]): Generator<FoundItem> {
+  const found = new FoundItem()
+  for (const [key, { flags, expiresAtMs, casUnique, marks, value }] of pairs) {
+    found.flags = flags
+    found.expiresAtMs = expiresAtMs
+    found.marks = marks
+    found.casLow = lowWordOf(casUnique)
+    found.casHigh = highWordOf(casUnique)
+    found.bytes = Buffer.concat([Buffer.from(key, 'latin1'), value])
+    found.view = viewOf(found.bytes)
+    found.valueStart = key.length
+    found.valueEnd = found.bytes.length
+    yield found
+    found.bytes.fill('x')
+  }
+}
+
+export function* keyedItems(items: Iterable<FoundItem>): Generator<KeyedItem> {
+  for (const found of items) {
+    const { key, flags, expiresAtMs, casUnique, marks, bytes, valueStart, valueEnd } = found
+    const value = Buffer.from(bytes.subarray(valueStart, valueEnd))
+    yield [key, { flags, expiresAtMs, casUnique, marks, value }]
+  }
+}

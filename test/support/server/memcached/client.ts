@@ -1,0 +1,349 @@
+/**
+ * The server's side of one client's connection, moving only when a test says so: a stream
+ * that keeps what is written to it, a clock that stands, and a store of one replica whose
+ * reads and writes wait until a test answers them, or lets everything happen.
+ */
+import type { Users } from '../../../../src/auth/users.ts'
+import type { Address, Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
+import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
+import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
+import type { Item } from '../../../../src/server/keystore/item-store.ts'
+import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import { Connection } from '../../../../src/server/memcached/connection.ts'
+import { Shared } from '../../../../src/server/memcached/shared.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { Reader } from '../../../../src/server/requests/reads.ts'
+import type { Waiter } from '../../../../src/server/requests/writes.ts'
+import type { Backup } from '../../../../src/server/service/backup.ts'
+import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
+import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
+import { Stats } from '../../../../src/server/service/stats.ts'
+import { appliedEntry } from '../keystore/applied-entry.ts'
+
+export const START_MS = 1_795_167_038_000
+
+interface PendingWrite {
+  readonly command: Buffer
+  readonly done: (outcome: WriteOutcome) => void
+}
+
+export class ReplicaStore implements ClientStore {
+  readonly stats = new Stats()
+  readonly machine = new StateMachine()
+  /** What is to become log time with the next entry. */
+  timeMs = START_MS
+  itemSizeMax = ITEM_SIZE_MAX
+  /** Reads that wait to hear that they may be made. */
+  readonly barriers: ((failure: string | null) => void)[] = []
+  /** Writes that wait to be answered. */
+  readonly writes: PendingWrite[] = []
+  /** Commands that were applied: all that was logged. */
+  readonly log: string[] = []
+  /** Calls that are neither, in words. */
+  readonly calls: string[] = []
+  mayShutDown = false
+  /** Whether reads may be made at once. */
+  isLeased = false
+  /** Whether plain sets that came together are one write. */
+  takesSets = false
+  users: Users | null = null
+  #awayKey: string | null = null
+  #awayCount = 0
+
+  write(command: Buffer, waiter: Waiter): void {
+    this.writes.push({ command: Buffer.from(command), done: (outcome) => waiter.done(outcome) })
+  }
+
+  writeSets(commands: Buffer, waiter: Waiter): boolean {
+    if (!this.takesSets) return false
+    const lineCount = commands.toString('latin1').split('\r\n').length - 1
+    const { count } = waiter
+    if (lineCount !== 2 * count) throw new Error(`${lineCount} lines are not ${count} sets`)
+    this.write(commands, waiter)
+    return true
+  }
+
+  barrier(reader: Reader): void {
+    this.barriers.push((failure) => {
+      if (--this.#awayCount === 0) this.#awayKey = null
+      reader.done(failure)
+    })
+  }
+
+  /** This key is another shard's, and not at hand before so many reads have been confirmed. */
+  leaves(key: string, readCount: number): void {
+    this.#awayKey = key
+    this.#awayCount = readCount
+  }
+
+  whyNothingHere: string | null = null
+
+  canReadNow(): boolean {
+    return this.isLeased
+  }
+
+  get isDivided(): boolean {
+    return this.#awayKey !== null
+  }
+
+  isAway(key: string): boolean {
+    return key === this.#awayKey
+  }
+
+  putAway(): void {}
+
+  isTroubled(): boolean {
+    return false
+  }
+
+  failureOf(): null {
+    return null
+  }
+
+  get(key: string, nowS?: number) {
+    return this.isAway(key) ? undefined : this.machine.get(key, nowS)
+  }
+
+  find(key: string, nowS: number) {
+    return this.isAway(key) ? null : this.machine.find(key, nowS)
+  }
+
+  preview(item: Item | undefined, options: Options) {
+    return this.machine.preview(item, options)
+  }
+
+  /** Somebody else's write, or the oldest that waits. */
+  apply(command: string | Buffer): WriteOutcome {
+    const body = typeof command === 'string' ? Buffer.from(command, 'latin1') : command
+    const index = this.machine.appliedIndex + 1
+    this.log.push(body.toString('latin1'))
+    const { line, item } = this.machine.apply(appliedEntry(index, this.timeMs, body))
+    return { kind: 'applied', reply: line, item, index }
+  }
+
+  /** The oldest write that waits has an outcome; without one, it is applied. */
+  finishWrite(outcome?: WriteOutcome): void {
+    const write = this.writes.shift()
+    write?.done(outcome ?? this.apply(write.command))
+  }
+
+  confirm(failure: string | null = null): void {
+    this.barriers.shift()?.(failure)
+  }
+
+  statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
+    const [word, classes = ''] = words
+    if (word === 'conns') return twoStats()
+    if (word === DUMPS.metadump) return dumpReply('metadump', classes, listsWithin(prefix, this))
+    if (word === DUMPS.mgdump) return dumpReply('mgdump', classes, listsWithin(prefix, this))
+    return `STATS ${words.join(' ')}\r\n`
+  }
+
+  readonly logTimeAheadMs = 0
+
+  itemsAfter(key: string | null, looksMax: number): ItemsPart {
+    return this.machine.itemsAfter(key, looksMax)
+  }
+
+  setVerbosity(level: number): void {
+    this.calls.push(`verbosity ${level}`)
+  }
+
+  setMemoryLimit(bytes: number): void {
+    this.calls.push(`memory limit ${bytes}`)
+  }
+
+  shutDown(): void {
+    this.calls.push('shut down')
+  }
+
+  get needsAuth(): boolean {
+    return this.users !== null
+  }
+
+  refusedLogin({ host, port }: Address): void {
+    this.calls.push(`refused ${host}:${port}`)
+  }
+
+  answer(question: string): string {
+    return `${question}\r\nend\r\n`
+  }
+
+  remove(server: string): string {
+    return `remove ${server}\r\nend\r\n`
+  }
+
+  handOver(server: string): string {
+    return `waiting ${server}\r\nend\r\n`
+  }
+
+  confirmTerm(done: (failure: string | null) => void): void {
+    this.barriers.push(done)
+  }
+
+  changeItemSizeMax(bytes: number): string {
+    return `item size ${bytes}\r\nend\r\n`
+  }
+
+  moveServer(server: string, shard: number): string {
+    return `waiting ${server} ${shard}\r\nend\r\n`
+  }
+
+  changeShardCount(wanted: string): string {
+    return `waiting ${wanted}\r\nend\r\n`
+  }
+
+  changeReadMode(mode: string): string {
+    return `read mode ${mode}\r\nend\r\n`
+  }
+
+  openBackup(): Promise<Backup> {
+    return Promise.reject(new Error('none'))
+  }
+}
+
+function* twoStats(): Generator<string, string> {
+  yield 'STAT 1\r\n'
+  yield 'STAT 2\r\n'
+  return 'END\r\n'
+}
+
+export class Client {
+  readonly store: ReplicaStore
+  readonly connection: Connection
+  nowMs = 0
+  /** Whether it takes what is written to it. */
+  isReading = true
+  /** What was written and it has not taken. */
+  bufferedBytes = 0
+  isPaused = false
+  isEnded = false
+  isDestroyed = false
+  #sent: Buffer[] = []
+  #soon: (() => void)[] = []
+  #timed: { readonly atMs: number; readonly fn: () => void }[] = []
+  #handler: StreamHandler | null = null
+
+  /** @param shared With other clients of that store; its own otherwise. */
+  constructor(store = new ReplicaStore(), shared?: Shared) {
+    this.store = store
+    const timers: Timers = {
+      after: (delayMs, fn) => {
+        this.#timed.push({ atMs: this.nowMs + delayMs, fn })
+        return { cancel: () => {} }
+      },
+      soon: (fn) => void this.#soon.push(fn),
+    }
+    const clock = {
+      monotonicMs: () => this.nowMs,
+      passedMs: () => this.nowMs,
+      wallMs: () => START_MS + this.nowMs,
+    }
+    this.connection = new Connection(
+      this.#stream(),
+      store,
+      { timers, clock },
+      shared ?? new Shared({ timers, clock }),
+      () => {},
+    )
+  }
+
+  receive(text: string | Buffer): void {
+    const chunk = Buffer.from(text as string, 'latin1')
+    this.#handler?.onData(chunk)
+    chunk.fill(0xee) // as if another connection had read into it
+  }
+
+  /** It ends its half. */
+  end(): void {
+    this.#handler?.onEnd()
+  }
+
+  /** It takes all that waits for it, and goes on reading. */
+  drain(): void {
+    this.isReading = true
+    this.bufferedBytes = 0
+    this.#handler?.onDrain?.()
+  }
+
+  /** Time passes, a second at a time; before each it takes so much of what waits for it. */
+  pass(seconds: number, takenBytes: number): void {
+    for (; seconds > 0; seconds--) {
+      this.bufferedBytes = Math.max(0, this.bufferedBytes - takenBytes)
+      this.nowMs += 1_000
+      const due = this.#timed.filter(({ atMs }) => atMs <= this.nowMs)
+      this.#timed = this.#timed.filter((timer) => !due.includes(timer))
+      for (const { fn } of due) fn()
+    }
+  }
+
+  /** One turn of the event loop. @returns what was sent since the last call. */
+  turn(): string {
+    for (const fn of this.#soon.splice(0)) fn()
+    return this.repliesAtOnce()
+  }
+
+  /** What was due soon has happened. @returns what was sent since the last call. */
+  replies(): string {
+    while (this.#soon.length > 0) for (const fn of this.#soon.splice(0)) fn()
+    return Buffer.concat(this.#sent.splice(0)).toString('latin1')
+  }
+
+  /** @returns what was sent since the last call, without anything that was due soon. */
+  repliesAtOnce(): string {
+    return Buffer.concat(this.#sent.splice(0)).toString('latin1')
+  }
+
+  /** Everything happens that waits for no time. @returns what was sent since the last call. */
+  settle(): string {
+    let text = this.replies()
+    const { barriers, writes } = this.store
+    while (barriers.length > 0 || writes.length > 0) {
+      this.store.confirm()
+      this.store.finishWrite()
+      text += this.replies()
+    }
+    return text
+  }
+
+  /** The whole answer to that. */
+  say(text: string | Buffer): string {
+    this.receive(text)
+    return this.settle()
+  }
+
+  #write(bytes: Buffer): boolean {
+    this.#sent.push(bytes)
+    if (!this.isReading) this.bufferedBytes += bytes.length
+    return this.isReading
+  }
+
+  #stream(): Stream {
+    const buffered = () => this.bufferedBytes
+    return {
+      remote: { host: 'client', port: 1 },
+      handle: (handler) => {
+        this.#handler = handler
+      },
+      write: (chunk) => this.#write(Buffer.from(chunk as string, 'latin1')),
+      writeAll: (chunks) => this.#write(Buffer.concat(chunks)),
+      get bufferedBytes() {
+        return buffered()
+      },
+      pause: () => {
+        this.isPaused = true
+      },
+      resume: () => {
+        this.isPaused = false
+      },
+      end: () => {
+        this.isEnded = true
+      },
+      destroy: () => {
+        if (this.isDestroyed) return
+        this.isDestroyed = true
+        this.#handler?.onClose(null)
+      },
+    }
+  }
+}

@@ -1,0 +1,4 @@
+/** Runs before each test file. Property tests use a fixed seed, except with LONG=1. */
+import fc from 'fast-check'
+
+if (!process.env.LONG) fc.configureGlobal({ seed: 1 })

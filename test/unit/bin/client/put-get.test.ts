@@ -1,0 +1,83 @@
+/** `client --put` and `client --get`: their words, and which server they name. */
+import { expect, test } from 'vitest'
+import type { Context } from '../../../../bin/client/commands.ts'
+import { UsageError } from '../../../../bin/client/outcome.ts'
+import { commandOf, type PutGetFlags, serverNameOf } from '../../../../bin/client/put-get.ts'
+import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
+import { FakeClient } from '../../../support/bin/client/fake-client.ts'
+import { io } from '../../../support/cluster.ts'
+
+/** The members are not in the order of their ports. */
+const status = {
+  leader: 'x',
+  members: [
+    { id: 'z', cip: '10.0.0.10', cport: 7002 },
+    { id: 'x', cip: '10.0.0.9', cport: 7002 },
+    { id: 'y', cip: '10.0.0.9', cport: 7001 },
+  ],
+} as unknown as ClusterStatus
+
+const client = new FakeClient()
+
+async function run(flags: PutGetFlags, told: Promise<ClusterStatus> = Promise.resolve(status)) {
+  const context: Context = { client, disk: io.disk, status: () => told }
+  const single = commandOf(flags)
+  if (!single) return null
+  const words = single.words.map((word) => Buffer.from(word))
+  const [reply] = await single.command.run(context, words, {})
+  return reply
+}
+
+test('a value is stored and read, and the server that leads is named', async () => {
+  expect(await run({ put: 'key1', val: 'value1' })).toMatchObject({
+    isDone: true,
+    text: 'OK, server2',
+    json: { key: 'key1', stored: true, server: 'server2' },
+  })
+  expect(await run({ get: 'key1' })).toMatchObject({
+    isDone: true,
+    text: 'key1, value1, server2',
+    bytes: Buffer.from('key1, value1, server2'),
+    json: { key: 'key1', found: true, value: 'value1', server: 'server2' },
+  })
+})
+
+test('a key that has no value is named, and that is not done', async () => {
+  expect(await run({ get: 'none' })).toMatchObject({ isDone: false, text: 'no such key: none' })
+})
+
+test('a value of any bytes is read as it is, and shown without control characters', async () => {
+  await client.put('bytes', Buffer.from([0xff, 0x1b]))
+  const bytes = Buffer.concat([
+    Buffer.from('bytes, '),
+    Buffer.from([0xff, 0x1b]),
+    Buffer.from(', server2'),
+  ])
+  expect(await run({ get: 'bytes' })).toMatchObject({ text: 'bytes, \\xff\\x1b, server2', bytes })
+})
+
+test('what has succeeded is said to, where nobody can tell who leads', async () => {
+  const unknown = Promise.reject(new Error('nobody answers'))
+  expect(await run({ put: 'key1', val: '' }, unknown)).toMatchObject({ isDone: true, text: 'OK' })
+  const leaderless = Promise.resolve({ ...status, leader: null })
+  expect(await run({ get: 'key1' }, leaderless)).toMatchObject({ isDone: true, text: 'key1, ' })
+})
+
+test('of several shards, the one that has the key counts', () => {
+  const shards = [{ leader: 'y' }, { leader: 'z' }] as unknown as ClusterStatus['shards']
+  const names = Array.from({ length: 100 }, (_, at) =>
+    serverNameOf({ ...status, shards } as ClusterStatus, `key-${at}`),
+  )
+  expect(new Set(names)).toEqual(new Set(['server1', 'server3']))
+})
+
+test('flags that do not fit together are refused', async () => {
+  expect(await run({})).toBeNull()
+  for (const [flags, why] of [
+    [{ put: 'a' }, '--put a has no value: give it with --val'],
+    [{ val: 'v' }, '--val is the value of a key: name the key with --put'],
+    [{ put: 'a', val: 'v', get: 'a' }, '--put and --get are two commands: give one of them'],
+  ] as const) {
+    await expect(run(flags)).rejects.toThrow(new UsageError(why))
+  }
+})

@@ -1,0 +1,60 @@
+import { describe, expect, test } from 'vitest'
+import { describeSafety, divisionOf } from '../../../bin/store/up/shard-plan.ts'
+
+describe('a division', () => {
+  test.each([
+    [{ servers: 3 }, { shards: 1, copies: 3 }],
+    [
+      { servers: 6, shards: 2 },
+      { shards: 2, copies: 3 },
+    ],
+    [
+      { servers: 7, shards: 2 },
+      { shards: 2, copies: 3 },
+    ],
+    [
+      { servers: 7, copies: 3 },
+      { shards: 2, copies: 3 },
+    ],
+    [
+      { servers: 4, copies: 4 },
+      { shards: 1, copies: 4 },
+    ],
+    [
+      { servers: 7, copies: 3, shards: 1 },
+      { shards: 1, copies: 3 },
+    ],
+    [
+      { servers: 4, copies: 1 },
+      { shards: 4, copies: 1 },
+    ],
+    [
+      { servers: 2, copies: 1, shards: 2 },
+      { shards: 2, copies: 1 },
+    ],
+  ])('of %j is %j', (wanted, division) => {
+    expect(divisionOf(wanted)).toEqual(division)
+  })
+
+  test.each([
+    [{ servers: 3, shards: 4 }, /^3 servers are too few: that needs 4/],
+    [{ servers: 2, copies: 3 }, /^2 servers are too few: that needs 3/],
+    [{ servers: 5, copies: 3, shards: 2 }, /^5 servers are too few: that needs 6/],
+    [{ servers: 3, shards: 2 }, /^2 shards need 4 servers, two each; with --copies 1 /],
+    [{ servers: 17, copies: 1 }, /^that makes 17 shards, and a cluster has 16 at most$/],
+  ])('of %j is none', (wanted, why) => {
+    expect(() => divisionOf(wanted)).toThrow(why)
+  })
+})
+
+test('what each number of copies survives', () => {
+  const texts = [1, 2, 3, 4, 5, 6].map((copies) => describeSafety({ shards: 2, copies }))
+  expect(texts).toEqual([
+    'each key is on one server, and there is no failover: when it fails, its keys can be used again only once it is back',
+    'each key is on two servers: none is lost with one, but no write succeeds until it is back or replaced',
+    'each key is on 3 servers: all goes on while one of them fails',
+    'each key is on 4 servers: all goes on while one of them fails, no more than with 3',
+    'each key is on 5 servers: all goes on while 2 of them fail',
+    'each key is on 6 servers: all goes on while 2 of them fail, no more than with 5',
+  ])
+})

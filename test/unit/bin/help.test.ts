@@ -1,0 +1,60 @@
+/** What `--help` says, of every command of both programs. */
+import { readFileSync } from 'node:fs'
+import type { Command } from 'commander'
+import { describe, expect, test } from 'vitest'
+import { client, store } from '../../support/bin/programs.ts'
+
+function helpOf(command: Command): string {
+  let text = ''
+  command.configureOutput({
+    writeOut: (part) => {
+      text += part
+    },
+  })
+  command.outputHelp()
+  return text
+}
+
+test('both programs are here', () => {
+  expect([store.name(), client.name()]).toEqual(['store', 'client'])
+  expect(store.commands.map((command) => command.name())).toContain('status')
+  expect(client.commands.map((command) => command.name())).toContain('get')
+})
+
+test.each([store, client])('a program says which version is installed', (program) => {
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+  expect(program.version()).toBe(version)
+  expect(helpOf(program)).toMatch(/ -V, --version +print the version\n/)
+})
+
+/** Meant where no command is typed. */
+const DEFAULT = 'client prompt'
+
+const commands = [store, client].flatMap((program) =>
+  program.commands.map((command) => [`${program.name()} ${command.name()}`, command] as const),
+)
+
+describe.each(commands)('%s', (name, command) => {
+  const help = helpOf(command)
+
+  test('has an example of itself', () => {
+    const [, examples = ''] = /\nExamples?:\n((?: {2}.*\n)+)/.exec(help) ?? []
+    expect(examples).toContain(name === DEFAULT ? 'client' : name)
+  })
+
+  test('says what it is for', () => {
+    expect(command.description()).not.toBe('')
+  })
+})
+
+test('every flag names its variable, but for those that have to be typed', () => {
+  const flags = [store, client].flatMap(({ commands }) =>
+    commands.flatMap(({ options }) => options),
+  )
+  const without = flags.filter(({ envVar }) => envVar === undefined).map(({ long }) => long)
+  expect(new Set(without)).toEqual(new Set(['--force', '--right', '--put', '--val', '--get']))
+  const status = store.commands.find((command) => command.name() === 'status')
+  const text = status ? helpOf(status).replace(/\s+/g, ' ') : ''
+  expect(text).toContain('(default: 5002, env: RAFTCACHED_LBPORT)')
+  expect(text).toContain('(env: RAFTCACHED_AUTH_FILE)')
+})

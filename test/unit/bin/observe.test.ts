@@ -1,0 +1,86 @@
+import net, { type AddressInfo } from 'node:net'
+import { afterEach, expect, test } from 'vitest'
+import { observe } from '../../../src/admin/observe.ts'
+import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
+import { verdictOf } from '../../../src/admin/verdict.ts'
+import { withTls } from '../../../src/client/tls.ts'
+import { createNodeIo } from '../../../src/io/node-js.ts'
+import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
+import { member, status } from '../../support/bin/sightings.ts'
+
+const io = createNodeIo()
+const HOST = '127.0.0.1'
+const listeners: net.Server[] = []
+
+afterEach(() => {
+  for (const listener of listeners.splice(0)) listener.close()
+})
+
+/** Answers `stats` and `status`. @returns its port. */
+async function listen(answer: () => ClusterStatus): Promise<number> {
+  const listener = net.createServer((socket) => {
+    socket.on('error', () => {})
+    socket.on('data', (question) => {
+      const isStats = question.toString().startsWith('stats')
+      socket.write(isStats ? 'STAT pid 1\r\nEND\r\n' : `${JSON.stringify(answer())}\r\nend\r\n`)
+    })
+  })
+  listeners.push(listener)
+  await new Promise<void>((resolve) => listener.listen(0, HOST, resolve))
+  return (listener.address() as AddressInfo).port
+}
+
+/** What the server at `self` tells, as src/server/members/cluster-status.ts has it. */
+function toldBy(self: number, members: readonly MemberStatus[]): ClusterStatus {
+  const id = `0000000${self}`
+  return status({
+    members: members.map((each) => (each.id === id ? each : { ...each, term: null })),
+  })
+}
+
+test('a server without data at the address of a voter that is gone is not taken for it', async () => {
+  const members: MemberStatus[] = []
+  const ports = await Promise.all([1, 2, 4].map((at) => listen(() => toldBy(at, members))))
+  const [first, second, third] = ports.map((cport) => ({ cip: HOST, cport }))
+  members.push(
+    member(1, first),
+    member(2, second),
+    member(3, third), // its load balancer has heard it a moment ago
+    member(4, { ...third, voter: false, note: 'learner, stands by' }),
+  )
+  const port = await listen(() => status({ members }))
+  const asked = [{ host: HOST, port }]
+  const observation = await observe({ asked, whom: 'load balancer', io, servers: io })
+  expect([...observation.answering].sort()).toEqual(['00000001', '00000002', '00000004'])
+  expect(overviewOf(observation).problems.map(({ text }) => text)).toEqual([
+    'no figures of 00000003: another server answers at its address',
+  ])
+  expect(whyNoneMayStop(observation)).toMatch(/00000003.* another server answers at its address/)
+})
+
+test('nor is a server that has not joined a cluster yet', async () => {
+  const unjoined = status({ cluster: null, leader: null, members: [] })
+  const address = { cip: HOST, cport: await listen(() => unjoined) }
+  const members = [
+    member(1, { ...address, alive: false }),
+    member(2, { ...address, cluster: null }),
+  ]
+  const asked = [{ host: HOST, port: await listen(() => status({ members })) }]
+  const observation = await observe({ asked, whom: 'load balancer', io, servers: io }, new Map())
+  expect([...observation.answering]).toEqual(['00000002'])
+})
+
+test('servers that speak no TLS yet are not taken for silent', async () => {
+  const members: MemberStatus[] = []
+  for (const at of [1, 2, 3]) {
+    members.push(member(at, { cip: HOST, cport: await listen(() => toldBy(at, members)) }))
+  }
+  const asked = [{ host: HOST, port: await listen(() => status({ members })) }]
+  const tls = {}
+  const servers = withTls(io, () => tls)
+  const observation = await observe({ asked, whom: 'load balancer', io, servers }, new Map())
+  expect(verdictOf(observation, [])).toMatchObject({
+    sentence: 'Not every server gives its figures; reads and writes go on.',
+    details: [expect.stringContaining('speaks no TLS')],
+  })
+})

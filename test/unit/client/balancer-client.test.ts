@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest'
+import { ask } from '../../../src/client/balancer-client.ts'
+import type { Io, Stream, StreamHandler } from '../../../src/io/io.ts'
+import { ManualTimers } from '../../support/io/manual-timers.ts'
+
+const ADDRESS = { host: 'lb', port: 5002 }
+
+/** Asks a load balancer that answers so. */
+function asked(answer: string): Promise<string[]> {
+  const connect = (_: unknown, handler: StreamHandler) => {
+    queueMicrotask(() => handler.onData(Buffer.from(answer)))
+    return { write: () => true, destroy() {} } as unknown as Stream
+  }
+  const io = { timers: new ManualTimers(), network: { connect } } as unknown as Io
+  return ask(io, ADDRESS, 'status', 'load balancer', 1_000)
+}
+
+test('who is refused hears why', async () => {
+  expect(await asked('{}\r\nend\r\n')).toEqual(['{}'])
+  await expect(asked('ERROR Too many open connections\r\nend\r\n')).rejects.toThrow(
+    'load balancer lb:5002 answered ERROR Too many open connections',
+  )
+})

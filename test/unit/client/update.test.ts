@@ -1,0 +1,239 @@
+/** `update`: what it writes back, when it tries again, and when it gives up. */
+import { describe, expect, test } from 'vitest'
+import { UPDATE_ATTEMPTS_MAX, type WriteOptions } from '../../../src/client/client.ts'
+import { WHY_OLDER } from '../../../src/server/peers/refusals.ts'
+import { FakeCluster, watch } from '../../support/client/fake-cluster.ts'
+
+const LEADER = 11
+
+/**
+ * A server with one item, which answers as one does.
+ * @param meddle Somebody else comes in before each write: it may set or delete the item.
+ */
+async function play(
+  value: string | null,
+  meddle: (writeCount: number) => string | null | undefined,
+) {
+  const cluster = new FakeCluster()
+  cluster.balancer(1, [LEADER], LEADER)
+  const item = { value, casUnique: 1, writeCount: 0 }
+  const server = cluster.node(LEADER, (request) => {
+    const [line = '', data = ''] = request.split('\r\n')
+    const words = line.split(' ')
+    if (words[0] === 'gets') {
+      if (item.value === null) return 'END\r\n'
+      return `VALUE k 7 ${item.value.length} ${item.casUnique}\r\n${item.value}\r\nEND\r\n`
+    }
+    const other = meddle(item.writeCount++)
+    if (other !== undefined) Object.assign(item, { value: other, casUnique: item.casUnique + 1 })
+    const unique = words[0] === 'ms' ? words[3] : words.at(-1)
+    const isSame = unique?.replace('C', '') === String(item.casUnique)
+    const set = (to: string | null) =>
+      Object.assign(item, { value: to, casUnique: item.casUnique + 1 })
+    switch (words[0]) {
+      case 'add':
+        if (item.value !== null) return 'NOT_STORED\r\n'
+        set(data)
+        return 'STORED\r\n'
+      case 'cas':
+        if (item.value === null) return 'NOT_FOUND\r\n'
+        if (!isSame) return 'EXISTS\r\n'
+        set(data)
+        return 'STORED\r\n'
+      case 'ms':
+      case 'md':
+        if (item.value === null) return 'NF\r\n'
+        if (!isSame) return 'EX\r\n'
+        set(words[0] === 'ms' ? data : null)
+        return 'HD\r\n'
+    }
+    return 'ERROR\r\n'
+  })
+  const client = await cluster.connect('host:1')
+  const verbs = () => server.requests.map((request) => request.split(' ')[0])
+  return { cluster, client, item, server, verbs }
+}
+
+const next = (value: Buffer | null) => String(Number(value ?? 0) + 1)
+const alone = () => undefined
+
+test('what there is, changed', async () => {
+  const { cluster, client, item, server } = await play('41', alone)
+  const options = { flags: 3, expiresInS: 9 }
+  expect(String(await cluster.run(client.update('k', next, options)))).toBe('42')
+  expect(item.value).toBe('42')
+  expect(server.requests).toEqual(['gets k', 'cas k 3 9 2 1\r\n42'])
+})
+
+test.each<[string, WriteOptions | undefined, string]>([
+  ['keeps its flags and expiry', undefined, 'ms k 2 C1 F7 K'],
+  ['keeps its expiry and has other flags', { flags: 0 }, 'ms k 2 C1 F0 K'],
+  ['keeps its flags and has another expiry', { expiresInS: 9 }, 'cas k 7 9 2 1'],
+  ['keeps its flags and stays', { expiresInS: 0 }, 'cas k 7 0 2 1'],
+  ['goes at a time', { expiresAt: new Date(1_800_000_000_000) }, 'cas k 7 1800000000 2 1'],
+])('an item that is there %s', async (_, options, line) => {
+  const { cluster, client, server } = await play('41', alone)
+  await cluster.run(client.update('k', next, options))
+  expect(server.requests).toEqual(['gets k', `${line}\r\n42`])
+})
+
+describe('where a server is too old to keep an expiry', () => {
+  const OLD = [
+    'CLIENT_ERROR invalid flag',
+    'SERVER_ERROR not stored: not a command',
+    `SERVER_ERROR not stored: ${WHY_OLDER}`,
+  ]
+
+  async function playOld(refusal: string, debug: string) {
+    const played = await play('41', alone)
+    const { server } = played
+    const { answer } = server
+    server.answer = (request, connection) => {
+      if (request.startsWith('ms ')) return `${refusal}\r\n`
+      return request.startsWith('me ') ? `${debug}\r\n` : answer(request, connection)
+    }
+    return played
+  }
+
+  test.each(OLD)('it gives the item the seconds that are left: %s', async (refusal) => {
+    const { cluster, client, item, server } = await playOld(refusal, 'ME k exp=29 la=1 cas=1')
+    expect(String(await cluster.run(client.update('k', next)))).toBe('42')
+    expect(item.value).toBe('42')
+    expect(server.requests.slice(2)).toEqual(['me k', 'cas k 7 29 2 1\r\n42'])
+  })
+
+  test.each([
+    ['one that stays stays', -1, '0'],
+    ['one in its last moment does not stay', 0, '1'],
+    ['one that goes at a time far off', 2_592_001, '1702592001'],
+    ['one that goes later than a call can say', 99_999_999_999, '4853600000'],
+  ])('%s', async (_, leftS, exptime) => {
+    const { cluster, client, server } = await playOld(OLD[0] ?? '', `ME k exp=${leftS} la=1 cas=1`)
+    await cluster.run(client.update('k', next))
+    expect(server.requests.at(-1)).toBe(`cas k 7 ${exptime} 2 1\r\n42`)
+  })
+
+  test('one that has gone meanwhile is read again', async () => {
+    const { cluster, client, item, server, verbs } = await playOld(OLD[0] ?? '', 'EN')
+    const { answer } = server
+    server.answer = (request, connection) => {
+      if (request === 'me k') item.value = null
+      return answer(request, connection)
+    }
+    expect(String(await cluster.run(client.update('k', next)))).toBe('1')
+    expect(verbs()).toEqual(['gets', 'ms', 'me', 'gets', 'add'])
+  })
+})
+
+test('what there is not, added', async () => {
+  const { cluster, client, item, server } = await play(null, alone)
+  expect(String(await cluster.run(client.update('k', next)))).toBe('1')
+  expect(item.value).toBe('1')
+  expect(server.requests).toEqual(['gets k', 'add k 0 0 1\r\n1'])
+})
+
+test('null deletes, where it is still the same', async () => {
+  const { cluster, client, item, verbs } = await play('1', (count) =>
+    count === 0 ? '2' : undefined,
+  )
+  expect(await cluster.run(client.update('k', () => null))).toBeNull()
+  expect(item.value).toBeNull()
+  expect(verbs()).toEqual(['gets', 'md', 'gets', 'md'])
+})
+
+test('null where there is nothing, and undefined, write nothing', async () => {
+  const { cluster, client, item, verbs } = await play(null, alone)
+  expect(await cluster.run(client.update('k', () => null))).toBeNull()
+  item.value = 'kept'
+  expect(String(await cluster.run(client.update('k', () => undefined)))).toBe('kept')
+  expect(verbs()).toEqual(['gets', 'gets'])
+})
+
+test.each<[string, string | null, string | null]>([
+  ['changed it', '1', '5'],
+  ['deleted it', '1', null],
+  ['added it', null, '5'],
+])('somebody who %s in between is not overwritten', async (_, before, between) => {
+  const seen: (string | null)[] = []
+  const { cluster, client, item } = await play(before, (count) =>
+    count === 0 ? between : undefined,
+  )
+  const change = (value: Buffer | null) => {
+    seen.push(value === null ? null : String(value))
+    return next(value)
+  }
+  await cluster.run(client.update('k', change))
+  expect(seen).toEqual([before, between])
+  expect(item.value).toBe(String(Number(between) + 1))
+})
+
+test('it pauses from the second conflict on, and gives up in the end', async () => {
+  const { cluster, client, verbs } = await play('0', (count) => String(count))
+  const call = watch(client.update('k', next))
+  await cluster.settle()
+  expect(verbs()).toEqual(['gets', 'ms', 'gets', 'ms'])
+  await cluster.advance(0.5)
+  expect(verbs()).toHaveLength(6)
+  await cluster.advance(4_000)
+  expect(call.error).toMatchObject({ code: 'conflict', definite: true })
+  expect(verbs()).toHaveLength(2 * UPDATE_ATTEMPTS_MAX)
+  await cluster.run(client.close())
+  expect(cluster.timerCount + cluster.openCount).toBe(0)
+})
+
+test('its time bounds all attempts together', async () => {
+  const { cluster, client, verbs } = await play('0', (count) => String(count))
+  const call = watch(client.update('k', next, { timeoutMs: 100 }))
+  await cluster.advance(130)
+  expect(call.error).toMatchObject({ code: 'conflict', definite: true })
+  expect(verbs().length).toBeLessThan(30)
+})
+
+test('an unknown outcome ends it: it might have been written', async () => {
+  const { cluster, client, server, verbs } = await play('0', alone)
+  const { answer } = server
+  server.answer = (request, connection) =>
+    request.startsWith('ms')
+      ? 'SERVER_ERROR outcome unknown: the leader was lost\r\n'
+      : answer(request, connection)
+  const call = cluster.run(client.update('k', next))
+  await expect(call).rejects.toMatchObject({ code: 'unknown', definite: false })
+  expect(verbs()).toEqual(['gets', 'ms'])
+})
+
+test('what the change throws is thrown, and nothing is written', async () => {
+  const { cluster, client, verbs } = await play('0', alone)
+  const change = () => {
+    throw new RangeError('no')
+  }
+  await expect(cluster.run(client.update('k', change))).rejects.toBeInstanceOf(RangeError)
+  expect(verbs()).toEqual(['gets'])
+  await cluster.run(client.close())
+})
+
+test('a signal ends it in a pause as well', async () => {
+  const { cluster, client, verbs } = await play('0', (count) => String(count))
+  const abort = new AbortController()
+  const call = watch(client.update('k', next, { signal: abort.signal }))
+  await cluster.settle()
+  abort.abort()
+  await cluster.settle()
+  expect(call.error).toMatchObject({ code: 'aborted', definite: true })
+  expect(verbs()).toHaveLength(4)
+  expect(cluster.timerCount).toBeLessThanOrEqual(1)
+})
+
+test('close waits for it', async () => {
+  const { cluster, client, item } = await play('0', (count) =>
+    count < 3 ? String(count) : undefined,
+  )
+  const call = watch(client.update('k', next))
+  await cluster.settle()
+  const closing = watch(client.close())
+  await cluster.settle()
+  expect(closing.isOver).toBe(false)
+  await cluster.advance(100)
+  expect(String(call.value)).toBe('3')
+  expect(item.value).toBe('3')
+  expect(closing.isOver).toBe(true)
+})

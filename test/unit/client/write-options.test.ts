@@ -1,0 +1,50 @@
+/** The forms in which plain JavaScript gives an expiry. */
+import { expect, test } from 'vitest'
+import type { Client } from '../../../src/client/api.ts'
+import { FakeCluster } from '../../support/client/fake-cluster.ts'
+
+const ANSWERS: Readonly<Record<string, string>> = { gets: 'END\r\n', flush_all: 'OK\r\n' }
+
+/** @returns the requests that the call has sent, or the error that it was rejected with. */
+async function sentBy(call: (client: Client) => Promise<unknown>): Promise<string> {
+  const cluster = new FakeCluster()
+  cluster.balancer(1, [11], 11)
+  const leader = cluster.node(
+    11,
+    (request) => ANSWERS[request.split(/\s/)[0] ?? ''] ?? 'STORED\r\n',
+  )
+  const client = await cluster.connect('host:1')
+  const error = await cluster.run(
+    call(client).then(
+      () => '',
+      ({ code, message }) => `${code}: ${message}`,
+    ),
+  )
+  await cluster.run(client.close())
+  return error + leader.requests.join('|')
+}
+
+test.each([60, { ttl: 60 }, { ttl: 60, expiresInS: 60 }])('%j means seconds', async (options) => {
+  expect(await sentBy((client) => client.set('k', 'v', options))).toContain('set k 0 60 1')
+  expect(await sentBy((client) => client.add('k', 'v', options))).toContain('add k 0 60 1')
+  expect(await sentBy((client) => client.cas('k', 'v', 5n, options))).toContain('cas k 0 60 1 5')
+  expect(await sentBy((client) => client.update('k', () => 'v', options))).toContain('add k 0 60 1')
+})
+
+test.each<unknown>([
+  ...['60', new Date(0), -1, { ttl: '60' }, { ttl: 60, expiresInS: 5 }],
+  ...[{ expires: 60 }, { expiresIn: 60 }, { EX: 60 }, { ttlMs: 60 }, { lifetime: 60 }],
+])('%j is refused, and nothing is sent', async (options) => {
+  expect(await sentBy((client) => client.set('k', 'v', options as never))).toMatch(
+    /^invalid: set[^|\n]*$/,
+  )
+})
+
+test('other options of a program are ignored', async () => {
+  const options = { experiment: 1, expires: undefined, flags: 3 }
+  expect(await sentBy((client) => client.set('k', 'v', options))).toContain('set k 3 0 1')
+})
+
+test('a number given to flushAll is its delay', async () => {
+  expect(await sentBy((client) => client.flushAll(60 as never))).toContain('flush_all 60')
+})

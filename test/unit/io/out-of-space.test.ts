@@ -1,0 +1,14 @@
+import os from 'node:os'
+import { expect, test } from 'vitest'
+import { isOutOfSpace } from '../../../src/io/io.ts'
+
+test('a full disk and a quota are lack of space, for the second of which Node has no name', () => {
+  const failed = (fields: object) => Object.assign(new Error('write'), fields)
+  const { EDQUOT, ENOSPC } = os.constants.errno
+  expect(isOutOfSpace(failed({ code: 'ENOSPC', errno: -ENOSPC }))).toBe(true)
+  expect(isOutOfSpace(failed({ code: `Unknown system error -${EDQUOT}`, errno: -EDQUOT }))).toBe(
+    true,
+  )
+  expect(isOutOfSpace(failed({ code: 'EIO' }))).toBe(false)
+  expect(isOutOfSpace('ENOSPC')).toBe(false)
+})

@@ -1,0 +1,154 @@
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import net from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import type { Listener } from '../../../src/io/io.ts'
+import { createNodeIo } from '../../../src/io/node-js.ts'
+import { SOCKET_PATH_BYTES_MAX } from '../../../src/io/socket-file.ts'
+
+const { network } = createNodeIo()
+let directory: string
+let path: string
+const listeners: Listener[] = []
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'raftcached-socket-'))
+  path = join(directory, 's')
+})
+
+afterEach(async () => {
+  for (const listener of listeners.splice(0)) await listener.close()
+  rmSync(directory, { recursive: true })
+})
+
+/** A listener that answers with what it was sent, and with where that came from. */
+async function listen(at = path, mode = 0o700): Promise<Listener> {
+  const listener = await network.listenAtFile(
+    { path: at, mode },
+    (stream) =>
+      stream.handle({
+        onData: (chunk) => void stream.write(`${stream.remote.host} ${chunk}`),
+        onEnd: () => stream.end(),
+        onClose: () => {},
+      }),
+    true,
+  )
+  listeners.push(listener)
+  return listener
+}
+
+async function answer(at = path): Promise<string> {
+  const socket = net.connect({ path: at })
+  socket.end('x')
+  let text = ''
+  for await (const chunk of socket) text += chunk
+  return text
+}
+
+/** Leaves a socket at `path` on which nobody listens, as a process that was killed does. */
+async function leaveBehind(): Promise<void> {
+  const server = net.createServer().listen(path)
+  await once(server, 'listening')
+  // Node removes the file that has the name which it was given.
+  renameSync(path, `${path}.old`)
+  await new Promise((resolve) => server.close(resolve))
+  renameSync(`${path}.old`, path)
+  expect(lstatSync(path).isSocket()).toBe(true)
+}
+
+test('it answers there, and its file is gone once it is closed', async () => {
+  const listener = await listen()
+  expect(await answer()).toBe(`unix:${path} x`)
+  await listener.close()
+  expect(existsSync(path)).toBe(false)
+})
+
+test.each(['700', '770', '777', '600'])(
+  'its file has the mode %s, whatever the umask',
+  async (digits) => {
+    const mode = Number.parseInt(digits, 8)
+    for (const umask of [0, 0o077]) {
+      const before = process.umask(umask)
+      const listener = await listen(path, mode)
+      expect(process.umask(before)).toBe(umask)
+      expect(lstatSync(path).mode & 0o777).toBe(mode)
+      await listener.close()
+    }
+  },
+)
+
+test('a socket that nobody listens on is replaced', async () => {
+  await leaveBehind()
+  await listen()
+  expect(await answer()).toBe(`unix:${path} x`)
+})
+
+test('of several that start at once where one was left, one gets it', async () => {
+  await leaveBehind()
+  const outcomes = await Promise.allSettled([listen(), listen(), listen()])
+  expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
+  expect(await answer()).toBe(`unix:${path} x`)
+})
+
+test('one on which somebody listens is left alone', async () => {
+  await listen()
+  await expect(listen()).rejects.toThrow(
+    `another process listens at the Unix socket ${path}: stop it, or choose another path`,
+  )
+  expect(await answer()).toBe(`unix:${path} x`)
+})
+
+describe('what is no socket is never removed:', () => {
+  const kinds: [string, () => void][] = [
+    ['a file', () => writeFileSync(path, 'mine')],
+    ['a directory', () => mkdirSync(path)],
+    ['a pipe', () => void execFileSync('mkfifo', [path])],
+    ['a link that leads nowhere', () => symlinkSync('nowhere', path)],
+  ]
+  test.each(kinds)('%s', async (_, make) => {
+    make()
+    const before = lstatSync(path)
+    await expect(listen()).rejects.toThrow(`${path} is there and is no Unix socket: choose another`)
+    expect(lstatSync(path)).toEqual(before)
+    if (before.isFile()) expect(readFileSync(path, 'utf8')).toBe('mine')
+  })
+
+  test('a link to a socket that nobody listens on', async () => {
+    await leaveBehind()
+    symlinkSync('s', join(directory, 'link'))
+    await expect(listen(join(directory, 'link'))).rejects.toThrow('is there and is no Unix socket')
+    expect(lstatSync(path).isSocket()).toBe(true)
+  })
+})
+
+test('a path may be as long as the system allows, and no longer', async () => {
+  const longest = path.padEnd(SOCKET_PATH_BYTES_MAX, 's')
+  await listen(longest)
+  expect(await answer(longest)).toBe(`unix:${longest} x`)
+  await expect(listen(`${longest}s`)).rejects.toThrow(
+    / is too long for a Unix socket, with \d+ bytes: choose a path of \d+ at most$/,
+  )
+})
+
+test('a directory that is missing is named', async () => {
+  for (const at of ['none/s', 'file/s']) {
+    writeFileSync(join(directory, 'file'), '')
+    const missing = join(directory, at)
+    await expect(listen(missing)).rejects.toThrow(
+      `there is no directory ${join(missing, '..')}: make it`,
+    )
+  }
+})

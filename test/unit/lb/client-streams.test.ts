@@ -1,0 +1,282 @@
+/** What a load balancer does for clients that ask much and take little, and for those beside them. */
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import type { Address, Io, Stream, StreamHandler } from '../../../src/io/io.ts'
+import { Balancer } from '../../../src/lb/lb.ts'
+import { encodeDatagram, type Report, SERVERS_MAX } from '../../../src/protocol/cluster/balancer.ts'
+import { ManualTimers, settle } from '../../support/io/manual-timers.ts'
+import { MemoryDisk } from '../../support/io/memory-disk.ts'
+
+const ADDRESS = { host: 'lb', port: 1 }
+const CONNECTIONS_MAX = 2_000
+const CHUNK_BYTES = 64 * 1024
+const KIB = 1024
+/** From so much on `write` says that much is waiting, and `onDrain` is called later. */
+const DRAIN_BYTES = 16 * KIB
+
+let nowMs: number
+let timers: ManualTimers
+/** How much is to run in the next turn of the event loop. */
+let soonCount: number
+let balancer: Balancer
+let accept: (stream: Stream) => void
+let hear: (bytes: Buffer, from: Address) => void
+/** Who has got an answer, in this order. */
+let answered: Client[]
+/** How many datagrams the servers got. */
+let datagramCount: number
+
+beforeEach(async () => {
+  nowMs = 0
+  timers = new ManualTimers()
+  soonCount = 0
+  answered = []
+  datagramCount = 0
+  const io: Io = {
+    clock: { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs },
+    random: { float: () => 0, hex: () => 'f00d' },
+    timers: {
+      after: (delayMs, fn) => timers.after(delayMs, fn),
+      soon(fn) {
+        soonCount++
+        timers.soon(() => {
+          soonCount--
+          fn()
+        })
+      },
+    },
+    disk: new MemoryDisk(),
+    network: {
+      bindDatagrams: async (_, onDatagram) => {
+        hear = onDatagram
+        return { send: () => void datagramCount++, close: async () => {} }
+      },
+      listen: async (_, onStream) => {
+        accept = onStream
+        return { close: async () => {} }
+      },
+      listenAtFile: () => Promise.reject() as never,
+      connect: () => Promise.reject() as never,
+    },
+    process: null as never,
+  }
+  const logger = { info() {}, warn() {}, error() {} } as never
+  balancer = await Balancer.start({
+    ...{ io, logger, client: ADDRESS, server: ADDRESS, directory: '/lb' },
+    connectionsMax: CONNECTIONS_MAX,
+    onFailure: () => {},
+  })
+})
+
+afterEach(() => balancer.stop())
+
+class Client implements Stream {
+  readonly remote = ADDRESS
+  bufferedBytes = 0
+  text = ''
+  isPaused = false
+  isClosed = false
+  isEnded = false
+  /** Whether it takes every answer at once. */
+  readonly #isQuick: boolean
+  #handler: StreamHandler | null = null
+  #unread = ''
+
+  constructor(isQuick: boolean) {
+    this.#isQuick = isQuick
+    accept(this)
+  }
+
+  get answerCount(): number {
+    return this.text.split('\r\nend\r\n').length - 1
+  }
+
+  /** Its bytes arrive in pieces, for as long as it is read from. */
+  ask(lines: string): this {
+    this.#unread += lines
+    while (this.#unread !== '' && !this.isPaused && !this.isClosed) {
+      const chunk = this.#unread.slice(0, CHUNK_BYTES)
+      this.#unread = this.#unread.slice(CHUNK_BYTES)
+      this.#handler?.onData(Buffer.from(chunk))
+    }
+    return this
+  }
+
+  /** It sends nothing more. */
+  finish(): void {
+    this.#handler?.onEnd()
+  }
+
+  take(bytes = this.bufferedBytes): void {
+    const wasFull = this.bufferedBytes >= DRAIN_BYTES
+    this.bufferedBytes -= Math.min(bytes, this.bufferedBytes)
+    if (wasFull && this.bufferedBytes === 0) this.#handler?.onDrain?.()
+  }
+
+  handle(handler: StreamHandler): void {
+    this.#handler = handler
+  }
+
+  write(chunk: Uint8Array | string): boolean {
+    this.text += chunk
+    if (!this.#isQuick) this.bufferedBytes += chunk.length
+    for (let at = `${chunk}`.split('\r\nend\r\n').length; at > 1; at--) answered.push(this)
+    return this.bufferedBytes < DRAIN_BYTES
+  }
+
+  writeAll(): boolean {
+    throw new Error('not expected')
+  }
+
+  pause(): void {
+    this.isPaused = true
+  }
+
+  resume(): void {
+    this.isPaused = false
+    queueMicrotask(() => this.ask(''))
+  }
+
+  end(): void {
+    this.isEnded = true
+  }
+
+  destroy(): void {
+    if (this.isClosed) return
+    this.isClosed = true
+    this.bufferedBytes = 0
+    queueMicrotask(() => this.#handler?.onClose(null))
+  }
+}
+
+/** One turn of the event loop. */
+async function turn(): Promise<void> {
+  timers.advance(0)
+  await settle()
+}
+
+/** As many turns as the load balancer wants. */
+async function turns(): Promise<void> {
+  do await turn()
+  while (soonCount > 0)
+}
+
+async function pass(seconds: number, eachSecond = () => {}): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    nowMs += 1_000
+    timers.advance(1_000)
+    eachSecond()
+    await turns()
+  }
+}
+
+/** A server registers. With many of them the answer to `status` is long. */
+function register(id: string): void {
+  const server: Report = {
+    ...{ id, cip: id, cport: 1, sip: id, sport: 1, cluster: null, role: 'follower', voter: true },
+    ...{ term: 2, leader: null, lastTerm: 2, lastIndex: 9, commitIndex: 9, appliedIndex: 9 },
+    requestCount: 0,
+  }
+  hear(encodeDatagram({ type: 'register', place: 0, server }), { host: id, port: 1 })
+}
+
+test('who does not take the answers gets no more of them, and all once it does', async () => {
+  const client = new Client(false).ask('get-servers\n'.repeat(5_000))
+  await turns()
+  expect(client.isPaused).toBe(true)
+  expect(client.bufferedBytes).toBeGreaterThan(32 * KIB)
+  expect(client.bufferedBytes).toBeLessThan(80 * KIB)
+  while (client.bufferedBytes > 0) {
+    client.take()
+    await turns()
+  }
+  expect(client.answerCount).toBe(5_000)
+})
+
+test('lines in any pieces, and the last one without an end', async () => {
+  const client = new Client(true)
+  for (const piece of ['sta', 'tus\r', '\nget-servers\n\nget-', 'servers']) {
+    client.ask(piece)
+    await turns()
+  }
+  expect(client.answerCount).toBe(3)
+  client.finish()
+  await turns()
+  const [status = '', ...rest] = client.text.split('\r\nend\r\n')
+  expect(JSON.parse(status)).toMatchObject({ cluster: null, members: [] })
+  const noServer = 'SERVER_ERROR no leader: no server has registered'
+  const unknown = 'ERROR unknown command, use get-servers or status'
+  expect(rest).toEqual([noServer, unknown, noServer, ''])
+  expect(client.isEnded).toBe(true)
+})
+
+test('a line that does not end closes the connection', async () => {
+  const client = new Client(true).ask('x'.repeat(1_025))
+  await turns()
+  expect(client.isClosed).toBe(true)
+})
+
+test('one that asks much is answered a few lines at a time, and others in between', async () => {
+  const greedy = Array.from({ length: 10 }, () => new Client(true).ask('status\n'.repeat(1_000)))
+  const modest = new Client(true).ask('get-servers\n')
+  await turns()
+  expect(answered.indexOf(modest)).toBeLessThan(10 * 20)
+  for (const client of greedy) expect(client.answerCount).toBe(1_000)
+})
+
+test('however much clients ask, servers are heard after a few hundred lines', async () => {
+  for (let count = 0; count < 200; count++) new Client(true).ask('status\n'.repeat(8_000))
+  await turn()
+  expect(answered.length).toBeGreaterThan(0)
+  expect(answered.length).toBeLessThan(500)
+  register('s1')
+  expect(datagramCount).toBe(1)
+})
+
+test('what nobody takes is bounded in all, and who takes its answers gets them', async () => {
+  for (let count = 0; count < SERVERS_MAX; count++) register(`server-${count}`)
+  const greedy = Array.from({ length: CONNECTIONS_MAX - 2 }, () =>
+    new Client(false).ask('status\n'.repeat(20)),
+  )
+  const heldBytes = () => greedy.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
+  await turns()
+  expect(heldBytes()).toBeGreaterThan(32 * KIB * KIB)
+  expect(heldBytes()).toBeLessThan(100 * KIB * KIB)
+  const modest = new Client(true).ask('status\n'.repeat(20))
+  const slow = new Client(false).ask('status\n'.repeat(20))
+  await turns()
+  expect(modest.answerCount).toBe(20)
+  expect(slow.answerCount).toBeGreaterThan(0)
+  // Once others have taken theirs, or are gone, it is answered as before.
+  for (const client of greedy) client.destroy()
+  await pass(1)
+  expect(slow.bufferedBytes).toBeGreaterThan(64 * KIB)
+})
+
+test('who takes nothing for a minute is closed, and who takes little is not', async () => {
+  const stuck = new Client(false).ask('get-servers\n'.repeat(8_000))
+  const slow = new Client(false).ask('get-servers\n'.repeat(8_000))
+  const idle = new Client(true).ask('get-servers\n')
+  await pass(58, () => slow.take(100))
+  expect([stuck.isClosed, slow.isClosed, idle.isClosed]).toEqual([false, false, false])
+  await pass(4, () => slow.take(100))
+  expect([stuck.isClosed, slow.isClosed, idle.isClosed]).toEqual([true, false, true])
+  await pass(60, () => slow.take(100))
+  expect(slow.isClosed).toBe(false)
+})
+
+test('one connection too many hears why; one that closes makes room', async () => {
+  const clients = Array.from({ length: CONNECTIONS_MAX }, () => new Client(true))
+  const refused = Array.from({ length: 100 }, () => new Client(true).ask('status\n'))
+  await turns()
+  const told = refused.filter(({ text }) => text !== '')
+  expect(told.length).toBeGreaterThan(10)
+  expect(told.length).toBeLessThan(50)
+  for (const { text } of told) expect(text).toBe('ERROR Too many open connections\r\nend\r\n')
+  await pass(6)
+  expect(refused.filter(({ isClosed }) => !isClosed)).toEqual([])
+  clients[0]?.destroy()
+  await turns()
+  const next = new Client(true).ask('status\n')
+  await turns()
+  expect(next.text).toMatch(/^\{/)
+})

@@ -1,0 +1,44 @@
+/** Shards that are founded later than their cluster have as many copies as it has, whatever flags say. */
+import { expect, test } from 'vitest'
+import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
+import { Shards } from '../../../src/lb/shards.ts'
+import type { Report } from '../../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+
+function reportOf(id: string, differs: Partial<Report> = {}): Report {
+  return {
+    ...{ id, cip: id, cport: 7001, sip: id, sport: 6001, protocol: PROTOCOL },
+    ...{ cluster: null, role: 'follower', voter: false, term: 0, leader: null },
+    ...{ lastTerm: 0, lastIndex: 0, commitIndex: 0, appliedIndex: 0, requestCount: 0, ...differs },
+  }
+}
+
+test.each([true, false])(
+  'the cluster has one copy: %s, and the flag says otherwise',
+  (isSingle) => {
+    const shards = new Shards({
+      ...{ nowMs: 0, records: [{ cluster: 'c1', formedBy: null }], placed: new Map(), count: 1 },
+      ...{ isSingle: !isSingle, directory: 'lb', timing: DEFAULT_COORDINATOR_TIMING },
+      ...{ random: () => 0, createClusterId: () => 'c2' },
+    })
+    const leader = reportOf('s1', {
+      ...{ role: 'leader', leader: 's1', cluster: 'c1', voter: true, term: 2, lastIndex: 9 },
+      division: { number: 1, wanted: 2, groups: ['c1', null], ended: [] },
+      ...(isSingle && { isSingle }),
+    })
+    const forms = new Set<boolean>()
+    for (let nowMs = 0; nowMs < 5_000; nowMs += 500) {
+      const actions = [leader, ...['s2', 's3', 's4'].map((id) => reportOf(id))].flatMap(
+        (server) => {
+          const from = { host: server.sip, port: server.sport }
+          return shards.receive(nowMs, { type: 'register', server, place: 0 }, from)
+        },
+      )
+      for (const action of [...actions, ...shards.tick(nowMs)]) {
+        if (action.kind === 'save') shards.clusterSaved(action.record)
+        else if (action.message.type === 'form') forms.add(action.message.isSingle === true)
+      }
+    }
+    expect([...forms]).toEqual([isSingle])
+  },
+)

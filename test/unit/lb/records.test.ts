@@ -1,0 +1,116 @@
+/** What a load balancer keeps on its disk, where it hears of two clusters at once. */
+import { expect, test } from 'vitest'
+import type { Address, Io } from '../../../src/io/io.ts'
+import { replaceFile } from '../../../src/io/replace-file.ts'
+import { Balancer } from '../../../src/lb/lb.ts'
+import { checkedLine } from '../../../src/protocol/checked-line.ts'
+import {
+  encodeDatagram,
+  type Report,
+  type ToBalancer,
+} from '../../../src/protocol/cluster/balancer.ts'
+import { ManualTimers } from '../../support/io/manual-timers.ts'
+import { MemoryDisk } from '../../support/io/memory-disk.ts'
+
+function register(id: string, cluster: string, differs: Partial<Report> = {}): Buffer {
+  const server: Report = {
+    ...{ id, cip: id, cport: 1, sip: id, sport: 1, cluster, role: 'follower', voter: true },
+    ...{ term: 2, leader: null, lastTerm: 2, lastIndex: 9, commitIndex: 9, appliedIndex: 9 },
+    ...{ requestCount: 0, ...differs },
+  }
+  return encodeDatagram({ type: 'register', place: 0, server } satisfies ToBalancer)
+}
+
+/** A load balancer on this disk, and what it warns of. */
+async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) {
+  const warnings: string[] = []
+  let hear: (bytes: Buffer, from: Address) => void = () => {}
+  const io: Io = {
+    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 },
+    random: { float: () => 0, hex: () => 'f00d' },
+    ...{ timers, disk, process: null as never },
+    network: {
+      bindDatagrams: async (_, onDatagram) => {
+        hear = onDatagram
+        return { send: () => {}, close: async () => {} }
+      },
+      listen: async () => ({ close: async () => {} }),
+      listenAtFile: () => Promise.reject() as never,
+      connect: () => Promise.reject() as never,
+    },
+  }
+  const logger = { info() {}, error() {}, warn: (_: object, text: string) => warnings.push(text) }
+  const address = { host: 'lb', port: 1 }
+  const balancer = await Balancer.start({
+    ...{ io, logger, client: address, server: address, directory: '/lb' },
+    ...(shards === undefined ? {} : { shards }),
+    onFailure: () => {},
+  })
+  return { balancer, warnings, hear }
+}
+
+test('a leader is one of the servers that it hears, and no further one', async () => {
+  const { balancer, hear } = await startOn(new MemoryDisk(), new ManualTimers())
+  const roles = { a: 'leader', b: 'follower' } as const
+  for (const [id, role] of Object.entries(roles)) {
+    hear(register(id, 'c1', { role, leader: 'a' }), { host: id, port: 1 })
+  }
+  expect(balancer.servers.map(({ id }) => id)).toEqual(['a', 'b'])
+  await balancer.stop()
+})
+
+test.each([
+  [3, 1],
+  [2, 0],
+  [undefined, 0],
+])(
+  'a cluster of two shards keeps them where %s are wanted, and says so once',
+  async (wanted, count) => {
+    const disk = new MemoryDisk()
+    const lines = ['cluster c1 - 2', 'cluster c1-1 - 2'].map((line) => checkedLine(line)).join('')
+    await disk.makeDirectory('/lb')
+    await replaceFile(disk, '/lb', 'cluster', [Buffer.from(lines)])
+    const timers = new ManualTimers()
+    const { balancer, warnings } = await startOn(disk, timers, wanted)
+    for (let turn = 0; turn < 3; turn++) timers.fire()
+    expect(balancer.shards).toHaveLength(2)
+    const about = warnings.filter((text) => text.startsWith('--shards 3 has no effect: '))
+    expect(about).toHaveLength(count)
+    await balancer.stop()
+  },
+)
+
+test('a member of a cluster, and of what was recovered of it: the last one stands', async () => {
+  const disk = new MemoryDisk()
+  let nowMs = 0
+  let hear: (bytes: Buffer, from: { host: string; port: number }) => void = () => {}
+  const io: Io = {
+    clock: { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs },
+    random: { float: () => 0, hex: () => 'f00d' },
+    timers: new ManualTimers(),
+    disk,
+    network: {
+      bindDatagrams: async (_, onDatagram) => {
+        hear = onDatagram
+        return { send: () => {}, close: async () => {} }
+      },
+      listen: async () => ({ close: async () => {} }),
+      listenAtFile: () => Promise.reject() as never,
+      connect: () => Promise.reject() as never,
+    },
+    process: null as never,
+  }
+  const logger = { info() {}, warn() {}, error() {} } as never
+  const address = { host: 'lb', port: 1 }
+  const failures: Error[] = []
+  const balancer = await Balancer.start({
+    ...{ io, logger, client: address, server: address, directory: '/lb' },
+    onFailure: (error) => failures.push(error),
+  })
+  hear(register('b', 'c1'), { host: 'b', port: 1 })
+  for (; nowMs <= 4_000; nowMs += 1_000) hear(register('a', 'c1.1-a'), { host: 'a', port: 1 })
+  for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate)
+  expect(failures).toEqual([])
+  expect(`${await disk.readFile('/lb/cluster')}`).toMatch(/^cluster c1\.1-a - [0-9a-f]{8}\n$/)
+  await balancer.stop()
+})

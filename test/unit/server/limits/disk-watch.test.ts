@@ -1,0 +1,228 @@
+/** What is known of free space between two looks at a disk, on one that answers when told. */
+import { expect, test } from 'vitest'
+import type { Disk } from '../../../../src/io/io.ts'
+import { DiskWatch } from '../../../../src/server/limits/disk-watch.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { Machine } from '../../../support/server/node-harness.ts'
+
+const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
+const LOOK_MS = 250
+
+async function watch(reserveBytes: number | null, disk: Partial<Disk> = {}) {
+  const machine = new Machine()
+  const io = { ...machine.io, disk: Object.assign(new MemoryDisk(), { roomBytes: 1_000 }, disk) }
+  const watch = await DiskWatch.open({
+    ...{ io, logger: SILENT, directory: 'data', reserveBytes },
+    dataBytes: () => 100,
+  })
+  const rooms: string[] = []
+  watch.onChange = () => void rooms.push(watch.room)
+  watch.start()
+  return { machine, disk: io.disk, watch, rooms }
+}
+
+test('what is appended counts at once, and again until the disk was asked twice', async () => {
+  const { machine, watch: disk } = await watch(160)
+  expect([disk.freeBytes, disk.keptBytes]).toEqual([1_000, 260])
+  disk.wrote(100)
+  expect(disk.freeBytes).toBe(900)
+  // Whether that was on the disk when it was asked nobody knows.
+  await machine.advance(LOOK_MS)
+  expect(disk.freeBytes).toBe(900)
+  await machine.advance(LOOK_MS)
+  expect(disk.freeBytes).toBe(1_000)
+})
+
+test('each change of the room is told once', async () => {
+  const { machine, disk, watch: watched, rooms } = await watch(160)
+  watched.wrote(741)
+  watched.wrote(1)
+  expect(rooms).toEqual(['low'])
+  disk.roomBytes = 0
+  await machine.advance(LOOK_MS)
+  disk.roomBytes = 1_000
+  await machine.advance(3 * LOOK_MS)
+  expect(rooms).toEqual(['low', 'none', 'enough'])
+})
+
+test('a disk that does not say keeps the last answer, and is asked again', async () => {
+  let asked = 0
+  const freeBytes = async () => {
+    if (asked++ % 2 === 1) throw new Error('EIO')
+    return 1_000 - asked
+  }
+  const { machine, watch: disk } = await watch(160, { freeBytes })
+  await machine.advance(LOOK_MS)
+  expect(disk.freeBytes).toBe(999)
+  await machine.advance(LOOK_MS)
+  expect(disk.freeBytes).toBe(997)
+  disk.stop()
+  await machine.advance(4 * LOOK_MS)
+  expect(asked).toBe(3)
+})
+
+test('without a reserve nobody asks; by default it is of the size of the disk', async () => {
+  const none = await watch(0)
+  none.watch.wrote(2_000)
+  expect(none.watch.room).toBe('enough')
+  expect(none.watch.hasRoomFor(1e9)).toBe(true)
+  const byDefault = await watch(null, { sizeBytes: async () => 1_000 })
+  expect(byDefault.watch.keptBytes).toBe(125 + 100)
+  expect(byDefault.watch.hasRoomFor(1_000)).toBe(false)
+})
+
+// ---------------------------------------------------------------- a disk that takes no more, and does not say so
+
+const RESERVE_BYTES = 32_000
+const FILE = 'data/reserve'
+
+function lackOfSpace(code = 'ENOSPC'): Error {
+  return Object.assign(new Error(code), { code })
+}
+
+/** Work that finds no space until there is `room`. */
+function seeker() {
+  const work = { tries: 0, hasRoom: false, run: async () => 'unset' }
+  work.run = async () => {
+    work.tries++
+    if (!work.hasRoom) throw lackOfSpace()
+    return 'done'
+  }
+  return work
+}
+
+async function watchWithFile() {
+  const watched = await watch(RESERVE_BYTES, { roomBytes: 1e9 } as Partial<Disk>)
+  await watched.disk.makeDirectory('data')
+  await watched.machine.advance(5_500)
+  expect(watched.disk.bytes(FILE)).toHaveLength(RESERVE_BYTES / 32)
+  return watched
+}
+
+test('a write that finds no space is made again, in the room of a file that is given up', async () => {
+  const { machine, disk, watch: watched, rooms } = await watchWithFile()
+  const work = seeker()
+  const done = watched.withRoom(work.run)
+  await machine.advance()
+  expect([disk.files(), rooms, work.tries]).toEqual([[], ['scarce', 'none'], 2]) // not for so much
+  await machine.advance(2 * LOOK_MS)
+  expect(work.tries).toBe(4)
+  work.hasRoom = true
+  await machine.advance(LOOK_MS)
+  expect(await done).toBe('done')
+  // Until the file has room again nobody knows of more.
+  expect(watched.room).toBe('none')
+  await machine.advance(5_500)
+  expect(watched.room).toBe('enough')
+  expect(disk.files()).toEqual([FILE])
+})
+
+test('what is left of that room is counted down', async () => {
+  const { machine, watch: watched, rooms } = await watchWithFile()
+  const work = seeker()
+  const done = watched.withRoom(work.run)
+  work.hasRoom = true
+  await machine.advance()
+  expect(await done).toBe('done')
+  expect([watched.freeBytes, watched.hasRoomFor(1)]).toEqual([1_000, false])
+  watched.wrote(700)
+  expect([watched.freeBytes, rooms]).toEqual([300, ['scarce']])
+  watched.wrote(100)
+  expect(rooms).toEqual(['scarce', 'none'])
+})
+
+test('the file is given up as well where the disk says that nothing is left', async () => {
+  const { machine, disk, watch: watched } = await watchWithFile()
+  disk.roomBytes = 10
+  await machine.advance(LOOK_MS)
+  expect(disk.files()).toEqual([])
+  disk.roomBytes = 1_010 // with what that took
+  await machine.advance(LOOK_MS)
+  expect(watched.room).toBe('scarce')
+  disk.roomBytes = 1e9
+  await machine.advance(5_500)
+  expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])
+})
+
+test('a disk that has no room for that file is found out before a write is', async () => {
+  const {
+    machine,
+    disk,
+    watch: watched,
+  } = await watch(RESERVE_BYTES, {
+    roomBytes: 1e9,
+  } as Partial<Disk>)
+  await disk.makeDirectory('data')
+  disk.isFull = true
+  await machine.advance(5_500)
+  expect([watched.room, disk.files()]).toEqual(['none', []])
+  disk.isFull = false
+  await machine.advance(5_500)
+  expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])
+})
+
+test('a slow disk, or one that fails in another way, does not lack space', async () => {
+  const {
+    machine,
+    disk,
+    watch: watched,
+    rooms,
+  } = await watch(RESERVE_BYTES, {
+    roomBytes: 1e9,
+  } as Partial<Disk>)
+  await disk.makeDirectory('data')
+  disk.fail('create', 1, 'EMFILE')
+  await machine.advance(5_500)
+  const release = disk.hold('write')
+  await machine.advance(20_000)
+  expect([rooms, watched.room]).toEqual([[], 'enough'])
+  release()
+  await machine.advance()
+  expect(disk.bytes(FILE)).toHaveLength(RESERVE_BYTES / 32)
+})
+
+test('where a disk that says so had nothing left, half of the reserve is enough to follow again', async () => {
+  const { machine, disk, watch: watched } = await watchWithFile()
+  disk.roomBytes = 10
+  await machine.advance(LOOK_MS)
+  disk.roomBytes = RESERVE_BYTES / 2 + 1_000
+  await machine.advance(5_500)
+  expect(watched.room).toBe('low')
+})
+
+test('without a reserve a write waits nevertheless, and ends with this server', async () => {
+  const { machine, watch: watched, rooms } = await watch(0)
+  const [work, other] = [seeker(), seeker()]
+  const done = watched.withRoom(work.run)
+  await machine.advance(LOOK_MS)
+  expect(rooms).toEqual(['none'])
+  work.hasRoom = true
+  await machine.advance(LOOK_MS)
+  expect([await done, rooms]).toEqual(['done', ['none', 'enough']])
+  const failed = watched.withRoom(other.run).catch(String)
+  await machine.advance()
+  watched.stop()
+  expect(await failed).toBe('Error: ENOSPC')
+})
+
+test('any other failure is not for it', async () => {
+  const { watch: watched, rooms } = await watch(160)
+  const fail = async () => {
+    throw lackOfSpace('EIO')
+  }
+  await expect(watched.withRoom(fail)).rejects.toThrow('EIO')
+  expect(rooms).toEqual([])
+})
+
+test('after a keystore file that found no room writes are refused for a while, where the disk does not say so itself', async () => {
+  const { machine, disk, watch: watched, rooms } = await watchWithFile()
+  await watched.lacked(5_000)
+  expect([rooms, watched.hasRoomFor(5_000), watched.freeBytes]).toEqual([['low'], false, 5_000])
+  await machine.advance(10_250)
+  expect([rooms, watched.hasRoomFor(5_000)]).toEqual([['low', 'enough'], true])
+  disk.roomBytes = 3_000 // it says so
+  await watched.lacked(5_000)
+  disk.roomBytes = 1e9
+  await machine.advance(LOOK_MS)
+  expect(watched.hasRoomFor(5_000)).toBe(true)
+})

@@ -1,0 +1,146 @@
+import { expect, test } from 'vitest'
+import {
+  CatchingUp,
+  DEFAULT_RETURNING,
+  type Follower,
+} from '../../../../src/server/members/catching-up.ts'
+
+const MIB = 1024 * 1024
+
+/** A log whose entries have 1 MiB each. */
+function endingAt(lastIndex: number) {
+  return { bytesBehind: (index: number) => (lastIndex - index) * MIB }
+}
+
+const LOG = {
+  ...endingAt(1_000),
+  keystoreBytes: 100 * MIB,
+  keystoreIndex: 950,
+  hasRoom: true,
+}
+
+function follower(matchIndex: number, rest: Partial<Follower> = {}): Follower {
+  return { id: 'b', matchIndex, snapshotIndex: null, contactMs: 0, ...rest }
+}
+
+/** Writes as much as it may for half a second, up to 50 MiB, in pieces of one. @returns how much. */
+function write(returning: CatchingUp, fromMs: number): number {
+  let mib = 0
+  for (let ms = 0; ms < 500; ms += 10) {
+    if (returning.mustWait(fromMs + ms)) continue
+    returning.wrote(MIB)
+    mib++
+  }
+  return mib
+}
+
+test('the log keeps what the last follower needs that is far behind, for as long as it is heard', () => {
+  const returning = new CatchingUp()
+  returning.look(0, [follower(990), follower(400, { id: 'c', snapshotIndex: 960 })], LOG)
+  expect(returning.keptFromIndex).toBe(960)
+  returning.look(500, [follower(990)], LOG)
+  expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
+  returning.look(1_000, [follower(900)], { ...LOG, hasRoom: false })
+  expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
+  returning.look(20_000, [follower(900)], LOG)
+  expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
+})
+
+/** What is written in each half second while a follower takes `takes` MiB in it. */
+function writeBeside(
+  returning: CatchingUp,
+  takes: number,
+  behind: number,
+  looks: number,
+): number[] {
+  let lastIndex = 10_000
+  let matchIndex = lastIndex - behind
+  return Array.from({ length: looks }, (_, at) => {
+    const nowMs = 500 * at
+    returning.look(nowMs, [follower(matchIndex, { contactMs: nowMs })], {
+      ...LOG,
+      ...endingAt(lastIndex),
+    })
+    const written = write(returning, nowMs)
+    lastIndex += written
+    matchIndex = Math.min(lastIndex, matchIndex + takes)
+    return written
+  })
+}
+
+test('followers that are near slow nobody', () => {
+  expect(new Set(writeBeside(new CatchingUp(), 50, 5, 100))).toEqual(new Set([50]))
+})
+
+test('one that comes closer by itself slows nobody', () => {
+  expect(new Set(writeBeside(new CatchingUp(), 90, 500, 30))).toEqual(new Set([50]))
+})
+
+test('beside one that does not, half as much is written as it takes, until it is there', () => {
+  const written = writeBeside(new CatchingUp(), 40, 400, 60)
+  expect(written.slice(0, 2)).toEqual([50, 50])
+  expect(Math.max(...written.slice(3, 12))).toBeLessThanOrEqual(24)
+  expect(Math.min(...written.slice(3, 12))).toBeGreaterThanOrEqual(15)
+  expect(written.slice(20)).toContain(50)
+})
+
+test('one that is silent is not waited for', () => {
+  const returning = new CatchingUp()
+  for (let nowMs = 0; nowMs < 9_000; nowMs += 500) {
+    returning.look(nowMs, [follower(100)], { ...LOG, ...endingAt(1_000 + nowMs) })
+    expect(write(returning, nowMs)).toBe(50)
+    expect(returning.keptFromIndex).toBe(100)
+  }
+})
+
+test('what is written while a snapshot is on its way speeds it up, and then waits for it', () => {
+  const returning = new CatchingUp()
+  const look = (nowMs: number, lastIndex: number) => {
+    const getsSnapshot = follower(0, { snapshotIndex: 1_000, contactMs: nowMs })
+    returning.look(nowMs, [getsSnapshot], { ...LOG, ...endingAt(lastIndex) })
+    return [returning.isUrgent, write(returning, nowMs)]
+  }
+  expect(look(0, 1_040)).toEqual([false, 50])
+  expect(look(500, 1_090)).toEqual([true, 50])
+  const [isUrgent, written] = look(1_000, 1_140)
+  expect(isUrgent).toBe(true)
+  expect(written).toBeLessThan(15)
+})
+
+test('one that can not keep up even so is given up, and slows nobody for a long time', () => {
+  const { hopelessMs, againMs } = DEFAULT_RETURNING
+  const returning = new CatchingUp()
+  const written = writeBeside(returning, 1, 400, againMs / 500)
+  const slowed = written.filter((mib) => mib < 50)
+  expect(500 * slowed.length).toBeGreaterThan(hopelessMs / 2)
+  expect(500 * slowed.length).toBeLessThanOrEqual(hopelessMs + 2_000)
+  expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
+})
+
+test('small writes go on beside a snapshot that takes its time, also where nothing was written before', () => {
+  const returning = new CatchingUp()
+  let smallCount = 0
+  for (let nowMs = 0; nowMs < 60_000; nowMs += 10) {
+    if (returning.isDue(nowMs)) {
+      const getsSnapshot = follower(0, { snapshotIndex: 800, contactMs: nowMs })
+      returning.look(nowMs, nowMs < 30_000 ? [] : [getsSnapshot], LOG)
+    }
+    if (nowMs < 30_000 || returning.mustWait(nowMs)) continue
+    returning.wrote(1_000)
+    smallCount++
+  }
+  expect(smallCount).toBeGreaterThan(2_990)
+})
+
+test('a new leader slows its clients too, though it has copied much before', () => {
+  const returning = new CatchingUp()
+  const hourMs = 3_600_000
+  returning.wrote(1_000_000 * MIB)
+  const written = Array.from({ length: 10 }, (_, at) => {
+    const nowMs = 10 * hourMs + 500 * at
+    const far = follower(100 + at, { contactMs: nowMs })
+    returning.look(nowMs, [far], { ...LOG, ...endingAt(1_000 + 50 * at) })
+    return write(returning, nowMs)
+  })
+  expect(Math.max(...written.slice(4))).toBeLessThan(25)
+})

@@ -1,0 +1,49 @@
+/** When a leader hands over because of its disk. */
+import { expect, test } from 'vitest'
+import { type Condition, DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
+import {
+  DiskConditions,
+  type DiskConditionsOptions,
+} from '../../../../src/server/members/disk-conditions.ts'
+
+const STEP_MS = 100
+const WELL = {
+  ...{ room: 'enough', freeBytes: 1e9, keptBytes: 1e6, mendedCount: 0 },
+  slowForMs: 0,
+  owedIndex: 0,
+} as Condition
+const FULL = { room: 'low', freeBytes: 1e6, keptBytes: 1e9 }
+
+/** A leader with a full disk, which leads again right after it has handed over. */
+function handOversIn(ms: number): number[] {
+  let nowMs = 1_000
+  const handedOverMs: number[] = []
+  const members = ['a', 'b', 'c'].map((id) => ({ id, voter: true }))
+  const raft = {
+    ...{ id: 'a', role: 'leader', leaderId: 'a', term: 1, isHandingOver: false },
+    config: { members },
+    log: { stableIndex: 9, lastIndex: 9, owedIndex: 0 },
+    progressOf: (id: string) => (id === 'a' ? null : { matchIndex: 9, contactMs: nowMs }),
+    handOver: (isFit: (id: string) => boolean) => isFit('b'),
+  }
+  const options = {
+    ...{ raft, disk: FULL, slowness: DEFAULT_SLOWNESS, send: () => {} },
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    logger: { warn: () => {} },
+    onHandOver: () => handedOverMs.push(nowMs),
+  }
+  const conditions = new DiskConditions(options as unknown as DiskConditionsOptions)
+  for (const endMs = nowMs + ms; nowMs < endMs; nowMs += STEP_MS) {
+    for (const id of ['b', 'c']) conditions.receive(id, WELL)
+    conditions.watch(nowMs, 9)
+  }
+  return handedOverMs
+}
+
+test('a full disk: at once, and less and less often where leadership comes back', () => {
+  const times = handOversIn(600_000)
+  expect(times[0]).toBeLessThan(1_500)
+  expect(times.length).toBeGreaterThan(5)
+  // Every five seconds the others would never be brought up to date.
+  expect(times.length).toBeLessThan(20)
+})

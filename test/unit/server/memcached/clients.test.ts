@@ -1,0 +1,115 @@
+/** Who gets a place at a server, and who keeps it. */
+
+import { expect, test } from 'vitest'
+import type { Io, Stream, StreamHandler } from '../../../../src/io/io.ts'
+import { Clients } from '../../../../src/server/memcached/listener.ts'
+import { usersOf } from '../../../support/auth/users.ts'
+import { ManualTimers } from '../../../support/io/manual-timers.ts'
+import { ReplicaStore } from '../../../support/server/memcached/client.ts'
+
+const LOGIN = 'set auth 0 0 4\r\nme x\r\n'
+const REFUSED = 'ERROR Too many open connections\r\n'
+
+/** A server with that many places, in a time that passes as a test says. */
+async function serverWith(connectionsMax: number, users: ReadonlyMap<string, string> | null) {
+  const timers = new ManualTimers()
+  let nowMs = 0
+  let accept = (_: Stream) => {}
+  const io = {
+    timers,
+    clock: { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs },
+    network: {
+      listen: async (_: unknown, onStream: (stream: Stream) => void) => {
+        accept = onStream
+        return { close: async () => {} }
+      },
+    },
+  } as unknown as Io
+  const address = { host: 'server', port: 1 }
+  const store = Object.assign(new ReplicaStore(), {
+    users: users && usersOf(...[...users].map((login) => login.join(':'))),
+  })
+  const clients = new Clients({ io, address, connectionsMax, idleTimeoutMs: 0 }, store)
+  await clients.listen()
+  return {
+    store,
+    pass(seconds: number) {
+      for (; seconds > 0; seconds--) {
+        nowMs += 1_000
+        timers.advance(1_000)
+      }
+    },
+    connect() {
+      let handler: StreamHandler | null = null
+      const client = {
+        text: '',
+        isOpen: true,
+        say(text: string) {
+          client.text = ''
+          handler?.onData(Buffer.from(text))
+          timers.advance(0)
+          return client.text
+        },
+      }
+      const write = (chunk: Uint8Array | string) => {
+        client.text += Buffer.from(chunk as string).toString()
+        return true
+      }
+      accept({
+        remote: { host: 'client', port: 1 },
+        handle: (given) => {
+          handler = given
+        },
+        write,
+        writeAll: (chunks) => write(Buffer.concat(chunks)),
+        bufferedBytes: 0,
+        pause: () => {},
+        resume: () => {},
+        end: () => {},
+        destroy: () => {
+          if (client.isOpen) timers.soon(() => handler?.onClose(null))
+          client.isOpen = false
+        },
+      })
+      return client
+    },
+  }
+}
+
+const USERS = new Map([['me', 'x']])
+
+test('where all places are taken, the oldest that has not logged in makes room', async () => {
+  const server = await serverWith(3, USERS)
+  const user = server.connect()
+  expect(user.say(LOGIN)).toBe('STORED\r\n')
+  const strangers = [server.connect(), server.connect(), server.connect(), server.connect()]
+  expect(strangers.map(({ isOpen }) => isOpen)).toEqual([false, false, true, true])
+  const others = [server.connect(), server.connect()]
+  expect(others.map((other) => other.say(LOGIN))).toEqual(['STORED\r\n', 'STORED\r\n'])
+  expect(strangers.some(({ isOpen }) => isOpen)).toBe(false)
+  // Now all have logged in.
+  expect(server.connect().text).toBe(REFUSED)
+  server.pass(60)
+  for (const each of [user, ...others]) expect(each.say('version\r\n')).toMatch(/^VERSION/)
+  expect(server.store.stats.counts.rejected_connections).toBe(5)
+})
+
+test('who does not log in has seconds to do so, whatever else is said', async () => {
+  const server = await serverWith(3, USERS)
+  const [silent, busy, slow] = [server.connect(), server.connect(), server.connect()]
+  server.pass(9)
+  busy.say('version\r\n')
+  expect(slow.say(LOGIN)).toBe('STORED\r\n')
+  expect([silent, busy, slow].map(({ isOpen }) => isOpen)).toEqual([true, true, true])
+  server.pass(2)
+  expect([silent, busy, slow].map(({ isOpen }) => isOpen)).toEqual([false, false, true])
+  expect(server.store.stats.counts.idle_kicks).toBe(2)
+})
+
+test('where no login is wanted, whoever came first stays', async () => {
+  const server = await serverWith(2, null)
+  const first = [server.connect(), server.connect()]
+  server.pass(60)
+  expect(server.connect().text).toBe(REFUSED)
+  expect(first.map(({ isOpen }) => isOpen)).toEqual([true, true])
+})

@@ -1,0 +1,147 @@
+/** CAS uniques after a restore or a recovery exceed all that were issued earlier. */
+import { expect, test } from 'vitest'
+import type { Io } from '../../../../src/io/io.ts'
+import { movesOf, type ShardState } from '../../../../src/protocol/cluster/shard-map.ts'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
+import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
+import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
+import { writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
+import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
+import { beginGroup } from '../../../../src/server/offline/begin-group.ts'
+import { recover } from '../../../../src/server/offline/recover.ts'
+import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
+import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
+import type { Config } from '../../../../src/server/raft/types.ts'
+import { sureAgain } from '../../../../src/server/shards/migration/recovery.ts'
+import { restore } from '../../../../src/server/snapshots/restore.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+
+const START_MS = Date.UTC(2027, 0, 1)
+const MINUTE_MS = 60_000
+/** What a minute uses up at 10,000 log entries a second. */
+const MINUTE_UNIQUES = 60 * 10_000 * GROUP_COMMANDS_MAX
+const DATA = 'data'
+const ADDRESS = { cip: 'h', cport: 7001, sip: 'h', sport: 6001 }
+const SERVER = { directory: DATA, address: ADDRESS }
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+const CONFIG: Config = {
+  members: [{ ...ADDRESS, id: 'a', voter: true }],
+  floor: 2,
+  protocol: SINCE.shards,
+}
+
+function ioAt(wallMs: number, disk = new MemoryDisk()): Io {
+  return {
+    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => wallMs },
+    random: { float: () => 0, hex: (byteCount) => 'b0'.repeat(byteCount) },
+    timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
+    disk,
+    network: null as never,
+    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
+  }
+}
+
+/** The CAS unique above which a server continues that starts from this disk. */
+async function lastUnique(io: Io): Promise<number> {
+  const clusterId = (await loadIdentity(io.disk, DATA, io.random)).clusterId ?? ''
+  const { machine, store } = await restore({
+    io,
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
+    clusterId,
+  })
+  await store.close()
+  return machine.appliedPlace
+}
+
+/** Restores a backup that has issued uniques up to `unique`. */
+async function restored(wallMs: number, unique = 1_000): Promise<number> {
+  const io = ioAt(wallMs)
+  const index = Math.floor(unique / GROUP_COMMANDS_MAX)
+  const header = {
+    clusterId: 'c',
+    group: 0,
+    index,
+    term: 2,
+    timeMs: 0,
+    flushAtMs: 0,
+    config: CONFIG,
+  }
+  await io.disk.makeDirectory('backup')
+  await writeKeystore(io.disk, 'backup', { ...header, format: 3 }, new ItemStore().view())
+  await restoreBackup(io, 'backup/keystore', [SERVER])
+  return lastUnique(io)
+}
+
+/** Recovers a shard with a short log, which took over uniques up to `firstPlace` in a migration. */
+async function recovered(wallMs: number, firstPlace = 0): Promise<number> {
+  const disk = new MemoryDisk()
+  const place = { index: 1, count: 2 }
+  const config = { ...CONFIG, shard: { ...place, moves: { ...movesOf(place), firstPlace } } }
+  const group = { directory: DATA, clusterId: 'c-1', group: 0, last: { term: 1, index: 0 }, config }
+  await beginGroup(ioAt(0, disk), { ...group, timeMs: 0, nowMs: 0, flushAtMs: 0 }, new ItemStore())
+  await saveIdentity(disk, DATA, { serverId: 'a', clusterId: 'c-1' })
+  const io = ioAt(wallMs, disk)
+  await recover(io, QUIET, DATA, true)
+  return lastUnique(io)
+}
+
+async function recoveredLost(wallMs: number): Promise<number> {
+  const io = ioAt(wallMs)
+  await recoverLost(io, { group: 'c-1', count: 2, isSingle: false }, SERVER)
+  return lastUnique(io)
+}
+
+const WAYS = Object.entries({
+  restore: restored,
+  recover: recovered,
+  'recover --lost': recoveredLost,
+})
+
+test.each(WAYS.flatMap(([first, a]) => WAYS.map(([second, b]) => ({ first, second, a, b }))))(
+  '$second, a busy minute after $first, continues above all uniques',
+  async ({ a, b }) => {
+    const issued = (await a(START_MS)) + MINUTE_UNIQUES
+    expect(await b(START_MS + MINUTE_MS)).toBeGreaterThan(issued)
+  },
+)
+
+test('a backup of a restored cluster can be restored twice', async () => {
+  const backup = await restored(START_MS)
+  const issued = (await restored(START_MS + MINUTE_MS, backup)) + MINUTE_UNIQUES
+  expect(await restored(START_MS + 2 * MINUTE_MS, backup)).toBeGreaterThan(issued)
+})
+
+test('uniques that came with a migration are not added to the clock', async () => {
+  const migrated = (await restored(START_MS)) - INDEX_GAP * GROUP_COMMANDS_MAX
+  const issued = (await recovered(START_MS + MINUTE_MS, migrated)) + MINUTE_UNIQUES
+  expect(await restored(START_MS + 2 * MINUTE_MS)).toBeGreaterThan(issued)
+})
+
+test('a recovered shard that adopts the uniques of another one stays behind the clock', async () => {
+  const group = 'c-1.1-a'
+  const place = await recoveredLost(START_MS)
+  const heard = { groups: [group], place: await recoveredLost(START_MS + MINUTE_MS) }
+  const stateOf = (index: number, moves: object): ShardState => {
+    return { index, count: 2, moves: { ...movesOf({ index, count: 2 }), ...moves } }
+  }
+  const others = [{ group: 'c', state: stateOf(0, { heard }) }, null]
+  const moves = sureAgain({ own: stateOf(1, { isUnsure: true }), group, others, place })
+  const unique = place + (moves?.firstPlace ?? 0)
+  expect(unique).toBeGreaterThanOrEqual(heard.place)
+  expect(await restored(START_MS + 2 * MINUTE_MS)).toBeGreaterThan(unique + MINUTE_UNIQUES)
+})
+
+test('with a clock that is behind the data, a fixed number of uniques is skipped', async () => {
+  const backup = await restored(START_MS)
+  for (const wallMs of [0, START_MS - MINUTE_MS]) {
+    expect(await restored(wallMs, backup)).toBeGreaterThan(backup + INDEX_GAP * GROUP_COMMANDS_MAX)
+  }
+})
+
+test.each(WAYS)('%s stays below 2^53, whatever the clock says', async (_, way) => {
+  const left = 2 ** 53 - (await way(Date.UTC(9999, 0, 1)))
+  expect(left).toBeGreaterThan(2e12 * GROUP_COMMANDS_MAX)
+})

@@ -1,0 +1,299 @@
+/** A backup that becomes a server's data: whole, or not at all. */
+import { describe, expect, test } from 'vitest'
+import type { Io } from '../../../../src/io/io.ts'
+import { shardOfKey } from '../../../../src/protocol/cluster/shard-map.ts'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { clockIndex } from '../../../../src/protocol/index-gap.ts'
+import { verify } from '../../../../src/server/inspect/verify.ts'
+import type { Item } from '../../../../src/server/keystore/item-store.ts'
+import { readKeystore, writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
+import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import { logTimeAt, readClock, readingOf } from '../../../../src/server/log/clock-file.ts'
+import { loadIdentity } from '../../../../src/server/log/identity.ts'
+import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
+import { readShardFile } from '../../../../src/server/shards/topology/shard-file.ts'
+import { restore } from '../../../../src/server/snapshots/restore.ts'
+import { MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import { ITEMS, makeData } from '../../../support/server/inspect/data.ts'
+
+const FILE = 'backups/monday'
+const DATA = 'new'
+const NOW_MS = Date.UTC(2026, 5, 1)
+/** The first entry behind those of the backup. */
+const NEXT = clockIndex(NOW_MS) + 1
+const FLUSH_MS = 1_800_000_000_000
+const ADDRESS = { cip: 'h', cport: 7001, sip: 'h', sport: 6001 }
+const SERVERS = [{ directory: DATA, address: ADDRESS }]
+const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+
+function ioOf(disk: MemoryDisk): Io {
+  const random = seededRandom(disk.mutationCount)
+  const hex = (byteCount: number) =>
+    Array.from({ length: 2 * byteCount }, () => Math.floor(random() * 16).toString(16)).join('')
+  return {
+    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => NOW_MS },
+    random: { float: random, hex },
+    timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
+    disk,
+    network: null as never,
+    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
+  }
+}
+
+/** A disk with a backup as of entry 2/4. */
+async function withBackup(): Promise<MemoryDisk> {
+  const made = new MemoryDisk()
+  await makeData(made, 'old', { keystore: { index: 4, term: 2, flushAtMs: FLUSH_MS } })
+  const disk = new MemoryDisk()
+  await disk.makeDirectory('backups')
+  disk.put(FILE, made.bytes('old/groups/0/keystore'))
+  return disk
+}
+
+async function contentsOf(disk: MemoryDisk, path: string) {
+  const items: [string, Item][] = []
+  const header = await readKeystore(disk, path, (key, item) => items.push([key, item]))
+  return { flushAtMs: header?.flushAtMs, items }
+}
+
+async function expectRestored(disk: MemoryDisk): Promise<void> {
+  const findings: unknown[] = []
+  const verdict = await verify(disk, DATA, (line) => 'kind' in line && findings.push(line))
+  expect(findings).toEqual([])
+  expect(verdict).toEqual({ damageCount: 0, lastIndex: NEXT, commitIndex: NEXT })
+  const contents = await contentsOf(disk, `${DATA}/groups/0/keystore`)
+  // A flush that was pending is not: who restores wants the items.
+  expect(contents).toEqual({ flushAtMs: 0, items: ITEMS })
+  const { random } = ioOf(disk)
+  const { serverId, clusterId } = await loadIdentity(disk, DATA, random)
+  expect(clusterId).not.toBe('c1')
+  const restored = await restore({
+    ...{ io: ioOf(disk), logger: QUIET, directory: DATA, group: 0 },
+    ...{ clusterId: clusterId ?? '', serverId },
+  })
+  expect(restored.summary).toMatchObject({
+    base: { term: 2, index: NEXT - 1 },
+    lastIndex: NEXT,
+  })
+  expect(restored.raftLog.configs.at(-1)?.config).toEqual({
+    members: [{ ...ADDRESS, id: serverId, voter: true }],
+    floor: 2,
+    protocol: 3,
+  })
+  expect(restored.machine.get('greeting')).toMatchObject({ casUnique: 3 })
+  // Its time has come meanwhile.
+  expect(restored.machine.get('soon')).toBeUndefined()
+  await restored.store.close()
+}
+
+test('a backup is the beginning of a new cluster with one server', async () => {
+  const disk = await withBackup()
+  const restored = await restoreBackup(ioOf(disk), FILE, SERVERS)
+  expect(restored).toMatchObject({ from: 'c1', index: 4, servers: [{ itemCount: 2 }] })
+  expect(await disk.list(DATA)).toEqual(['clock', 'identity', 'vote'])
+  await expectRestored(disk)
+})
+
+test('whenever power is lost it is not begun, unfinished, or done', async () => {
+  const found = { unfinished: 0, done: 0 }
+  for (let at = 1; ; at++) {
+    const disk = await withBackup()
+    disk.haltAt = disk.mutationCount + at
+    const isThrough = await Promise.race([
+      restoreBackup(ioOf(disk), FILE, SERVERS).then(() => true),
+      disk.halted.then(() => false),
+    ])
+    if (isThrough) break
+    for (const policy of [
+      { contents: 'lose', names: 'lose' },
+      { contents: 'keep', names: 'keep' },
+    ] as const) {
+      const next = disk.crash(policy)
+      next.put(FILE, disk.bytes(FILE))
+      const isDone = (await next.readFile(`${DATA}/identity`)) !== null
+      if (isDone) found.done++
+      else {
+        found.unfinished++
+        const isBegun = (await next.list(DATA)).some(
+          (name) => name === 'restoring' || name === 'groups',
+        )
+        // No server takes it for its own.
+        if (isBegun)
+          await expect(loadIdentity(next, DATA, ioOf(next).random)).rejects.toThrow('store restore')
+        await restoreBackup(ioOf(next), FILE, SERVERS)
+      }
+      await expectRestored(next)
+      expect(await next.list(DATA)).toEqual(['clock', 'identity', 'vote'])
+    }
+  }
+  expect(found.unfinished).toBeGreaterThan(20)
+  expect(found.done).toBeGreaterThan(0)
+})
+
+describe('a backup is the beginning of a cluster of several shards', () => {
+  const SHARDS = [0, 1].map((at) => {
+    return { directory: `${DATA}${at}`, address: { ...ADDRESS, cport: 7001 + at } }
+  })
+  const CAS = 77
+
+  /** One that knows nothing of shards, with many items. */
+  async function withManyItems(): Promise<MemoryDisk> {
+    const disk = new MemoryDisk()
+    await disk.makeDirectory('backups')
+    const { items } = new StateMachine()
+    const rest = { flags: 0, marks: 0, isFetched: false, accessedS: 0, expiresAtMs: 0 }
+    for (const key of KEYS) items.set(key, { ...rest, casUnique: CAS, value: Buffer.from(key) })
+    const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2 } as const
+    const config = { members: [], floor: 2, protocol: 3, itemSizeMax: 2_000 }
+    const times = { timeMs: 1_000, flushAtMs: 0 }
+    await writeKeystore(disk, 'backups', { ...header, ...times, config }, items.view())
+    await disk.rename('backups/keystore', FILE)
+    return disk
+  }
+  const KEYS = Array.from({ length: 50 }, (_, at) => `key${at}`)
+
+  async function expectShards(disk: MemoryDisk): Promise<void> {
+    const found: string[] = []
+    const groups: string[] = []
+    for (const [index, { directory, address }] of SHARDS.entries()) {
+      const io = ioOf(disk)
+      const { serverId, clusterId } = await loadIdentity(disk, directory, io.random)
+      const options = { io, logger: QUIET, directory, group: 0, clusterId: clusterId ?? '' }
+      const { machine, raftLog, store } = await restore(options)
+      const place = { index, count: 2 }
+      expect(raftLog.configs.at(-1)?.config).toEqual({
+        members: [{ ...address, id: serverId, voter: true }],
+        ...{ floor: 2, protocol: SINCE.shards, itemSizeMax: 2_000, shard: place },
+      })
+      expect(await readShardFile(io, directory, clusterId ?? '')).toEqual({ place, views: [] })
+      const keys = KEYS.filter((key) => machine.get(key)?.casUnique === CAS)
+      expect(keys.filter((key) => shardOfKey(key, 2) !== index)).toEqual([])
+      found.push(...keys)
+      groups.push(clusterId ?? '')
+      await store.close()
+    }
+    expect(found.sort()).toEqual([...KEYS].sort())
+    expect(groups[1]).toBe(`${groups[0]}-1`)
+  }
+
+  test('each has its part of the keys', async () => {
+    const disk = await withManyItems()
+    const { servers } = await restoreBackup(ioOf(disk), FILE, SHARDS)
+    const counts = servers.map(({ itemCount }) => itemCount)
+    expect(counts.reduce((sum, count) => sum + count)).toBe(KEYS.length)
+    await expectShards(disk)
+  })
+
+  test('power that is lost leaves nothing that a server takes for its own, until all are there', async () => {
+    let unfinished = 0
+    for (let at = 1; ; at += 3) {
+      const disk = await withManyItems()
+      disk.haltAt = disk.mutationCount + at
+      const isThrough = await Promise.race([
+        restoreBackup(ioOf(disk), FILE, SHARDS).then(() => true),
+        disk.halted.then(() => false),
+      ])
+      if (isThrough) break
+      const next = disk.crash({ contents: 'keep', names: 'keep' })
+      if ((await next.readFile(`${DATA}0/identity`)) !== null) continue
+      unfinished++
+      await restoreBackup(ioOf(next), FILE, SHARDS)
+      await expectShards(next)
+    }
+    expect(unfinished).toBeGreaterThan(10)
+  })
+
+  test('one directory that is in use is enough to change nothing', async () => {
+    const disk = await withManyItems()
+    await disk.makeDirectory(`${DATA}1`)
+    disk.put(`${DATA}1/notes`, Buffer.from('x'))
+    await expect(restoreBackup(ioOf(disk), FILE, SHARDS)).rejects.toThrow('new1 is not empty')
+    expect(await disk.list(`${DATA}0`)).toEqual([])
+  })
+})
+
+test('a fresh volume, mounted as the directory, is as good as an empty one', async () => {
+  const disk = await withBackup()
+  await disk.makeDirectory(DATA)
+  for (const name of ['.Trash-1000', 'aquota.user', 'lost+found']) {
+    disk.put(`${DATA}/${name}`, Buffer.alloc(0))
+  }
+  await restoreBackup(ioOf(disk), FILE, SERVERS)
+  await expectRestored(disk)
+})
+
+test('nothing is written over', async () => {
+  const disk = await withBackup()
+  await restoreBackup(ioOf(disk), FILE, SERVERS)
+  await disk.makeDirectory('other')
+  disk.put('other/notes', Buffer.from('x'))
+  const before = disk.mutationCount
+  await expect(
+    restoreBackup(ioOf(disk), FILE, [{ directory: 'other', address: ADDRESS }]),
+  ).rejects.toThrow('not empty')
+  await expect(restoreBackup(ioOf(disk), FILE, SERVERS)).rejects.toThrow('new is not empty')
+  expect(disk.mutationCount).toBe(before)
+})
+
+test('nor is what another restore has finished while this one was about to read its backup', async () => {
+  const disk = await withBackup()
+  const open = disk.open.bind(disk)
+  let first = ''
+  disk.open = async (path, options) => {
+    disk.open = open
+    const { servers } = await restoreBackup(ioOf(disk), FILE, SERVERS)
+    first = servers[0]?.serverId ?? ''
+    return open(path, options)
+  }
+  await expect(restoreBackup(ioOf(disk), FILE, SERVERS)).rejects.toThrow('new is not empty')
+  expect(await loadIdentity(disk, DATA, ioOf(disk).random)).toMatchObject({ serverId: first })
+  await expectRestored(disk)
+  // It is nobody's by now.
+  expect(await disk.lock(`${DATA}/lock`)).not.toBeNull()
+})
+
+test('a damaged backup, or none, is refused with file and byte, and nothing is made', async () => {
+  const disk = await withBackup()
+  const whole = disk.bytes(FILE)
+  const refused = () =>
+    expect(restoreBackup(ioOf(disk), FILE, SERVERS)).rejects.toThrow(/^backups\/monday: .*byte \d+/)
+  for (let offset = 0; offset < whole.length; offset++) {
+    disk.flipBit(FILE, offset)
+    await refused()
+    disk.flipBit(FILE, offset)
+  }
+  disk.put(FILE, whole.subarray(0, -3))
+  await refused()
+  expect(await disk.list(DATA)).toEqual([])
+  await expect(restoreBackup(ioOf(disk), 'backups/x', SERVERS)).rejects.toThrow(
+    'backups/x: there is no such file',
+  )
+})
+
+test('what is left of a lifetime is left, though log time was not that of people', async () => {
+  const HOUR_MS = 3_600_000
+  const io = ioOf(new MemoryDisk())
+  const { disk } = io
+  await disk.makeDirectory('backups')
+  const nowMs = io.clock.wallMs()
+  // Half an hour ago, by clocks that were right; log time was two hours ahead of them.
+  const wallMs = nowMs - HOUR_MS / 2
+  const timeMs = wallMs + 2 * HOUR_MS
+  const { items } = new StateMachine()
+  const rest = { flags: 0, casUnique: 1, marks: 0, value: Buffer.from('x') }
+  for (const [key, hours] of Object.entries({ soon: 0.25, later: 0.75 })) {
+    const expiresAtMs = timeMs + hours * HOUR_MS
+    items.set(key, { ...rest, expiresAtMs, isFetched: false, accessedS: 0 })
+  }
+  const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
+  const config = { members: [], floor: 2, protocol: 6 }
+  await writeKeystore(disk, 'backups', { ...header, timeMs, wallMs, config }, items.view())
+  const { clusterId, timeMs: asOfMs } = await restoreBackup(io, 'backups/keystore', SERVERS)
+  expect(asOfMs).toBe(wallMs)
+  const restored = await restore({ io, logger: QUIET, directory: DATA, group: 0, clusterId })
+  expect(restored.machine.get('soon')).toBeUndefined()
+  expect(restored.machine.get('later')).toBeDefined()
+  const logTimeMs = logTimeAt(await readClock(disk, DATA), readingOf(io))
+  expect(logTimeMs - nowMs).toBe(2 * HOUR_MS)
+  await restored.store.close()
+})

@@ -1,0 +1,57 @@
+/** A server that has just joined another shard says itself where it is, and is named by others a moment later. */
+import { expect, test } from 'vitest'
+import { Gate } from '../../../../src/auth/peer-transport.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { Twins } from '../../../../src/server/peers/duplicates.ts'
+import { Peers } from '../../../../src/server/peers/peers.ts'
+import { Host } from '../../../simulation/host.ts'
+import { SimNetwork } from '../../../simulation/network.ts'
+import { World } from '../../../simulation/world.ts'
+
+const PORT = 6001
+
+const ack = { type: 'appendResp', term: 1, matchIndex: 1 } as const
+const addressOf = (id: string) => new Map([[id, { host: id, port: PORT }]])
+
+async function start() {
+  const world = new World(1)
+  const network = new SimNetwork(world)
+  const nothing = () => {}
+  const [a, b] = ['a', 'b'].map((id) => {
+    const io = new Host(world, network, id).boot()
+    const gate = new Gate(io, { info: nothing, warn: nothing, error: nothing })
+    const speaker = { id, sip: id, sport: PORT, protocol: PROTOCOL }
+    return new Peers({ io, gate }, { host: id, port: PORT }, speaker, new Twins(600), {
+      ...{ refusalOf: () => null, onMessage: nothing, onBalancer: nothing, onNotice: nothing },
+      ...{ onOutgoingLost: nothing, onOutgoingNeverOpened: nothing },
+      ...{ onReceiving: nothing, onIncomingClosed: nothing },
+    })
+  }) as [Peers, Peers]
+  for (const each of [a, b]) await each.start()
+  b.join('c', 0)
+  a.setAddresses(addressOf('b'))
+  return { world, a, b }
+}
+
+// An answer that does not leave is asked for again when its client's time is over.
+
+test('the stream to a server stays when others tell the address that it has told itself', async () => {
+  const { world, a, b } = await start()
+  a.join('c', 0)
+  a.send({ ...ack, from: 'a', to: 'b' })
+  await world.runUntil(10)
+  b.setAddresses(addressOf('a'))
+  await world.runUntil(20)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
+})
+
+test('a server is answered at once, though it took no stream a moment ago', async () => {
+  const { world, a, b } = await start()
+  b.setAddresses(addressOf('a'))
+  b.send({ ...ack, from: 'b', to: 'a' })
+  await world.runUntil(10)
+  a.join('c', 0)
+  a.send({ ...ack, from: 'a', to: 'b' })
+  await world.runUntil(20)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
+})

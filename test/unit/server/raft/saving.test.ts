@@ -1,0 +1,64 @@
+// Goal: a disk that took very long for one vote does not keep its server from standing for long after.
+import { expect, test } from 'vitest'
+import { Raft } from '../../../../src/server/raft/raft.ts'
+import type { Entry } from '../../../../src/server/raft/types.ts'
+
+const HOUR_MS = 3_600_000
+
+function startVoter(): Raft<Entry> {
+  const member = { voter: true, cip: 'h', cport: 1, sip: 'h', sport: 1 }
+  const config = { members: ['a', 'b', 'c'].map((id) => ({ ...member, id })), floor: 2 }
+  const first: Entry = { term: 1, index: 1, timeMs: 0, bytes: 10, config }
+  return new Raft<Entry>({
+    id: 'a',
+    hardState: { term: 1, vote: '' },
+    nowMs: 0,
+    wallMs: 0,
+    passedMs: 0,
+    logTimeMs: 0,
+    random: () => 0,
+    log: {
+      termRuns: [first],
+      tail: [first],
+      lastIndex: 1,
+      lastTimeMs: 0,
+      commitIndex: 1,
+      configs: [{ index: 1, config }],
+    },
+    createEntry: (id, timeMs) => ({ ...id, timeMs, bytes: 10 }),
+  })
+}
+
+function tick(raft: Raft<Entry>, nowMs: number): void {
+  raft.tick(nowMs, nowMs, nowMs)
+}
+
+test.each([
+  [
+    'its own vote',
+    (raft: Raft<Entry>) => {
+      raft.campaign()
+      raft.step({ type: 'preVoteResp', from: 'b', to: 'a', term: 2, granted: true })
+      expect(raft.role).toBe('candidate')
+    },
+  ],
+  [
+    'a vote for another',
+    (raft: Raft<Entry>) => {
+      const last = { term: 1, index: 1 }
+      raft.step({ type: 'vote', from: 'b', to: 'a', term: 2, last, handover: false })
+    },
+  ],
+])(
+  'one that waited an hour for disk space with %s stands again within half a minute',
+  (_, vote) => {
+    const raft = startVoter()
+    vote(raft)
+    expect(raft.takeReady()?.hardState?.term).toBe(2)
+    tick(raft, HOUR_MS)
+    raft.hardStateSaved()
+    raft.takeReady()
+    tick(raft, HOUR_MS + 30_000)
+    expect(raft.role).toBe('preCandidate')
+  },
+)

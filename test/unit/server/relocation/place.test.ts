@@ -1,0 +1,129 @@
+/** What a data directory remembers of where it is, and what counts as elsewhere. */
+import { expect, test } from 'vitest'
+import type { Io } from '../../../../src/io/io.ts'
+import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
+import { VoteFile } from '../../../../src/server/log/vote-file.ts'
+import {
+  arrive,
+  decodePlace,
+  forgetPlace,
+  type Place,
+  settle,
+  UNSETTLED,
+  whyMoved,
+} from '../../../../src/server/relocation/fingerprint.ts'
+import { confirmMoved } from '../../../../src/server/relocation/moved.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { Machine } from '../../../support/server/node-harness.ts'
+
+const DATA = 'data'
+const PLACE: Place = { file: 'f', device: 'd', boot: 'b', machine: 'm' }
+const OWED = { term: 7, index: 41 }
+
+test.each<[string, Partial<Place>, Partial<Place>, boolean]>([
+  ['nothing has changed', {}, {}, false],
+  [
+    'the machine was started again, and numbers its devices anew',
+    {},
+    { boot: 'x', device: 'x' },
+    false,
+  ],
+  ['a container with another installation in it', {}, { machine: 'x' }, false],
+  ['the file is a copy', {}, { file: 'x' }, true],
+  ['the device is a clone, in the same start of the machine', {}, { device: 'x' }, true],
+  ['the device, or a clone of it, is in another machine', {}, { boot: 'x', machine: 'x' }, true],
+  ['a system without names, started again', { boot: '', machine: '' }, { device: 'x' }, false],
+  ['a machine that has no name here', {}, { boot: 'x', machine: '' }, false],
+  ['a file system whose ids do not last', { file: '' }, { file: 'x' }, false],
+])('%s', (_, known, now, isMoved) => {
+  const before = { ...PLACE, ...known }
+  expect(whyMoved(before, { ...before, ...now }) !== null).toBe(isMoved)
+})
+
+function ioOf(disk: MemoryDisk, facts: Partial<Io['process']> = {}): Io {
+  const { io } = new Machine()
+  return { ...io, disk, process: { ...io.process, ...facts } }
+}
+
+async function begun(): Promise<MemoryDisk> {
+  const disk = new MemoryDisk()
+  await disk.makeDirectory(DATA)
+  return disk
+}
+
+test('a directory that has never remembered it is trusted, and copies of it are told from then on', async () => {
+  const disk = await begun()
+  const io = ioOf(disk)
+  expect((await arrive(io, DATA)).why).toBe(null)
+  expect((await arrive(io, DATA)).why).toBe(null)
+  const copied = (isClone: boolean, machine = 'm') =>
+    arrive(ioOf(disk.copied({}, isClone), { machine }), DATA)
+  expect((await copied(false)).why).toBe('its files were copied')
+  expect((await copied(true)).why).toBe('it is on another device')
+})
+
+test('a full disk keeps no server from starting', async () => {
+  const disk = await begun()
+  disk.isFull = true
+  expect((await arrive(ioOf(disk), DATA)).why).toBe(null)
+  disk.isFull = false
+  await arrive(ioOf(disk), DATA)
+  disk.isFull = true
+  expect((await arrive(ioOf(disk, { boot: 'second' }), DATA)).why).toBe(null)
+})
+
+test('after a start of the machine the device counts anew', async () => {
+  const disk = await begun()
+  await arrive(ioOf(disk), DATA)
+  const clone = disk.copied({}, true)
+  const io = ioOf(clone, { boot: 'second' })
+  expect((await arrive(io, DATA)).why).toBe(null) // as the docs say, it can't tell
+  const again = ioOf(clone.copied({}, true), { boot: 'second' })
+  expect((await arrive(again, DATA)).why).toBe('it is on another device')
+})
+
+test('a container that is made anew names another machine, also after the next start', async () => {
+  const disk = await begun()
+  await arrive(ioOf(disk, { boot: 'first', machine: 'old image' }), DATA)
+  for (const boot of ['first', 'second']) {
+    expect((await arrive(ioOf(disk, { boot, machine: 'new image' }), DATA)).why).toBe(null)
+  }
+})
+
+test('what others had is kept, one bit does no harm, and a damaged file is no proof', async () => {
+  const disk = await begun()
+  const io = ioOf(disk)
+  const settlement = { settledMs: 17, owed: OWED }
+  await settle(io, DATA, settlement)
+  expect(await arrive(io, DATA)).toMatchObject({ why: null, settlement })
+  const other = ioOf(disk.copied({}, false))
+  await forgetPlace(other.disk, DATA) // as a recovery does
+  expect(await arrive(other, DATA)).toEqual({ why: null, settlement: UNSETTLED })
+  for (let at = 0; at < disk.bytes(`${DATA}/place`).length; at++) {
+    disk.flipBit(`${DATA}/place`, at)
+    expect(decodePlace(disk.bytes(`${DATA}/place`))).toMatchObject(settlement)
+    disk.flipBit(`${DATA}/place`, at)
+  }
+  disk.flipBit(`${DATA}/place`, 9)
+  disk.flipBit(`${DATA}/place`, disk.bytes(`${DATA}/place`).length - 9)
+  expect((await arrive(io, DATA)).why).toContain('is damaged')
+})
+
+test('a person confirms a copy, which then has no vote left in its term', async () => {
+  const disk = await begun()
+  const io = ioOf(disk)
+  await loadIdentity(disk, DATA, io.random)
+  await saveIdentity(disk, DATA, { serverId: 'a', clusterId: 'c' })
+  await VoteFile.create(disk, DATA, 'a', { term: 3, vote: '' })
+  await arrive(io, DATA)
+  expect((await confirmMoved(io, DATA)).why).toBe(null)
+
+  const there = ioOf(disk.copied({}, false))
+  expect((await confirmMoved(there, DATA)).why).toBe('its files were copied')
+  const { why, settlement } = await arrive(there, DATA)
+  expect(why).toBe(null)
+  expect(settlement.settledMs).toBeGreaterThan(0)
+  const { hardState } = await VoteFile.open(there.disk, DATA, 'a')
+  expect(hardState).toEqual({ term: 3, vote: 'a' })
+  await expect(confirmMoved(there, 'elsewhere')).rejects.toThrow("no server's data")
+})

@@ -1,0 +1,111 @@
+/** Shards hear of each other late, or were recovered from old data. */
+import { expect, test } from 'vitest'
+import { overlap, widthOf } from '../../../../src/protocol/cluster/hash-ranges.ts'
+import {
+  groupIdOf,
+  movesOf,
+  rangesOf,
+  type ShardState,
+} from '../../../../src/protocol/cluster/shard-map.ts'
+import {
+  nextStep,
+  type Offer,
+  planned,
+  withGift,
+} from '../../../../src/server/shards/migration/planner.ts'
+import { ShardTable } from '../../../../src/server/shards/topology/shard-table.ts'
+
+const VOTERS = [{ voter: true }, { voter: true }]
+
+/** Two shards whose leaders take steps in turn. */
+class Pair {
+  states: ShardState[] = [0, 1].map((index) => ({ index, count: 2 }))
+  /** What was taken though it was there. */
+  readonly takenAgain: string[] = []
+
+  run(steps: number): void {
+    for (let at = 0; at < steps; at++) this.#step(at % 2)
+  }
+
+  #step(index: number): void {
+    const own = this.states[index] as ShardState
+    const others = this.states.map((state) => {
+      if (state.index === index) return null
+      return { group: groupIdOf('c', state.index), leader: 'x', members: VOTERS, state, flush: 0 }
+    })
+    const step = nextStep({
+      ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
+      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, itemBytes: 0, mayGive: () => true },
+    })
+    if (!step) return
+    if (step.kind === 'change') this.states[index] = step.state
+    else {
+      const { gift, from } = step.offers[0] as Offer
+      const isThere = rangesOf(own).some((range) => overlap(range, gift.range))
+      if (isThere) this.takenAgain.push(`shard ${index} takes gift ${gift.id}`)
+      this.states[index] = withGift(own, gift, from, 0)
+    }
+  }
+}
+
+test.each([0, 5])(
+  'a shard that was recovered from data of step %i has what the other lacks',
+  (steps) => {
+    const pair = new Pair()
+    const before = pair.states[0] as ShardState
+    pair.states[0] = planned(before, [0, 1_000], 'c', 0)
+    pair.run(steps)
+    const old = steps === 0 ? before : (pair.states[0] as ShardState)
+    pair.run(100)
+    pair.states[0] = { ...old, moves: { ...movesOf(old), isUnsure: true } }
+    pair.run(200)
+    expect(pair.takenAgain).toEqual([])
+    expect(widthOf(pair.states.flatMap(rangesOf))).toBe(2 ** 32)
+  },
+)
+
+test('a gift that is older than the last one is not taken again', () => {
+  const own = { index: 1, count: 2 }
+  const moves = { ...movesOf(own), epoch: 10, taken: { c: { id: 9, isTaken: true } } }
+  const gift = { id: 5, range: [2 ** 31, 2 ** 31 + 99] as const, to: 'c-1' }
+  const theirs = { index: 0, count: 2 }
+  const state = { ...theirs, moves: { ...movesOf(theirs), epoch: 5, gift } }
+  const step = nextStep({
+    ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
+    others: [{ group: 'c', leader: null, members: VOTERS, state, flush: 0 }, null],
+    ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+    ...{ votersMin: 2, mayGive: () => true },
+  })
+  expect(step).toBe(null)
+})
+
+test('another group takes the place of one whose founder was only heard of, and is gone', () => {
+  const address = (id: string) => ({ id, cip: id, cport: 7001, sip: id, sport: 6001 })
+  const table = new ShardTable(0)
+  table.setPlan({ groups: ['c', null], ended: [] })
+  table.hint({ ...address('x'), cluster: 'c-1-aaaa' })
+  const members = [{ ...address('y'), voter: true }]
+  const nothing = { state: null, stateIndex: 1, flush: 0 }
+  const view = { group: 'c-1-bbbb', term: 1, leader: 'y', configIndex: 3, members, ...nothing }
+  table.learn(view, 'y')
+  expect(table.view(1)).toMatchObject({ group: 'c-1-bbbb', leader: 'y' })
+})
+
+test('a group that was founded for an earlier plan ends, once it knows the present one', () => {
+  const own = planned({ index: 0, count: 1 }, [0], 'c', 0)
+  const endedWith = (known: object) => {
+    const moves = { ...movesOf(own), ranges: [], had: [], ...known }
+    const state = { index: 1, count: 1, moves }
+    const step = nextStep({
+      ...{ own, group: 'c', settings: {}, itemCount: 0, itemBytes: 0, others: [null] },
+      surplus: [{ group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, flush: 0 }],
+      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, mayGive: () => true },
+    })
+    return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
+  }
+  expect(endedWith({})).toEqual(['c-1-aaaa'])
+  expect(endedWith({ plan: null })).toEqual([])
+  expect(endedWith({ had: [[0, 9]] })).toEqual([])
+})

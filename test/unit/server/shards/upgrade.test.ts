@@ -1,0 +1,76 @@
+/** What keeps servers and load balancers of version 9 safe from keys that move, of which they know nothing. */
+import { expect, test } from 'vitest'
+import { decodeToServer, encodeDatagram } from '../../../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { shardOfSession } from '../../../../src/protocol/commands/session-lines.ts'
+import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import { lineOf, messageIn } from '../../../../src/server/peers/peer-lines.ts'
+import type { Config } from '../../../../src/server/raft/types.ts'
+import { leaderOf } from '../../../simulation/shards/dividing.ts'
+import { SmallCluster } from '../../../simulation/small-cluster.ts'
+
+test('runs go to a server of version 9 as it reads them, and its own are understood', () => {
+  const command = Buffer.from('delete a\r\n')
+  const session = { id: 256, heard: 2, isAgain: true, needsValues: false, epoch: 0 }
+  const route = { from: 'b', to: 'a' }
+  const requests = [{ id: 768, command }]
+  const message = { type: 'forward', ...route, term: 3, session, requests } as const
+  expect(lineOf(message, 9)).toBe('runs 3 256 2 1 768 10')
+  expect(messageIn('runs 3 256 2 1 768 10', route, command)).toEqual(message)
+})
+
+/** @returns the replies. */
+function applyAll(machine: StateMachine, config: Config, commands: readonly string[]): string[] {
+  machine.restore({ index: 0, timeMs: 1_000, flushAtMs: 0, config })
+  return commands.map((command, at) => {
+    const memory = Buffer.from(command)
+    const entry = { index: at + 1, timeMs: 1_000, memory, bodyStart: 0, end: memory.length }
+    return machine.apply(entry).line
+  })
+}
+
+test('a flush_all in a log of version 9 gets no number, or other shards would carry it out again', () => {
+  const machine = new StateMachine()
+  const config = { members: [], floor: 2, protocol: 9, shard: { index: 0, count: 2 } }
+  applyAll(machine, config, ['flush_all 0\r\n', 'flush_all 100\r\n'])
+  expect(machine.flushes).toEqual({ done: 0, next: 0 })
+})
+
+test("sessions that are opened at the same time in one shard stay the first shard's", () => {
+  const config = { members: [], floor: 2, protocol: PROTOCOL }
+  const replies = applyAll(new StateMachine(), config, ['open client\r\n', 'open client\r\n'])
+  expect(replies.map((reply) => shardOfSession(Number(reply.split(' ')[1])))).toEqual([0, 0])
+})
+
+test('a second shard is refused while a server is older, and the reason names it', async () => {
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 9 }, 1, 1, 4)
+  const [old, ...others] = cluster.servers
+  for (const server of others) server.upgrade()
+  await cluster.pass(6_000)
+  const divided = leaderOf(cluster, 0)?.server?.gateway.divide(2)
+  expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining(`${old?.id}`) })
+})
+
+test('and so it is while a load balancer is older', async () => {
+  const asOlder = ({ balancer: { host } }: SmallCluster) => {
+    const boot = host.boot.bind(host)
+    host.boot = () => {
+      const io = boot()
+      const bindDatagrams: typeof io.network.bindDatagrams = async (...given) => {
+        const socket = await io.network.bindDatagrams(...given)
+        const send = socket.send.bind(socket)
+        socket.send = (bytes, to) => {
+          const message = decodeToServer(JSON.parse(bytes.toString()))
+          const isAnswer = message?.type === 'registered'
+          send(isAnswer ? encodeDatagram({ ...message, protocol: undefined }) : bytes, to)
+        }
+        return socket
+      }
+      return { ...io, network: { ...io.network, bindDatagrams } }
+    }
+  }
+  const cluster = new SmallCluster(asOlder, {}, 1, 1, 4)
+  await cluster.pass(6_000)
+  const divided = leaderOf(cluster, 0)?.server?.gateway.divide(2)
+  expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining('lb:5001') })
+})
