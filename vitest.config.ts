@@ -27,7 +27,7 @@ const ALONE = [
   'test/e2e/failover.test.ts',
   'test/compat/release/upgrade.test.ts',
   ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
-  'test/{stress,unit/io,compat/memcached-suite}/**/*.test.ts',
+  'test/{stress,*/io,compat/memcached-suite}/**/*.test.ts',
 ]
 
 const SETTINGS = {
