@@ -33,6 +33,8 @@ const ALONE = [
 const SETTINGS = {
   testTimeout: 60_000,
   hookTimeout: 60_000,
+  // Some files have only long tests (test/support/long.ts).
+  passWithNoTests: true,
   setupFiles: ['test/support/setup.ts'],
   server: { deps: { external: [/\/dist\/src\//] } },
   env: {
@@ -45,8 +47,6 @@ const SETTINGS = {
 
 export default defineConfig({
   test: {
-    // Some files have only long tests (test/support/long.ts).
-    passWithNoTests: true,
     reporters: process.env.CI ? ['default', NO_SKIPS] : ['default'],
     projects: [
       {

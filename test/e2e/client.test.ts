@@ -386,7 +386,10 @@ async function silentServer(): Promise<{ member: number; server: net.Server }> {
 }
 
 describe('import and export', () => {
-  const COUNT = 100_000
+  /** Too many lines to finish before a signal arrives. Only the first of them are ever imported. */
+  const COUNT = 200_000
+  /** How many lines the last run has left. */
+  const REST = 15_000
   const sortedLines = (name: string) =>
     readFileSync(join(directory, name), 'utf8').trimEnd().split('\n').sort()
 
@@ -420,7 +423,10 @@ describe('import and export', () => {
     expect(linesDone()).toBeGreaterThanOrEqual(firstDone)
     expect(linesDone()).toBeLessThan(COUNT)
 
-    // The last one meets a leader that dies.
+    // The last run has a shorter file, with the same beginning, and meets a leader that dies.
+    const storedCount = Number(/curr_items (\d+)/.exec((await client(['stats'])).stdout)?.[1])
+    lines.length = Math.min(COUNT, storedCount + REST)
+    writeFileSync(join(directory, 'items.jsonl'), `${lines.join('\n')}\n`)
     const third = begin()
     await new Promise((resolve) => third.child.stderr.once('data', resolve))
     const leader = await cluster.leader()
@@ -428,12 +434,12 @@ describe('import and export', () => {
     const last = await third.ended
     cluster.startServer(leader)
     await cluster.ready()
-    expect([last.code, String(last.stdout)]).toEqual([0, `imported ${COUNT} lines\n`])
+    expect([last.code, String(last.stdout)]).toEqual([0, `imported ${lines.length} lines\n`])
     expect(existsSync(progress)).toBe(false)
 
     expect(await client(['export', 'out.jsonl'])).toMatchObject({
       code: 0,
-      stdout: expect.stringMatching(/^exported 100000 items, as of entry \d+\n$/),
+      stdout: expect.stringMatching(`^exported ${lines.length} items, as of entry \\d+\n$`),
     })
     expect(sortedLines('out.jsonl')).toEqual(lines.sort())
     expect(readdirSync(directory).sort()).toEqual(['items.jsonl', 'out.jsonl'])
