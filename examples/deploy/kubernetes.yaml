@@ -92,7 +92,7 @@ spec:
               app.kubernetes.io/component: server
       containers:
         - name: server
-          image: raftcached:0.1.0
+          image: raftcached:0.2.0
           args:
             - addsrv
             - --data=/data/server
@@ -205,7 +205,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: lb
-          image: raftcached:0.1.0
+          image: raftcached:0.2.0
           args:
             - addlb
             - --data=/data/lb
