@@ -9,7 +9,8 @@
  * alike. What is printed are medians over the rounds, of ratios too.
  */
 import { Command } from 'commander'
-import { parseCount, runCommand } from '../bin/lib/flags.ts'
+import { runCommand } from '../bin/lib/errors.ts'
+import { parseCount } from '../bin/lib/flags.ts'
 import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { LIBRARIES, type LibraryJob, type LibraryResult, WORKS } from './libraries/library.ts'

@@ -16,7 +16,8 @@
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'
-import { parseCount, runCommand } from '../bin/lib/flags.ts'
+import { runCommand } from '../bin/lib/errors.ts'
+import { parseCount } from '../bin/lib/flags.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { endOnSignals } from './ending.ts'
 import { describeLong, runLong } from './long.ts'

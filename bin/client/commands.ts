@@ -7,11 +7,11 @@
  * because a key has no value, that is a reply. All errors are thrown.
  */
 
-import { describeStatus } from '../../src/admin/fetch-status.ts'
 import type { Client, WriteOptions } from '../../src/client/api.ts'
 import type { Disk } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable } from '../../src/protocol/printable.ts'
+import { describeStatus } from '../lib/status-screen.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
 import { done, noSuchKey, notDone, quoted, type Reply, shown, textOf, valueJson } from './reply.ts'

@@ -1,5 +1,6 @@
 /** Connects the commands of the client to the cluster that their flags name. */
 
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
@@ -7,7 +8,7 @@ import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { type Cluster, type ClusterFlags, clusterWith, readWayIn } from '../lib/cluster-flags.ts'
+import { type ClusterFlags, clusterWith, readWayIn } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
 import type { Context } from './commands.ts'

@@ -1,9 +1,10 @@
 /** Builds the `client` program: its commands, their help, and the exit status (outcome.ts). */
 import type { Command } from 'commander'
+import { explain } from '../../src/admin/explain.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram } from '../lib/environment.ts'
-import { explain, parseCount } from '../lib/flags.ts'
+import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { COMMANDS, OPTIONS, type Command as Word } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'

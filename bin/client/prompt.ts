@@ -6,8 +6,8 @@
  * exit status is always 0.
  */
 import { createInterface } from 'node:readline'
+import { explain } from '../../src/admin/explain.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
-import { explain } from '../lib/flags.ts'
 import type { History } from './history.ts'
 import { HISTORY_LINES_MAX } from './history.ts'
 import { errorJson } from './outcome.ts'

@@ -7,8 +7,8 @@
  * status is that of the gravest failure.
  */
 import type { Readable, Writable } from 'node:stream'
+import { explain } from '../../src/admin/explain.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
-import { explain } from '../lib/flags.ts'
 import { invisibleWarning } from './invisible.ts'
 import { EXIT, errorJson, exitStatusOf, graver, UsageError } from './outcome.ts'
 import { textOf } from './reply.ts'

@@ -1,5 +1,6 @@
 /** `store backup`: writes all items of a running cluster to a file. */
 import { basename, dirname } from 'node:path'
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { fetchBackup } from '../../src/client/backup-client.ts'
 import { LoginError } from '../../src/client/login.ts'
@@ -21,7 +22,6 @@ import {
 import { type KeystoreHeader, readKeystore } from '../../src/server/keystore/keystore-file.ts'
 import { cantWrite, FileError } from '../client/outcome.ts'
 import { sharesOf } from './backup-parts.ts'
-import type { Cluster } from './cluster-flags.ts'
 import { Progress } from './output.ts'
 import { onStopSignal, type StopSignal } from './signals.ts'
 

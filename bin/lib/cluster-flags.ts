@@ -1,7 +1,7 @@
 /** Finds the cluster that a command is for, from its flags, and the login for its servers. */
 
 import type { Command } from 'commander'
-import type { Whom } from '../../src/client/balancer-client.ts'
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { type Login, withLogin } from '../../src/client/login.ts'
 import { withTls } from '../../src/client/tls.ts'
 import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
@@ -9,16 +9,6 @@ import { firstLogin, readAuthFile } from './credentials/auth-file.ts'
 import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './flags.ts'
-
-export interface Cluster {
-  /** The load balancers to ask, or one server instead. */
-  readonly asked: readonly Address[]
-  readonly whom: Whom
-  /** The Io to reach `asked` with. */
-  readonly io: Io
-  /** The Io to reach servers with; it logs in. */
-  readonly servers: Io
-}
 
 export interface ClusterFlags extends BalancersFlags, TlsFlags {
   readonly tls?: boolean

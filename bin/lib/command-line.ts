@@ -5,7 +5,7 @@
  * package.
  */
 import { realpathSync } from 'node:fs'
-import { delimiter, dirname, extname, join } from 'node:path'
+import { delimiter, dirname, extname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** How this process was started. */
@@ -70,4 +70,9 @@ function realPath(file: string): string | null {
 /** Quotes a word for a shell, if that is needed. */
 export function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}
+
+/** The `store moved` command line for a data directory. It works from any working directory. */
+export function moveCommandFor(directory: string): string {
+  return `${commandLineOf('store')} moved ${quoted(resolve(directory))}`
 }

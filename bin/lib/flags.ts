@@ -1,11 +1,10 @@
-/** Parsers of flags, and one-line error messages, which all commands share. */
+/** Flag parsers that the commands share. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { splitAddress } from '../../src/client/where.ts'
 import type { Address } from '../../src/io/io.ts'
 import { ZONE_LENGTH_MAX } from '../../src/protocol/cluster/balancer.ts'
 import { SHARDS_MAX } from '../../src/protocol/cluster/shard-map.ts'
 import { ITEM_SIZE_BOUNDS } from '../../src/protocol/commands/commands.ts'
-import { printableMessage } from '../../src/protocol/printable.ts'
 import { CLIENT_MEMORY_BYTES_MIN } from '../../src/server/limits/client-memory.ts'
 
 export function parsePort(text: string): number {
@@ -36,14 +35,6 @@ export function parseAddress(text: string): Address {
   if (!address)
     throw new InvalidArgumentError('an address is like 10.0.0.8:5001 or [fd00::8]:5001.')
   return { host: address.host, port: parsePort(address.port) }
-}
-
-/**
- * Whether this means all addresses of a machine: a server can listen there, but nobody can connect
- * to it.
- */
-export function isEveryAddress(host: string): boolean {
-  return host === '0.0.0.0' || host === '::'
 }
 
 export function parseAddresses(text: string): Address[] {
@@ -196,56 +187,4 @@ export function parseVoters(text: string): number {
   const count = parseCount(text)
   if (count < 3 || count % 2 === 0) throw new InvalidArgumentError('an odd number from 3 on.')
   return count
-}
-
-/** Explains an error to a person, in one line, whatever texts of others are in it. */
-export function explain(error: unknown): string {
-  return printableMessage(describe(error))
-}
-
-function describe(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
-  const { code, port, address, path } = error as NodeJS.ErrnoException & {
-    port?: number
-    address?: string
-  }
-  switch (code) {
-    case 'EADDRINUSE':
-      return `port ${port} of ${address} is in use: stop whoever has it, or choose another port`
-    case 'EADDRNOTAVAIL':
-      return `${address} is not an address of this machine: choose one that is, and advertise the other`
-    case 'ENOTFOUND':
-    case 'EAI_AGAIN':
-      return `no such host: ${error.message}`
-    case 'EMFILE':
-    case 'ENFILE':
-      return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or end what has them`
-    case 'EACCES':
-    case 'EPERM':
-    case 'EROFS':
-      return path ? `${path} can't be written (${code}): choose another --data` : error.message
-    case 'ENOTDIR':
-    case 'EEXIST':
-      return path ? `${path} is not a directory: choose another --data` : error.message
-  }
-  // Errors of Node itself have details in further lines.
-  const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]
-  return first
-}
-
-/**
- * Runs a command. A failure is printed as one line on standard error, and the exit status is 1.
- * @param write Prints the failure, for processes that must not wait for a reader of standard error.
- */
-export async function runCommand(
-  name: string,
-  command: () => Promise<void>,
-  write: (text: string) => void = (text) => process.stderr.write(text),
-): Promise<void> {
-  try {
-    await command()
-  } catch (error) {
-    write(`${name}: ${explain(error)}\n`)
-    process.exitCode = 1
-  }
 }

@@ -124,3 +124,8 @@ export function describeProgress(bytes: number, total: number | null, elapsedMs:
   const percent = Math.floor(100 * part)
   return `[${bar}] ${percent}%  ${bytes} of ${total} bytes  ${rate} MB/s`
 }
+
+/** Prints a progress message on standard error. */
+export function printProgress(line: string): void {
+  process.stderr.write(`${line}\n`)
+}

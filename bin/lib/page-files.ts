@@ -1,71 +1,11 @@
-/**
- * Serves the page's own files, which the build has put into dist/page. They are read at the start, so
- * that they fit this process also when a new version is installed meanwhile.
- */
+/** Reads the web page's files, which the build puts into dist/page. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { extname } from 'node:path'
-import { gzipSync } from 'node:zlib'
-import type { Call, Headers } from '../../src/http/call.ts'
-import type { Route } from '../../src/http/routes.ts'
+import type { PageFiles } from '../../src/http/dashboard/files.ts'
 
 const DIRECTORY = new URL('../../page/', import.meta.url)
-const TYPES: Readonly<Record<string, string>> = {
-  '.js': 'text/javascript',
-  '.css': 'text/css',
-  '.svg': 'image/svg+xml',
-}
-/** Addresses come from the network, and go into a header and into HTML. */
-const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
 
-/** @param addresses Returns `host:port` of the servers at which the page may go on. */
-export function fileRoutes(addresses: (call: Call) => readonly string[]): Route[] {
+/** Call it at startup, so that the files match this process even after a new version is installed. */
+export function readPageFiles(): PageFiles {
   const names = existsSync(DIRECTORY) ? readdirSync(DIRECTORY) : []
-  const files = new Map(names.map((name) => [name, readFileSync(new URL(name, DIRECTORY), 'utf8')]))
-  const page = (call: Call) => {
-    const html = files.get('index.html')
-    if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
-    const others = addresses(call).filter((address) => ADDRESS.test(address))
-    const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
-    replyPacked(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
-  }
-  const file = (call: Call) => {
-    const text = files.get(call.parameter)
-    const type = TYPES[extname(call.parameter)]
-    if (text === undefined || !type) return call.fail('notFound', 'the page has no such file')
-    replyPacked(call, type, text)
-  }
-  return [
-    { method: 'GET', path: '/', isOpen: true, handle: page },
-    { method: 'GET', path: '/page/{file}', isOpen: true, handle: file },
-  ]
-}
-
-/**
- * An address without a scheme has that of the page. A policy can't name an IPv6 address, or a host
- * with `_`: for those it names the port.
- */
-export function policyFor(addresses: readonly string[]): string {
-  const sources = new Set(addresses.map((address) => address.replace(/^.*[[_].*:/, '*:')))
-  return [
-    "default-src 'none'",
-    "script-src 'self'",
-    "style-src 'self'",
-    "img-src 'self'",
-    ["connect-src 'self'", ...sources].join(' '),
-    "base-uri 'none'",
-    "form-action 'none'",
-    "frame-ancestors 'none'",
-    "require-trusted-types-for 'script'",
-    "trusted-types 'none'",
-  ].join('; ')
-}
-
-/** Answers with a text, compressed if the client takes that. */
-export function replyPacked(call: Call, type: string, text: string, headers: Headers = []): void {
-  const all = ['Content-Type', `${type}; charset=utf-8`, ...headers]
-  const takesGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/.test(
-    call.header('accept-encoding') ?? '',
-  )
-  if (takesGzip) call.reply(200, [...all, 'Content-Encoding', 'gzip'], gzipSync(text))
-  else call.reply(200, all, text)
+  return new Map(names.map((name) => [name, readFileSync(new URL(name, DIRECTORY), 'utf8')]))
 }

@@ -10,6 +10,7 @@ import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
 import { addGuardFlags, watchKeys, watchTls } from '../lib/credentials/security.ts'
 import { parseCount, parseHost, parsePort, parseShards } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { readPageFiles } from '../lib/page-files.ts'
 import {
   connectionsFor,
   createLogger,
@@ -75,7 +76,15 @@ export function register(program: Command): void {
               connectionsMax,
               onFailure: failWith(logger, directory),
             })
-          const parts = { ...secured, logger, events: logger, client, flags, httpConnectionsMax }
+          const parts = {
+            ...secured,
+            logger,
+            events: logger,
+            client,
+            flags,
+            httpConnectionsMax,
+            pageFiles: readPageFiles(),
+          }
           await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
           logger.info(
             { directory },

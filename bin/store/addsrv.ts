@@ -8,6 +8,7 @@ import { addressText } from '../../src/io/io.ts'
 import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
 import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
+import { moveCommandFor } from '../lib/command-line.ts'
 import { addGuardFlags, watchKeys, watchTls, watchUsers } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
 import {
@@ -24,6 +25,7 @@ import {
   parseZone,
 } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { readPageFiles } from '../lib/page-files.ts'
 import {
   advertised,
   connectionsFor,
@@ -34,7 +36,6 @@ import {
   runUntilStopped,
 } from '../lib/service.ts'
 import { addClientsFlags, addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
-import { moveCommandFor } from './moved.ts'
 
 interface ServerFlags extends BalancerFlags, BalancersFlags, HttpFlags {
   readonly advertiseCip?: string
@@ -166,10 +167,9 @@ export function register(program: Command): void {
           })
           return withHttp(server, {
             ...{ ...secured, logger, events: logger, client: { host: cip, port: cport }, flags },
-            ...{
-              httpConnectionsMax,
-              clientMemoryBytes: flags.clientMemory,
-            },
+            httpConnectionsMax,
+            clientMemoryBytes: flags.clientMemory,
+            pageFiles: readPageFiles(),
           })
         })
         logger.info(

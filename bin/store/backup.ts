@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { backUp } from '../lib/backup.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {

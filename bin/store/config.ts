@@ -4,13 +4,14 @@
  */
 import { Argument, type Command } from 'commander'
 import { askAllLeaders, changeAllShards } from '../../src/admin/ask-leader.ts'
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
-import type { Cluster } from '../lib/cluster-flags.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { parseCount, parseItemSize, runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
+import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { printing } from '../lib/output.ts'
+import { printing, printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
@@ -113,7 +114,7 @@ export async function changeConfig(
 ): Promise<void> {
   const { request, parse } = SETTINGS[name]
   const value = parse(text)
-  await changeAllShards(cluster, `${request} ${value}`, timeoutMs)
+  await changeAllShards(cluster, `${request} ${value}`, timeoutMs, printProgress)
   process.stdout.write(`${lineOf(name, value)}\n`)
 }
 

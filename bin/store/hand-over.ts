@@ -1,8 +1,10 @@
 import type { Command } from 'commander'
 import { handOver } from '../../src/admin/transfer-leadership.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { parseCount, runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
+import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('hand-over'))
@@ -12,7 +14,8 @@ export function register(program: Command): void {
     .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
     .action((id: string | undefined, flags: ClusterFlags & { timeout: number }) =>
       runCommand('store hand-over', async () => {
-        process.stdout.write(`${await handOver(await clusterOf(io, flags), id, flags.timeout)}\n`)
+        const cluster = await clusterOf(io, flags)
+        process.stdout.write(`${await handOver(cluster, id, flags.timeout, printProgress)}\n`)
       }),
     )
 }

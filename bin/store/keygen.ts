@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addKey } from '../lib/credentials/key-file.ts'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { ESCAPES, printKeystore } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
 

@@ -3,12 +3,10 @@
  * server.
  */
 
-import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import type { Io } from '../../src/io/io.ts'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
-import { commandLineOf, quoted } from '../lib/command-line.ts'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -27,11 +25,6 @@ Example:
   store moved ./data/srv-7001`,
     )
     .action((directory: string) => runCommand('store moved', () => confirmMove(io, directory)))
-}
-
-/** The command line that confirms it, which works in any folder. */
-export function moveCommandFor(directory: string): string {
-  return `${commandLineOf('store')} moved ${quoted(resolve(directory))}`
 }
 
 export async function confirmMove(io: Io, directory: string): Promise<void> {

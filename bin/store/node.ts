@@ -6,9 +6,12 @@ import { planOf } from '../../src/http/node-api/ports.ts'
 import { StoreNode } from '../../src/http/node-api/process.ts'
 import { type Address, addressText } from '../../src/io/io.ts'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
+import { moveCommandFor } from '../lib/command-line.ts'
 import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
+import { VERSION } from '../lib/environment.ts'
 import { parseAddress, parseShards, parseView } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { readPageFiles } from '../lib/page-files.ts'
 import {
   connectionsFor,
   createLogger,
@@ -72,6 +75,7 @@ Examples:
         await runUntilStopped(directory, () =>
           StoreNode.start({
             ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },
+            ...{ version: VERSION, pageFiles: readPageFiles(), moveCommandFor },
             memoryLimitBytes: defaultMemoryLimit(1),
             onFailure: failWith(logger, directory),
           }),

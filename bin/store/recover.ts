@@ -1,14 +1,14 @@
 /** `store recover`: explains what a recovery without a quorum means, and does it with `--force`. */
 import type { Command } from 'commander'
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
-import type { Cluster } from '../lib/cluster-flags.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 import { createLogger, throwOf } from '../lib/service.ts'
 

@@ -4,11 +4,13 @@
  */
 import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
+import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import type { Cluster } from '../lib/cluster-flags.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { parseCount, runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
+import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('remove <id>'))
@@ -28,6 +30,6 @@ export async function removeServer(cluster: Cluster, id: string, timeoutMs: numb
   if (members.every((member) => member.id !== id)) {
     throw new Error(`no server ${id} is known: see store status for the ids`)
   }
-  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs)
+  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress)
   process.stdout.write(`server ${id} is out of the cluster\n`)
 }

@@ -8,7 +8,7 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { isFile } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding, type Finding } from '../../src/server/inspect/finding.ts'
 import { checkItems, type FileReport, verify } from '../../src/server/inspect/verify.ts'
-import { runCommand } from '../lib/flags.ts'
+import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 import { Progress, printing } from '../lib/output.ts'
 

@@ -1,11 +1,10 @@
 /** Sends requests to the leaders of a cluster's shards, and repeats them until a change is made. */
-import { setTimeout as delay } from 'node:timers/promises'
-import type { Cluster } from '../../bin/lib/cluster-flags.ts'
 import { askBalancers } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
-import type { Address } from '../io/io.ts'
+import { type Address, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { printable } from '../protocol/printable.ts'
+import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 
 const RETRY_MS = 300
@@ -23,6 +22,7 @@ export async function changeAllShards(
   cluster: Cluster,
   request: string,
   timeoutMs: number,
+  say: (line: string) => void,
 ): Promise<void> {
   const done = new Set<number>()
   const askAll = async ({ status, shards }: Awaited<ReturnType<typeof fetchShards>>) => {
@@ -45,7 +45,7 @@ export async function changeAllShards(
     const asked = [leaderAddress(listed.status, listed.shards[0] ?? listed.status)]
     return askAll(await fetchShards({ ...cluster, io: cluster.servers, asked, whom: 'server' }))
   }
-  await waitUntil(cluster, ask, timeoutMs)
+  await waitUntil(cluster, ask, timeoutMs, say)
 }
 
 /**
@@ -88,7 +88,7 @@ export async function changeShardOf(
   server: string,
   request: string,
   timeoutMs: number,
-  say = complain,
+  say: (line: string) => void,
 ): Promise<void> {
   let shard = 0
   const ask = async () => {
@@ -105,15 +105,15 @@ export async function changeShardOf(
  * Asks again and again, and says what it is waiting for.
  * @param ask Resolves with null when there is nothing more to wait for, else with the reason to
  * wait.
- * @param say Takes the line for people; by default it goes to standard error.
+ * @param say Receives progress messages.
  * @param isLong Whether the time counts anew with each new reason.
  * @throws Error with the last reason when the time is over; LoginError at once.
  */
 export async function waitUntil(
-  { io: { clock } }: Cluster,
+  { io: { clock, timers } }: Cluster,
   ask: () => Promise<string | null>,
   timeoutMs: number,
-  say = complain,
+  say: (line: string) => void,
   isLong = false,
 ): Promise<void> {
   let startMs = clock.monotonicMs()
@@ -136,12 +136,8 @@ export async function waitUntil(
       say(`waiting: ${why}`)
       said = news
     }
-    await delay(RETRY_MS)
+    await sleep(timers, RETRY_MS)
   }
-}
-
-function complain(line: string): void {
-  process.stderr.write(`${line}\n`)
 }
 
 function whyNotDone([line = '']: string[]): string | null {

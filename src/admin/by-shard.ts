@@ -6,7 +6,7 @@
  */
 import { ALL_HASHES, difference, type HashRange } from '../protocol/cluster/hash-ranges.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
-import type { Observation } from './overview.ts'
+import type { Observation } from './observation.ts'
 
 export interface Part {
   /** null if the cluster is not divided. */

@@ -1,9 +1,7 @@
-/** Fetches the status of a cluster from a load balancer or a server, and shows it as a screen. */
+/** Fetches the status of a cluster from a load balancer or a server. */
 
-import { isEveryAddress } from '../../bin/lib/flags.ts'
-import { drawScreen } from '../../bin/store/status/screen.ts'
 import { askBalancers, type Whom } from '../client/balancer-client.ts'
-import { type Address, addressText, type Io } from '../io/io.ts'
+import { type Address, addressText, type Io, isEveryAddress } from '../io/io.ts'
 import {
   type Check,
   hasShape,
@@ -19,7 +17,6 @@ import {
 } from '../protocol/cluster/shape.ts'
 import { SHARDS_MAX } from '../protocol/cluster/shard-map.ts'
 import { type ClusterStatus, DROP_REASONS, isClientAccess } from '../protocol/cluster/status.ts'
-import { overviewOf } from './overview.ts'
 
 export async function fetchStatus(
   io: Io,
@@ -105,11 +102,4 @@ function asSeenFrom(host: string, status: ClusterStatus): ClusterStatus {
     return isEveryAddress(member.cip) ? { ...member, cip: host } : member
   })
   return { ...status, members }
-}
-
-/** Draws the screen from this status alone, without what only the members themselves can tell. */
-export function describeStatus(status: ClusterStatus): string {
-  const nobody = new Map()
-  const heard = { told: nobody, samples: nobody, before: nobody, silences: nobody }
-  return drawScreen(overviewOf({ status, balancers: [], answering: new Set(), ...heard }))
 }

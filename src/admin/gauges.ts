@@ -1,7 +1,9 @@
 /** How near a server is to its limits. Pure. */
 import type { Gauge } from '../page/snapshot.ts'
 import { ITEM_SIZE_MAX } from '../protocol/bounds.ts'
-import { countText, type Figures, type MemberOverview, type Sample, sizeText } from './overview.ts'
+import { countText, sizeText } from './format.ts'
+import type { Sample } from './observation.ts'
+import type { Figures, MemberOverview } from './overview.ts'
 
 const NEAR = 0.9
 

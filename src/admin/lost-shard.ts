@@ -5,11 +5,10 @@
  * shard, or only its group from before an earlier recovery.
  */
 
-import type { Cluster } from '../../bin/lib/cluster-flags.ts'
 import { isSuccessor, originOf } from '../protocol/cluster/cluster-id.ts'
-import { clusterOfGroup } from '../protocol/cluster/shard-map.ts'
+import { clusterOfGroup, type LostShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
-import type { LostShard } from '../server/offline/recover-lost.ts'
+import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 
 const TIMEOUT_MS = 2_000

@@ -5,14 +5,14 @@
  * Members that load balancers take for dead are asked too. One that does not answer within a second
  * is left out. Only if nobody answers `status` is there nothing to show.
  */
-import { setTimeout as delay } from 'node:timers/promises'
-import type { Cluster } from '../../bin/lib/cluster-flags.ts'
 import { ask } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
-import { type Address, addressText, type Io, TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
-import { type BalancerAnswer, isMember, type Observation, type Sample } from './overview.ts'
+import type { BalancerAnswer, Observation, Sample } from './observation.ts'
+import { isMember } from './overview.ts'
 
 const PATIENCE_MS = 1_000
 /** The time between two samples. Over a shorter one the rates would mean little. */
@@ -37,7 +37,7 @@ export async function observe(cluster: Cluster, before?: Samples): Promise<Obser
   await askServers(cluster, unknownTo(status, heard), heard)
   if (before) return { status, balancers, ...heard, before }
   const first = new Map(heard.samples)
-  await delay(SAMPLE_MS)
+  await sleep(cluster.io.timers, SAMPLE_MS)
   const told = status.members.filter(({ id }) => first.has(id))
   await askServers(cluster, told, heard, false)
   return { status, balancers, ...heard, before: first }

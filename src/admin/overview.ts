@@ -29,42 +29,9 @@ import {
 } from '../protocol/cluster/status.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { byShard, type Part } from './by-shard.ts'
+import { countText, describeAgo, limitText, sizeText } from './format.ts'
+import type { BalancerAnswer, Observation, Sample } from './observation.ts'
 import { type NamedGate, unheardSenders } from './peer-security.ts'
-
-/** All answers that an overview is made of. */
-export interface Observation {
-  /**
-   * The status from the first load balancer that answered, or from the server that was asked
-   * instead.
-   */
-  readonly status: ClusterStatus
-  /** The answers of the load balancers; empty if a server was asked instead. */
-  readonly balancers: readonly BalancerAnswer[]
-  /** The ids of the servers that answered, even if only to refuse a login or TLS. */
-  readonly answering: ReadonlySet<string>
-  /** The `status` that each server gave, by its id. */
-  readonly told: ReadonlyMap<string, ClusterStatus>
-  /** The last sample of each member, by its id. */
-  readonly samples: ReadonlyMap<string, Sample>
-  /** The samples before those, from which rates are computed. */
-  readonly before: ReadonlyMap<string, Sample>
-  /** Why a member has no sample although it was asked, by its id. */
-  readonly silences: ReadonlyMap<string, string>
-}
-
-export interface BalancerAnswer {
-  readonly host: string
-  readonly port: number
-  /** Why it did not answer; null if it did. */
-  readonly failure: string | null
-  readonly status: ClusterStatus | null
-}
-
-/** A member's `stats`, and when they arrived. */
-export interface Sample {
-  readonly atMs: number
-  readonly stats: ReadonlyMap<string, string>
-}
 
 /** The kinds of problems, in the order in which they are shown. */
 export const PROBLEM_KINDS = [
@@ -669,52 +636,4 @@ export function byVersion(
     groups.set(version, [...(groups.get(version) ?? []), member])
   }
   return [...groups]
-}
-
-// ---------------------------------------------------------------- words
-
-export function limitText(bytes: number): string {
-  return bytes === 0 || bytes === Number.POSITIVE_INFINITY ? 'none' : sizeText(bytes)
-}
-
-export function describeAgo(ms: number | null): string {
-  if (ms === null) return 'never'
-  return `${describeSpan(ms)} ago`
-}
-
-/** A time as one word, such as `5min`. */
-export function uptimeText(seconds: number): string {
-  if (seconds < 120) return `${seconds}s`
-  if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)}min`
-  return seconds < 48 * 3_600
-    ? `${Math.floor(seconds / 3_600)}h`
-    : `${Math.floor(seconds / 86_400)}d`
-}
-
-export function describeSpan(ms: number): string {
-  const seconds = ms / 1_000
-  if (seconds < 100) return `${seconds.toFixed(1)} s`
-  return seconds < 6_000 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3_600)} h`
-}
-
-/** A size in powers of 1024, as `df -h` shows it: at most five characters. */
-export function sizeText(bytes: number): string {
-  const units = ['B', 'K', 'M', 'G', 'T', 'P']
-  let unit = 0
-  let size = bytes
-  while (size >= 1024 && unit < units.length - 1) {
-    size /= 1024
-    unit++
-  }
-  // Rounded down, so that no more is shown than is free.
-  const text = size < 10 && unit > 0 ? (Math.floor(10 * size) / 10).toFixed(1) : Math.floor(size)
-  return `${text}${units[unit]}`
-}
-
-/** A count in at most six characters. */
-export function countText(count: number): string {
-  if (count < 100_000) return Math.round(count).toLocaleString('en-US')
-  if (count < 1e6) return `${Math.floor(count / 1e3)}k`
-  if (count < 1e9) return `${(Math.floor(count / 1e5) / 10).toFixed(1)}M`
-  return `${(Math.floor(count / 1e8) / 10).toFixed(1)}G`
 }

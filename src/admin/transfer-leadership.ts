@@ -1,7 +1,7 @@
 /** `store hand-over`: asks a leader to let another voter lead, until one does. */
 
-import type { Cluster } from '../../bin/lib/cluster-flags.ts'
 import { changeShardOf, fetchShards, ofNewVersion, RefusedError } from './ask-leader.ts'
+import type { Cluster } from './cluster.ts'
 
 /**
  * @param id The server that shall not lead; without it the one that leads now.
@@ -13,7 +13,7 @@ export async function handOver(
   cluster: Cluster,
   id: string | undefined,
   timeoutMs: number,
-  say?: (line: string) => void,
+  say: (line: string) => void,
 ): Promise<string> {
   const { shards } = await fetchShards(cluster)
   if (id === undefined && shards.length > 1) {

@@ -8,14 +8,14 @@
 import { addressText } from '../io/io.ts'
 import type { Verdict } from '../page/snapshot.ts'
 import type { Recent } from '../protocol/cluster/recent.ts'
+import { countText } from './format.ts'
 import { connectionsOf, isDiskFull, isMemoryFull, mayBeStuck, memoryOf } from './gauges.ts'
+import type { Observation } from './observation.ts'
 import {
   conditionIn,
-  countText,
   isMember,
   LAG_SHOWN,
   type MemberOverview,
-  type Observation,
   type Overview,
   overviewOf,
   type Problem,

@@ -3,7 +3,6 @@ import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
 import type { CallNumber } from './numbers.ts'
 import type { Request } from './requests.ts'
-import type { Session } from './session.ts'
 
 export class Call {
   readonly request: Request
@@ -19,7 +18,7 @@ export class Call {
   /**
    * The connection that it was given to; null while it waits for a server, and when it has ended.
    */
-  session: Session | null = null
+  session: { readonly server: string; leave(call: Call): void } | null = null
   /**
    * Its position in the order in which that session wrote its calls; -1 if it is not written yet.
    */

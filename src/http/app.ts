@@ -1,11 +1,12 @@
 /** Puts the HTTP port together: for a server, and for a load balancer. */
 
-import type { Cluster } from '../../bin/lib/cluster-flags.ts'
-import { explain, isEveryAddress } from '../../bin/lib/flags.ts'
+import type { Cluster } from '../admin/cluster.ts'
+import { explain } from '../admin/explain.ts'
+import type { Observation } from '../admin/observation.ts'
 import { observe } from '../admin/observe.ts'
-import { type Observation, overviewOf } from '../admin/overview.ts'
+import { overviewOf } from '../admin/overview.ts'
 import { withLogin } from '../client/login.ts'
-import { type Address, addressText, type Io, type ServerTls } from '../io/io.ts'
+import { type Address, addressText, type Io, isEveryAddress, type ServerTls } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Balancer } from '../lb/lb.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
@@ -14,6 +15,7 @@ import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
 import type { Call } from './call.ts'
 import { unlessRefused } from './closed.ts'
+import type { PageFiles } from './dashboard/files.ts'
 import { httpOf, seenFrom } from './dashboard/origins.ts'
 import { pageOfBalancer, pageOfServer } from './dashboard/routes.ts'
 import { type EventLog, eventRoute } from './events.ts'
@@ -46,6 +48,7 @@ interface Parts {
   readonly tls?: ServerTls | undefined
   readonly logger: Logger
   readonly events: EventLog
+  readonly pageFiles: PageFiles
   /** Where clients connect. */
   readonly client: Address
   readonly flags: HttpFlags
@@ -95,7 +98,7 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
         statusRoute(status),
         eventRoute(events),
         metricsRoute(() => balancerMetricsText(balancer)),
-        ...pageOfBalancer(balancer, client, { io, events, clusterFor, observed }),
+        ...pageOfBalancer(balancer, client, { ...parts, clusterFor, observed }),
         OPENAPI,
         LIVE,
         ready((call) => answerReady(call, balancer.whyNoLeader)),
@@ -129,7 +132,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
-  const page = pageOfServer(server, { io, events, clusterFor, observed })
+  const page = pageOfServer(server, { ...parts, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
     login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,

@@ -68,6 +68,10 @@ export interface Timer {
   cancel(): void
 }
 
+export function sleep(timers: Timers, delayMs: number): Promise<void> {
+  return new Promise((resolve) => timers.after(delayMs, resolve))
+}
+
 /**
  * Files and directories. Paths are strings with `/`. Every failure rejects with an Error that has a
  * `code`. What is made new is for its owner alone; a file that is replaced keeps its permissions.
@@ -320,4 +324,9 @@ export interface Stream {
   end(): void
   /** Closes the connection at once; what is not sent yet is lost. */
   destroy(): void
+}
+
+/** Whether this is the wildcard address, which a server can listen on but no client can dial. */
+export function isEveryAddress(host: string): boolean {
+  return host === '0.0.0.0' || host === '::'
 }

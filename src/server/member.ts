@@ -7,9 +7,10 @@
 
 import type { Gate } from '../auth/peer-transport.ts'
 import type { Timer } from '../io/io.ts'
-import type { Registration, Report, ServerAddress } from '../protocol/cluster/balancer.ts'
+import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { clusterOfGroup, type ShardPlace, shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
 import { CLIENT_MEMORY_BYTES } from './limits/client-memory.ts'

@@ -227,7 +227,7 @@ export class TestCluster {
       io: this.balancerIo,
       servers: this.serversIo,
     } as const
-    await changeAllShards(cluster, `read-mode ${mode}`, timeoutMs)
+    await changeAllShards(cluster, `read-mode ${mode}`, timeoutMs, () => {})
   }
 
   /** The server that the load balancer says leads. */

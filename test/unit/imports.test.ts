@@ -34,7 +34,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'src/lb': ['src/auth', 'src/protocol', 'src/io'],
   'src/server': ['src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
-  'src/admin': ['src/client', 'src/protocol', 'src/io'],
+  'src/admin': ['src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
   'src/http': [
     'src/admin',
     'src/auth',

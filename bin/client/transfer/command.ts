@@ -1,7 +1,8 @@
 /** Runs `client import` and `client export`, and shows their progress and results. */
+
+import type { Cluster } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
-import type { Cluster } from '../../lib/cluster-flags.ts'
 import { Progress } from '../../lib/output.ts'
 import type { Context } from '../commands.ts'
 import { EXIT } from '../outcome.ts'

@@ -14,6 +14,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import type { Cluster } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { escapeJson } from '../../../src/protocol/printable.ts'
@@ -26,7 +27,6 @@ import {
   wallTimeOf,
 } from '../../../src/server/keystore/keystore-file.ts'
 import { SIGNAL_EXIT, takeBackup } from '../../lib/backup.ts'
-import type { Cluster } from '../../lib/cluster-flags.ts'
 import { printing } from '../../lib/output.ts'
 import { onStopSignal } from '../../lib/signals.ts'
 import { cantWrite, FileError, UsageError } from '../outcome.ts'

@@ -15,10 +15,10 @@
  * again.
  */
 import { crc32 } from 'node:zlib'
+import { explain } from '../../../src/admin/explain.ts'
 import type { Client } from '../../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import type { DiskFile, Io, Timer } from '../../../src/io/io.ts'
-import { explain } from '../../lib/flags.ts'
+import { type DiskFile, type Io, sleep, type Timer } from '../../../src/io/io.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
 import { textOf } from '../reply.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
@@ -296,7 +296,7 @@ class Import {
         const isOver = !isPassing || this.#isEnding || io.clock.monotonicMs() > untilMs
         if (isOver) throw this.#doubtful.has(key) ? asUnknown(error) : error
         if (!error.definite) this.#doubtful.set(key, where)
-        await new Promise<void>((resolve) => io.timers.after(RETRY_PAUSE_MS, resolve))
+        await sleep(io.timers, RETRY_PAUSE_MS)
       }
     }
   }

@@ -7,8 +7,8 @@
  */
 import { promises as fs } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
+import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
-import { explain } from '../flags.ts'
 
 const LOOK_MS = 200
 

@@ -1,6 +1,6 @@
 import { Argument, type Command } from 'commander'
 import { clientProgram } from '../../client/program.ts'
-import { runCommand } from '../../lib/flags.ts'
+import { runCommand } from '../../lib/errors.ts'
 import { printing } from '../../lib/output.ts'
 import { completionScript, SHELLS, type Shell } from './scripts.ts'
 import { wordsOf } from './words.ts'

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { addClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { parseCount, parseShards, runCommand } from '../../lib/flags.ts'
+import { runCommand } from '../../lib/errors.ts'
+import { parseCount, parseShards } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { moveServer, reshard, stopReshard } from './reshard.ts'
 import { showShards } from './table.ts'

@@ -6,22 +6,22 @@
  * from what each shard's leader says about its members.
  */
 
+import type { Cluster } from '../../../src/admin/cluster.ts'
+import { describeRanges } from '../../../src/admin/format.ts'
+import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import {
   isMember,
   type MemberOverview,
-  type Observation,
   overviewOf,
   type ShardOverview,
   shardsOf,
 } from '../../../src/admin/overview.ts'
+import { describeVotes, roleText } from '../../../src/admin/roles.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { placementOf } from '../../../src/lb/placement.ts'
-import { HASHES, type HashRange, widthOf } from '../../../src/protocol/cluster/hash-ranges.ts'
 import { printable, printableJson } from '../../../src/protocol/printable.ts'
-import type { Cluster } from '../../lib/cluster-flags.ts'
 import { printing } from '../../lib/output.ts'
-import { describeVotes, roleText } from '../status/screen.ts'
 
 export interface ShardPlan extends Omit<ShardOverview, 'members'> {
   readonly members: readonly ShardMember[]
@@ -108,14 +108,6 @@ export function describePlan(plan: Plan): string {
 
 function printableLine(text: string): string {
   return printable(Buffer.from(text))
-}
-
-export function describeRanges(ranges: readonly HashRange[]): string {
-  if (ranges.length === 0) return 'no keys'
-  const hex = (hash: number) => hash.toString(16).padStart(8, '0')
-  const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)
-  const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
-  return `hashes ${texts.join(' and ')} (${share} %)`
 }
 
 function describeShard(plan: ShardPlan): string[] {

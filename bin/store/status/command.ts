@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { parseCount, runCommand } from '../../lib/flags.ts'
+import { runCommand } from '../../lib/errors.ts'
+import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { type StatusFlags, showStatus } from './show.ts'
 

@@ -12,14 +12,15 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { styleText } from 'node:util'
 import { waitUntil } from '../../../src/admin/ask-leader.ts'
+import type { Cluster } from '../../../src/admin/cluster.ts'
+import { explain } from '../../../src/admin/explain.ts'
+import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
-import { type Observation, overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
+import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
 import { LoginError } from '../../../src/client/login.ts'
 import { printableJson } from '../../../src/protocol/printable.ts'
-import type { Cluster } from '../../lib/cluster-flags.ts'
-import { explain } from '../../lib/flags.ts'
-import { printing } from '../../lib/output.ts'
-import { drawScreen, type Look } from './screen.ts'
+import { printing, printProgress } from '../../lib/output.ts'
+import { drawScreen, type Look } from '../../lib/status-screen.ts'
 
 const REFRESH_MS = 1_000
 const COLUMNS = 80
@@ -47,7 +48,7 @@ async function waitForVoters(cluster: Cluster, timeoutMs: number): Promise<Obser
     observation = await observe(cluster, observation?.samples)
     return whyNoneMayStop(observation)
   }
-  await waitUntil(cluster, look, timeoutMs)
+  await waitUntil(cluster, look, timeoutMs, printProgress)
   if (!observation) throw new Error('nothing was seen')
   return observation
 }

@@ -12,22 +12,19 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
-import { describeStatus, fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import type { Io } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
 import { type ClusterFlags, clusterWith, readWayIn } from '../../lib/cluster-flags.ts'
-import {
-  type GuardFlags,
-  guardArguments,
-  watchKeys,
-  watchTls,
-} from '../../lib/credentials/security.ts'
+import { guardArguments, watchKeys, watchTls } from '../../lib/credentials/security.ts'
 import { environmentWithout } from '../../lib/environment.ts'
 import { LossyOutput } from '../../lib/lossy-output.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
+import { describeStatus } from '../../lib/status-screen.ts'
+import type { UpOptions } from './options.ts'
 import { pagePortOf } from './page-address.ts'
 import { divisionOf, votersMaxOf } from './shard-plan.ts'
 import { type MemberOptions, Supervisor } from './supervisor.ts'
@@ -56,37 +53,6 @@ const LOOK_MS = 1_000
  * show in the slowest requests (docs/decisions/hot-path.md).
  */
 export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
-
-export interface UpOptions extends GuardFlags {
-  readonly servers: number
-  readonly shards?: number
-  readonly copies?: number
-  readonly data: string
-  /** The address at which members listen to clients. They reach each other only on this machine. */
-  readonly cip: string
-  /** The address that clients are told, if it differs from `cip`. */
-  readonly advertiseCip?: string
-  readonly cport: number
-  readonly sport: number
-  readonly lbcport: number
-  readonly lbsport: number
-  /** Absent: the members' own defaults, which give way where a port is taken. */
-  readonly hport?: number
-  readonly lbhport?: number
-  readonly memoryLimit?: number
-  readonly diskReserve?: number
-  readonly maxConnections: number
-  readonly idleTimeout: number
-  readonly clientMemory?: number
-  /** The first server's Unix socket. The others' have a number behind that. */
-  readonly socket?: string
-  readonly socketMode: number
-  readonly authFile?: string
-  readonly allowAnonymous?: boolean
-  readonly enableShutdown?: boolean
-  readonly verbose?: boolean
-  readonly restart: boolean
-}
 
 export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
   divisionOf(options) // says it before anything is made

@@ -15,7 +15,8 @@ import {
 import { io } from '../../lib/io.ts'
 import { defaultMemoryLimit, runService, throwOf } from '../../lib/service.ts'
 import { addClientsFlags } from '../../lib/service-flags.ts'
-import { type UpOptions, up } from './cluster.ts'
+import { up } from './cluster.ts'
+import type { UpOptions } from './options.ts'
 
 export function register(program: Command): void {
   addClientsFlags(

@@ -2,7 +2,7 @@
 
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
-import type { UpOptions } from './cluster.ts'
+import type { UpOptions } from './options.ts'
 
 /**
  * To be called before the members start. One whose usual port is taken goes without HTTP, and the page

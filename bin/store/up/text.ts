@@ -1,11 +1,10 @@
 /** The texts of `store up`: about the cluster that it runs, and what to type next. */
 
 import { resolve } from 'node:path'
-import { addressText } from '../../../src/io/io.ts'
+import { addressText, isEveryAddress } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { commandLineOf, quoted } from '../../lib/command-line.ts'
-import { isEveryAddress } from '../../lib/flags.ts'
-import type { UpOptions } from './cluster.ts'
+import type { UpOptions } from './options.ts'
 import { describeSafety, divisionOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {

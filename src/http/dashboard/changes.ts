@@ -5,10 +5,10 @@
  * than at a terminal.
  */
 
-import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
 import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
+import type { Cluster } from '../../admin/cluster.ts'
+import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
-import type { Observation } from '../../admin/overview.ts'
 import { handOver } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'

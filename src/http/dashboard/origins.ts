@@ -5,8 +5,7 @@
  * ever, as another program may get its address.
  */
 
-import { isEveryAddress } from '../../../bin/lib/flags.ts'
-import { type Address, addressText } from '../../io/io.ts'
+import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
 import type { Report } from '../../protocol/cluster/balancer.ts'
 import type { HeardBalancer } from '../../server/peers/balancer-link.ts'
 

@@ -1,16 +1,10 @@
 /** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
 
-import { describeMove } from '../../../bin/store/shards/reshard.ts'
-import { describeVotes } from '../../../bin/store/status/screen.ts'
 import { isDiskFull, mayBeStuck } from '../../admin/gauges.ts'
-import {
-  conditionIn,
-  isMember,
-  type Observation,
-  overviewOf,
-  shardsOf,
-  votesOf,
-} from '../../admin/overview.ts'
+import type { Observation } from '../../admin/observation.ts'
+import { conditionIn, isMember, overviewOf, shardsOf, votesOf } from '../../admin/overview.ts'
+import { describeMove } from '../../admin/reshard.ts'
+import { describeVotes } from '../../admin/roles.ts'
 import { movingIn } from '../../admin/verdict.ts'
 import { addressText } from '../../io/io.ts'
 import type { Preview } from '../../page/snapshot.ts'

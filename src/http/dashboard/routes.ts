@@ -1,9 +1,9 @@
 /** Puts together what the web page needs of an HTTP port: of a server's, and of a load balancer's. */
 
-import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
-import { fileRoutes, replyPacked } from '../../../bin/lib/page-files.ts'
 import { ofNewVersion } from '../../admin/ask-leader.ts'
-import { type Observation, overviewOf, shardsOf } from '../../admin/overview.ts'
+import type { Cluster } from '../../admin/cluster.ts'
+import type { Observation } from '../../admin/observation.ts'
+import { overviewOf, shardsOf } from '../../admin/overview.ts'
 import { wantsLogin } from '../../admin/verdict.ts'
 import { ask } from '../../client/balancer-client.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
@@ -17,6 +17,7 @@ import type { EventLog } from '../events.ts'
 import type { Route } from '../routes.ts'
 import { shared } from '../shared.ts'
 import { changeRoutes } from './changes.ts'
+import { fileRoutes, type PageFiles, replyPacked } from './files.ts'
 import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
 import { keepRecord, planOf, recentEvents } from './record.ts'
 import { snapshotOf, type Told } from './snapshot.ts'
@@ -28,6 +29,7 @@ const PATIENCE_MS = 1_000
 interface PageParts {
   readonly io: Io
   readonly events: EventLog
+  readonly pageFiles: PageFiles
   /** The cluster as this caller reaches it. */
   readonly clusterFor: (call: Call) => Cluster
   readonly observed: (call: Call) => Promise<Observation>
@@ -78,7 +80,7 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 }
 
 export function pageRoutes(
-  { io: { clock }, clusterFor, observed }: Omit<PageParts, 'events'>,
+  { io: { clock }, pageFiles, clusterFor, observed }: Omit<PageParts, 'events'>,
   teller: Teller,
 ): Route[] {
   const addresses = ({ host }: Call) => [
@@ -114,7 +116,7 @@ export function pageRoutes(
     }
   }
   return [
-    ...fileRoutes(addresses),
+    ...fileRoutes(pageFiles, addresses),
     { method: 'GET', path: '/v1/overview', query: ['history'], handle },
   ]
 }

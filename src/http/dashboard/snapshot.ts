@@ -1,16 +1,16 @@
 /** Computes what the page shows, from what `store status` hears and from servers' records. Pure. */
 
-import { describeVotes, roleOf } from '../../../bin/store/status/screen.ts'
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
+import type { Observation } from '../../admin/observation.ts'
 import {
   isMember,
   LAG_SHOWN,
   type MemberOverview,
-  type Observation,
   overviewOf,
   type ShardOverview,
   shardsOf,
 } from '../../admin/overview.ts'
+import { describeVotes, roleOf } from '../../admin/roles.ts'
 import { lagOf, movingIn, verdictOf } from '../../admin/verdict.ts'
 import { addressText } from '../../io/io.ts'
 import type { ClusterEvent, Move, Second, ServerRow, Shard, Snapshot } from '../../page/snapshot.ts'
@@ -85,7 +85,7 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): S
   return {
     ...{ id, lag, isSilent },
     address: addressText({ host: cip, port: cport }),
-    role: isSilent && member.alive !== false ? 'silent' : roleOf(member).text,
+    role: isSilent && member.alive !== false ? 'silent' : roleOf(member),
     isMember: isMember(member),
     startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
     heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,

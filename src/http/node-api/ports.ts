@@ -5,8 +5,7 @@
  * load balancers, by the list of all nodes alone.
  */
 
-import { isEveryAddress, parseAddress } from '../../../bin/lib/flags.ts'
-import { type Address, addressText } from '../../io/io.ts'
+import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
 
 /** The ports of a node go down from that for HTTP in steps, or up where there is no room below. */
 const STEP = 1_000
@@ -56,8 +55,9 @@ export interface NodePlan {
  */
 export function planOf(self: Address, nodes: readonly Address[], shardCount?: number): NodePlan {
   const own = addressText(self)
-  const view = [...new Set(nodes.map(addressText))]
-  const places = [...new Set([...view, own])].map(parseAddress).map(placesOf)
+  const byAddress = new Map(nodes.map((node) => [addressText(node), placesOf(node)]))
+  const view = [...byAddress.keys()]
+  const places = [...byAddress.set(own, placesOf(self)).values()]
   const everywhere = places.find(({ http }) => isEveryAddress(http.host))
   if (everywhere) {
     const { host } = everywhere.http
@@ -74,7 +74,7 @@ export function planOf(self: Address, nodes: readonly Address[], shardCount?: nu
   return {
     self: placesOf(self),
     view,
-    balancers: first.map((address) => placesOf(parseAddress(address)).balancerServer),
+    balancers: places.slice(0, first.length).map(({ balancerServer }) => balancerServer),
     hasBalancer: first.includes(own),
   }
 }

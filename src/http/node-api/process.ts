@@ -6,13 +6,12 @@
  * the view, and begins again, with the data that it had, when the node is added.
  */
 
-import { VERSION } from '../../../bin/lib/environment.ts'
-import { moveCommandFor } from '../../../bin/store/moved.ts'
 import type { ClusterKeys } from '../../auth/cluster-keys.ts'
 import type { Io } from '../../io/io.ts'
 import { Balancer } from '../../lb/lb.ts'
 import { Server } from '../../server/server.ts'
 import { type FrontParts, frontOf } from '../app.ts'
+import type { PageFiles } from '../dashboard/files.ts'
 import type { EventLog } from '../events.ts'
 import { HttpFront } from '../front.ts'
 import { LIVE } from '../health.ts'
@@ -33,6 +32,10 @@ export interface NodeOptions {
   /** How many shards a new cluster gets. */
   readonly shardCount: number | undefined
   readonly directory: string
+  readonly version: string
+  readonly pageFiles: PageFiles
+  /** The command line that confirms a moved data directory. */
+  readonly moveCommandFor: (directory: string) => string
   readonly memoryLimitBytes: number
   readonly connectionsMax: number
   readonly httpConnectionsMax: number
@@ -101,10 +104,11 @@ export class StoreNode {
   /** @returns what the server answers over HTTP. */
   async #startServer(): Promise<FrontParts> {
     const { io, logger, plan, memoryLimitBytes, connectionsMax, onFailure } = this.#options
+    const { version, pageFiles, moveCommandFor } = this.#options
     const { http, client, peer } = plan.self
     const directory = `${this.#options.directory}/srv`
     const server = await Server.start({
-      ...{ io, logger, version: VERSION, directory, moveCommand: moveCommandFor(directory) },
+      ...{ io, logger, version, directory, moveCommand: moveCommandFor(directory) },
       ...{ client, peer, advertiseCip: http.host, advertiseSip: http.host },
       ...{ balancers: plan.balancers, requestTimeoutMs: REQUEST_TIMEOUT_MS, connectionsMax },
       limits: { memoryBytes: memoryLimitBytes, diskReserveBytes: null },
@@ -117,7 +121,7 @@ export class StoreNode {
     server.httpPort = http.port
     const { gateway } = server
     const front = frontOf(server, {
-      ...{ io, logger, events: logger, client, flags: {} },
+      ...{ io, logger, events: logger, client, pageFiles, flags: {} },
       ...{ httpConnectionsMax: this.#options.httpConnectionsMax, clientMemoryBytes: undefined },
     })
     const keys = shardedKeyRoutes({

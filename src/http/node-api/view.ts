@@ -4,14 +4,13 @@
  * A node is in the view while its server is a member and answers. A server that runs joins by itself, so
  * to add a node means to wait for that; only one that was deleted before has to be asked to begin again.
  */
-import { setTimeout as delay } from 'node:timers/promises'
-import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
-import { explain } from '../../../bin/lib/flags.ts'
-import { divideKeys } from '../../../bin/store/shards/reshard.ts'
 import { changeShardOf } from '../../admin/ask-leader.ts'
+import type { Cluster } from '../../admin/cluster.ts'
+import { explain } from '../../admin/explain.ts'
 import { observe } from '../../admin/observe.ts'
 import { isMember, type Overview, overviewOf } from '../../admin/overview.ts'
-import { addressText, type Io } from '../../io/io.ts'
+import { divideKeys } from '../../admin/reshard.ts'
+import { addressText, type Io, sleep } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ShardControl } from '../../server/shards/control.ts'
 import { shared } from '../shared.ts'
@@ -142,11 +141,11 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
 
   /** @throws Error with `why` if it does not come true in time. */
   async #until(test: () => Promise<boolean>, forMs: number, why: string): Promise<void> {
-    const { clock } = this.#options.io
+    const { clock, timers } = this.#options.io
     const endMs = clock.monotonicMs() + forMs
     while (!(await test().catch(() => false))) {
       if (clock.monotonicMs() > endMs) throw new Error(why)
-      await delay(LOOK_MS)
+      await sleep(timers, LOOK_MS)
     }
   }
 }

@@ -31,23 +31,20 @@ import {
   shaped,
 } from './shape.ts'
 import { ENDED_MAX, SHARDS_MAX, type ShardPlace } from './shard-map.ts'
-import { type ClientAccess, isClientAccess, READ_MODES, type ReadMode } from './status.ts'
-
-export interface ServerAddress {
-  readonly id: string
-  /** The host and port for clients. */
-  readonly cip: string
-  readonly cport: number
-  /** The host and port for other servers and for load balancers. */
-  readonly sip: string
-  readonly sport: number
-}
+import {
+  type ClientAccess,
+  isClientAccess,
+  READ_MODES,
+  type ReadMode,
+  type Role,
+  type ServerAddress,
+} from './status.ts'
 
 /** What a server reports about itself. */
 export interface Report extends ServerAddress {
   /** The cluster's id; null until the server has joined one. */
   readonly cluster: string | null
-  readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
+  readonly role: Role
   readonly voter: boolean
   readonly term: number
   /** The id of the leader that it follows; null when it knows none. */

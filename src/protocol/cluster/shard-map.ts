@@ -200,3 +200,12 @@ export function withoutShard(groupId: string): string {
 export function shardOfGroup(groupId: string): number {
   return Number(GROUP_ID.exec(groupId)?.[2] ?? 0)
 }
+
+/** What the other shards know about a shard that has lost all its servers. */
+export interface LostShard {
+  /** The id that its group had last. */
+  readonly group: string
+  /** How many shards there are. */
+  readonly count: number
+  readonly isSingle: boolean
+}

@@ -5,7 +5,6 @@
  * it does not know.
  */
 
-import type { Report, ServerAddress } from './balancer.ts'
 import type { HashRange } from './hash-ranges.ts'
 import { isBoolean, oneOf, optional, shaped } from './shape.ts'
 
@@ -83,9 +82,21 @@ export interface ShardStatus {
   readonly ranges?: readonly HashRange[]
 }
 
+export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
+
+export interface ServerAddress {
+  readonly id: string
+  /** The host and port for clients. */
+  readonly cip: string
+  readonly cport: number
+  /** The host and port for other servers and for load balancers. */
+  readonly sip: string
+  readonly sport: number
+}
+
 export interface MemberStatus extends ServerAddress {
   readonly cluster: string | null
-  readonly role: Report['role'] | null
+  readonly role: Role | null
   readonly voter: boolean
   readonly term: number | null
   readonly lastTerm: number | null

@@ -7,7 +7,8 @@
  */
 import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import type { Registration, Report, ServerAddress } from '../../protocol/cluster/balancer.ts'
+import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { describeCondition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'

@@ -25,7 +25,8 @@
  *
  * Source: Consul's autopilot shows what goes wrong without a floor.
  */
-import type { Registration, ServerAddress } from '../../protocol/cluster/balancer.ts'
+import type { Registration } from '../../protocol/cluster/balancer.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
 import type { Config, Member, ServerId } from '../raft/types.ts'
 

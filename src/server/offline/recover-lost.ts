@@ -6,7 +6,7 @@
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
-import { movesOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
+import { type LostShard, movesOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
@@ -17,15 +17,6 @@ import { beginGroup } from './begin-group.ts'
 import { assertFree, type FirstServer } from './restore-backup.ts'
 
 const GROUP = 0
-
-/** What the rest of the cluster says. */
-export interface LostShard {
-  /** The id that its group had last. */
-  readonly group: string
-  /** How many shards there are. */
-  readonly count: number
-  readonly isSingle: boolean
-}
 
 /** @throws Error if the directory is not empty. */
 export async function recoverLost(

@@ -13,7 +13,6 @@
 import type { Disk, Io, Lock } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { replaceFile } from '../../io/replace-file.ts'
-import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
 import { HASHES, widthOf } from '../../protocol/cluster/hash-ranges.ts'
 import {
   groupIdOf,
@@ -21,6 +20,7 @@ import {
   type ShardPlace,
   shardOfKey,
 } from '../../protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'

@@ -1,9 +1,9 @@
 /** The messages between servers, besides those of Raft. `peer-codec.ts` turns them into bytes. */
 
 import type { CasUnique } from '../../protocol/cas-unique.ts'
-import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
 import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { Condition } from '../limits/capacity-rules.ts'

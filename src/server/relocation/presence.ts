@@ -8,7 +8,8 @@
  */
 import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import type { Registration, ServerAddress } from '../../protocol/cluster/balancer.ts'
+import type { Registration } from '../../protocol/cluster/balancer.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import type { Twins } from '../peers/duplicates.ts'
 import { settledMsOf } from '../peers/peer-codec.ts'
 import type { Here, Inquiry, InquiryResp, Notice, Superseded } from '../peers/peer-messages.ts'

@@ -15,14 +15,9 @@
 import type { Durations } from '../../io/durations.ts'
 import type { Address, Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import type {
-  Division,
-  Registration,
-  Report,
-  ServerAddress,
-} from '../../protocol/cluster/balancer.ts'
+import type { Division, Registration, Report } from '../../protocol/cluster/balancer.ts'
 import { foundedState, hasHash, type Plan, takesHash } from '../../protocol/cluster/shard-map.ts'
-import type { ClusterStatus, ReadMode } from '../../protocol/cluster/status.ts'
+import type { ClusterStatus, ReadMode, ServerAddress } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'

@@ -6,7 +6,6 @@
  * makes its reply, as if it stood in this server's own memory.
  */
 import type { Address, Io, Timer } from '../../io/io.ts'
-import type { ServerAddress } from '../../protocol/cluster/balancer.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
 import {
   foundedState,
@@ -15,6 +14,7 @@ import {
   type ShardPlace,
   type ShardState,
 } from '../../protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { goalOf, hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { MOVED_NUMBER } from '../../protocol/commands/migration-lines.ts'

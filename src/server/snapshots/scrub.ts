@@ -6,7 +6,7 @@
  * new keystore file: it holds everything that is applied, and the segments that it covers are
  * deleted, among them the damaged one.
  */
-import type { Disk, Timer, Timers } from '../../io/io.ts'
+import { type Disk, sleep, type Timer, type Timers } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { KeystoreDamagedError, readKeystore } from '../keystore/keystore-file.ts'
 import type { LogStore } from '../log/log-store.ts'
@@ -89,7 +89,7 @@ export class Scrubber {
     this.#readBytes += bytes
     if (this.#readBytes >= PIECE_BYTES) {
       this.#readBytes = 0
-      await new Promise<void>((resolve) => this.#options.timers.after(PAUSE_MS, resolve))
+      await sleep(this.#options.timers, PAUSE_MS)
     }
     if (this.#isStopped) throw new StoppedError()
   }

@@ -1,6 +1,6 @@
 /** `store recover --lost` needs only the surviving servers, whatever the load balancer knows. */
 import { expect, test } from 'vitest'
-import type { Cluster } from '../../../bin/lib/cluster-flags.ts'
+import type { Cluster } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'

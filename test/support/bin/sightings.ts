@@ -1,5 +1,6 @@
 /** What a test says was heard of a cluster; the rest is that of three servers that are well. */
-import type { Observation, Sample } from '../../../src/admin/overview.ts'
+
+import type { Observation, Sample } from '../../../src/admin/observation.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
 
 export function member(at: number, differs: Partial<MemberStatus> = {}): MemberStatus {

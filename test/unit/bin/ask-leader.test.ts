@@ -27,7 +27,7 @@ test('a setting reaches a shard that the load balancer does not list yet', async
   const { io } = fake
   const asked = [{ host: 'host', port: 9 }]
   const cluster = { asked, whom: 'load balancer', io, servers: io } as const
-  await fake.run(changeAllShards(cluster, 'read-mode lease', 1_000))
+  await fake.run(changeAllShards(cluster, 'read-mode lease', 1_000, () => {}))
   const changes = servers.map(({ requests }) => requests.filter((line) => line !== 'status'))
   expect(changes).toEqual(Array(3).fill(['read-mode lease']))
 })

@@ -1,11 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import {
-  countText,
-  overviewOf,
-  sizeText,
-  uptimeText,
-  whyNoneMayStop,
-} from '../../../src/admin/overview.ts'
+import { countText, sizeText, uptimeText } from '../../../src/admin/format.ts'
+import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
 import { member, observation, sample, status, toldBy } from '../../support/bin/sightings.ts'
 
 const shown = (at: number, given = observation()) => overviewOf(given).members[at - 1]

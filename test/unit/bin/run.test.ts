@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { expect, test } from 'vitest'
 import { createProgram } from '../../../bin/lib/environment.ts'
-import { explain } from '../../../bin/lib/flags.ts'
+import { explain } from '../../../src/admin/explain.ts'
 import { printable } from '../../../src/protocol/printable.ts'
 import { store } from '../../support/bin/programs.ts'
 

@@ -1,8 +1,9 @@
 /** What `store status` and `store shards` make of a cluster of several shards. */
 import { describe, expect, test } from 'vitest'
+import { drawScreen } from '../../../bin/lib/status-screen.ts'
 import { describePlan, planOf } from '../../../bin/store/shards/table.ts'
-import { drawScreen } from '../../../bin/store/status/screen.ts'
-import { type Observation, overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
+import type { Observation } from '../../../src/admin/observation.ts'
+import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
 import type {
   ClusterStatus,
   MemberStatus,

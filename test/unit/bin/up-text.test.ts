@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { isComplete, type UpOptions } from '../../../bin/store/up/cluster.ts'
+import { isComplete } from '../../../bin/store/up/cluster.ts'
+import type { UpOptions } from '../../../bin/store/up/options.ts'
 import {
   describeMembers,
   describeProgress,

@@ -38,7 +38,7 @@ const routes = serverRoutes({
 const unasked = (): never => {
   throw new Error('these routes are only compared')
 }
-const parts = { io, events, clusterFor: unasked, observed: unasked }
+const parts = { io, events, pageFiles: new Map(), clusterFor: unasked, observed: unasked }
 routes.push(
   ...pageRoutes(parts, { id: unasked, servers: unasked, ownEvents: unasked }),
   ...changeRoutes({ ...parts, plan: unasked, log: unasked }),

@@ -7,11 +7,11 @@ import {
   type Registration,
   type Report,
   SERVERS_MAX,
-  type ServerAddress,
   type ToBalancer,
   type ToServer,
 } from '../../../src/protocol/cluster/balancer.ts'
 import { parseObject } from '../../../src/protocol/cluster/shape.ts'
+import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
 
 const UDP_BYTES_MAX = 65_507
 

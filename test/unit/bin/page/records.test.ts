@@ -1,6 +1,6 @@
 /** What servers remember for the web page, within which bounds, and how it is put together. */
 import { expect, test } from 'vitest'
-import { policyFor } from '../../../../bin/lib/page-files.ts'
+import { policyFor } from '../../../../src/http/dashboard/files.ts'
 import { reignsOf } from '../../../../src/http/dashboard/leader-history.ts'
 import { Origins } from '../../../../src/http/dashboard/origins.ts'
 import { Seconds } from '../../../../src/http/dashboard/seconds.ts'

@@ -15,6 +15,7 @@ test.each([
   const routes = pageRoutes(
     {
       io,
+      pageFiles: new Map(),
       clusterFor: () => ({ asked: [], whom: 'server', io, servers: io }),
       observed: async () => observation({ status: told }),
     },

@@ -1,6 +1,6 @@
 /** The sentence of the web page, and what it says of changes before they are made. */
 import { expect, test } from 'vitest'
-import type { Observation } from '../../../../src/admin/overview.ts'
+import type { Observation } from '../../../../src/admin/observation.ts'
 import { verdictOf } from '../../../../src/admin/verdict.ts'
 import { previewOf } from '../../../../src/http/dashboard/previews.ts'
 import { ALL_HASHES } from '../../../../src/protocol/cluster/hash-ranges.ts'

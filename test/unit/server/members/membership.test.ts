@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { Registration, ServerAddress } from '../../../../src/protocol/cluster/balancer.ts'
+import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
+import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
 import {
   DEFAULT_RULES,
   type Health,

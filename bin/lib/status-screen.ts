@@ -6,23 +6,21 @@
  * the terminal. docs/STATUS.md shows screens.
  */
 
+import { countText, describeSpan, limitText, sizeText, uptimeText } from '../../src/admin/format.ts'
 import {
   byVersion,
-  countText,
-  describeSpan,
-  isMember,
   LAG_SHOWN,
-  limitText,
   type MemberOverview,
   type Overview,
+  overviewOf,
   type ShardOverview,
-  sizeText,
-  uptimeText,
   votesOf,
-} from '../../../src/admin/overview.ts'
-import { describeGates } from '../../../src/admin/peer-security.ts'
-import { addressText } from '../../../src/io/io.ts'
-import { printable } from '../../../src/protocol/printable.ts'
+} from '../../src/admin/overview.ts'
+import { describeGates } from '../../src/admin/peer-security.ts'
+import { describeVotes, roleOf } from '../../src/admin/roles.ts'
+import { addressText } from '../../src/io/io.ts'
+import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { printable } from '../../src/protocol/printable.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
@@ -123,22 +121,6 @@ function describeShard({ shard, membership, ...votes }: ShardOverview): string {
   return `shard ${shard}: ${describeVotes(votes)}${membership === null ? '' : `; ${membership}`}`
 }
 
-/** How many voters there are, and how many of them may fail. */
-export function describeVotes({
-  voters,
-  votersAlive: alive,
-  mayFail,
-}: Pick<ShardOverview, 'voters' | 'votersAlive' | 'mayFail'>): string {
-  const those = `${voters} ${voters === 1 ? 'voter' : 'voters'}`
-  const answering =
-    alive === voters ? '' : `, of them ${alive} ${alive === 1 ? 'answers' : 'answer'}`
-  const isMajority = 2 * alive > voters
-  const left = isMajority
-    ? `${mayFail === 0 ? 'none' : mayFail} may fail`
-    : 'too few for a majority'
-  return `${those}${answering}, ${left}`
-}
-
 /** @returns null unless shards differ, as while they are changed. */
 function readsOf(shards: readonly ShardOverview[]): string | null {
   const modes = new Set(shards.flatMap(({ reads }) => reads ?? []))
@@ -154,7 +136,7 @@ function describeBalancer({ host, port, failure }: Overview['balancers'][number]
 
 const MEMBER_COLUMNS: readonly Column[] = [
   { title: 'server', cell: ({ id }) => id },
-  { title: 'role', cell: (member) => roleOf(member) },
+  { title: 'role', cell: roleCell },
   { title: 'clients', isShortened: true, cell: clientsOf },
   { title: 'position', isNumber: true, cell: ({ lastIndex }) => known(lastIndex, String) },
   { title: 'behind', isNumber: true, cell: behind },
@@ -174,23 +156,11 @@ function membersTable({ members, shards }: Overview, look: Look): string[] {
   return table(columns, rows, look)
 }
 
-export function roleOf(member: MemberOverview): Cell {
-  const isNew = member.cluster === null && member.alive !== false
-  if (isNew) return { text: 'new' }
-  if (!isMember(member)) return { text: 'no member', style: 'dim' }
-  const text = roleText(member)
-  return { text, style: text === 'dead' ? 'red' : text === 'leader' ? 'green' : undefined }
-}
+const ROLE_STYLES: Record<string, Style> = { 'no member': 'dim', dead: 'red', leader: 'green' }
 
-/** What a member is. */
-export function roleText({
-  alive,
-  voter,
-  role,
-}: Pick<MemberOverview, 'alive' | 'voter' | 'role'>): string {
-  if (alive === false) return 'dead'
-  if (!voter) return 'learner'
-  return role === 'preCandidate' ? 'candidate' : (role ?? 'voter')
+function roleCell(member: MemberOverview): Cell {
+  const text = roleOf(member)
+  return { text, style: ROLE_STYLES[text] }
 }
 
 function behind({ lag }: MemberOverview): Cell {
@@ -318,4 +288,11 @@ export function wrapped(given: string, columns: number, mark = ''): string[] {
     isBegun = true
   }
   return [...lines, line]
+}
+
+/** Draws the screen from this status alone, without what only the members themselves can tell. */
+export function describeStatus(status: ClusterStatus): string {
+  const nobody = new Map()
+  const heard = { told: nobody, samples: nobody, before: nobody, silences: nobody }
+  return drawScreen(overviewOf({ status, balancers: [], answering: new Set(), ...heard }))
 }

@@ -1,0 +1,13 @@
+/** How administrative requests reach a cluster. */
+import type { Whom } from '../client/balancer-client.ts'
+import type { Address, Io } from '../io/io.ts'
+
+export interface Cluster {
+  /** The load balancers to ask, or one server instead. */
+  readonly asked: readonly Address[]
+  readonly whom: Whom
+  /** The Io to reach `asked` with. */
+  readonly io: Io
+  /** The Io to reach servers with; it logs in. */
+  readonly servers: Io
+}

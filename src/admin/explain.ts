@@ -1,0 +1,37 @@
+/** Turns errors into one-line messages for operators. */
+import { printableMessage } from '../protocol/printable.ts'
+
+/** Control characters are escaped, because a message may quote files or the network. */
+export function explain(error: unknown): string {
+  return printableMessage(describe(error))
+}
+
+function describe(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  const { code, port, address, path } = error as NodeJS.ErrnoException & {
+    port?: number
+    address?: string
+  }
+  switch (code) {
+    case 'EADDRINUSE':
+      return `port ${port} of ${address} is in use: stop whoever has it, or choose another port`
+    case 'EADDRNOTAVAIL':
+      return `${address} is not an address of this machine: choose one that is, and advertise the other`
+    case 'ENOTFOUND':
+    case 'EAI_AGAIN':
+      return `no such host: ${error.message}`
+    case 'EMFILE':
+    case 'ENFILE':
+      return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or end what has them`
+    case 'EACCES':
+    case 'EPERM':
+    case 'EROFS':
+      return path ? `${path} can't be written (${code}): choose another --data` : error.message
+    case 'ENOTDIR':
+    case 'EEXIST':
+      return path ? `${path} is not a directory: choose another --data` : error.message
+  }
+  // Errors of Node itself have details in further lines.
+  const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]
+  return first
+}

@@ -1,0 +1,56 @@
+/** Formats sizes, counts, durations and hash ranges for people. Pure. */
+import { HASHES, type HashRange, widthOf } from '../protocol/cluster/hash-ranges.ts'
+
+export function limitText(bytes: number): string {
+  return bytes === 0 || bytes === Number.POSITIVE_INFINITY ? 'none' : sizeText(bytes)
+}
+
+export function describeAgo(ms: number | null): string {
+  if (ms === null) return 'never'
+  return `${describeSpan(ms)} ago`
+}
+
+/** A time as one word, such as `5min`. */
+export function uptimeText(seconds: number): string {
+  if (seconds < 120) return `${seconds}s`
+  if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)}min`
+  return seconds < 48 * 3_600
+    ? `${Math.floor(seconds / 3_600)}h`
+    : `${Math.floor(seconds / 86_400)}d`
+}
+
+export function describeSpan(ms: number): string {
+  const seconds = ms / 1_000
+  if (seconds < 100) return `${seconds.toFixed(1)} s`
+  return seconds < 6_000 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3_600)} h`
+}
+
+/** A size in powers of 1024, as `df -h` shows it: at most five characters. */
+export function sizeText(bytes: number): string {
+  const units = ['B', 'K', 'M', 'G', 'T', 'P']
+  let unit = 0
+  let size = bytes
+  while (size >= 1024 && unit < units.length - 1) {
+    size /= 1024
+    unit++
+  }
+  // Rounded down, so that no more is shown than is free.
+  const text = size < 10 && unit > 0 ? (Math.floor(10 * size) / 10).toFixed(1) : Math.floor(size)
+  return `${text}${units[unit]}`
+}
+
+/** A count in at most six characters. */
+export function countText(count: number): string {
+  if (count < 100_000) return Math.round(count).toLocaleString('en-US')
+  if (count < 1e6) return `${Math.floor(count / 1e3)}k`
+  if (count < 1e9) return `${(Math.floor(count / 1e5) / 10).toFixed(1)}M`
+  return `${(Math.floor(count / 1e8) / 10).toFixed(1)}G`
+}
+
+export function describeRanges(ranges: readonly HashRange[]): string {
+  if (ranges.length === 0) return 'no keys'
+  const hex = (hash: number) => hash.toString(16).padStart(8, '0')
+  const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)
+  const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
+  return `hashes ${texts.join(' and ')} (${share} %)`
+}

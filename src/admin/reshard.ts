@@ -1,0 +1,81 @@
+/** Previews and runs a change of the shard count. */
+
+import { HASHES, overlap } from '../protocol/cluster/hash-ranges.ts'
+import { equalFirsts, rangeOf } from '../protocol/cluster/shard-map.ts'
+import { changeFirstShard, waitUntil } from './ask-leader.ts'
+import type { Cluster } from './cluster.ts'
+import { describeRanges } from './format.ts'
+import type { Observation } from './observation.ts'
+import { observe } from './observe.ts'
+import { isMember, overviewOf, shardsOf } from './overview.ts'
+
+/** The approximate migration rate of an idle cluster. */
+const KEYS_PER_SECOND = 20_000
+const BYTES_PER_SECOND = 15 * 1024 * 1024
+
+/** How long to wait for reassigned servers to join their new shards. */
+const JOINING_MS = 10_000
+
+/**
+ * Resolves when the keys have migrated and reassigned servers are members again. Until then those
+ * servers count toward no shard, and the next change would be refused for lack of them.
+ */
+export async function divideKeys(
+  cluster: Cluster,
+  count: number,
+  timeoutMs: number,
+  say: (line: string) => void,
+): Promise<void> {
+  const liveCount = async () => {
+    const { members } = overviewOf(await observe(cluster, new Map()))
+    return members.filter((member) => isMember(member) && member.alive === true).length
+  }
+  const before = await liveCount().catch(() => 0)
+  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, say)
+  const whyNotBack = async () => ((await liveCount()) < before ? 'servers join their shards' : null)
+  await waitUntil(cluster, whyNotBack, JOINING_MS, say).catch(() => {}) // some may have died
+}
+
+/** Estimates what resharding to `count` shards would migrate, and how long it would take. */
+export function describeMove(observation: Observation, count: number): string {
+  const { members, isSingle } = overviewOf(observation)
+  const shards = shardsOf(observation)
+  const firsts = equalFirsts(count)
+  let [movedKeys, movedBytes, movedWidth] = [0, 0, 0]
+  for (const { shard, ranges, leader } of shards) {
+    const first = firsts[shard]
+    const last = (firsts[shard + 1] ?? HASHES) - 1
+    let [width, staying] = [0, 0]
+    for (const range of ranges) {
+      const both = first === undefined ? null : overlap(range, [first, last])
+      width += range[1] - range[0] + 1
+      staying += both ? both[1] - both[0] + 1 : 0
+    }
+    const share = width === 0 ? 0 : (width - staying) / width
+    const counts = members.find(({ id }) => id === leader)
+    movedKeys += share * (counts?.items ?? 0)
+    movedBytes += share * (counts?.itemBytes ?? 0)
+    movedWidth += width - staying
+  }
+  if (movedWidth === 0 && shards.length === count) return 'every key is where it shall be'
+  const seconds = Math.ceil(Math.max(movedKeys / KEYS_PER_SECOND, movedBytes / BYTES_PER_SECOND))
+  const keys = Math.round(movedKeys).toLocaleString('en-US')
+  const mebibytes = Math.ceil(movedBytes / 2 ** 20).toLocaleString('en-US')
+  const live = members.filter(({ alive }) => alive === true).length
+  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${duration(seconds)} or more`
+  const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]
+  const servers = least === most ? `${least}` : `${least} or ${most}`
+  const parts = firsts.map((_, index) => {
+    return `  shard ${index}: ${describeRanges([rangeOf({ index, count })])}, servers: ${servers}`
+  })
+  const ends = shards
+    .slice(count)
+    .map(({ shard }) => `  shard ${shard} ends, and its servers join the others`)
+  // The leader is about to refuse it.
+  const areTooFew = least < (isSingle ? 1 : 2)
+  return areTooFew ? head : [head, ...parts, ...ends].join('\n')
+}
+
+function duration(seconds: number): string {
+  return seconds < 120 ? `${Math.max(1, seconds)} s` : `${Math.round(seconds / 60)} min`
+}

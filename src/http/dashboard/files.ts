@@ -1,0 +1,69 @@
+/** Serves the web page's static files. */
+import { extname } from 'node:path'
+import { gzipIfAccepted } from '../../protocol/gzip.ts'
+import type { Call, Headers } from '../call.ts'
+import type { Route } from '../routes.ts'
+
+/** The contents of the files, by name. */
+export type PageFiles = ReadonlyMap<string, string>
+
+const TYPES: Readonly<Record<string, string>> = {
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.svg': 'image/svg+xml',
+}
+
+/** Addresses come from the network, and go into a header and into HTML. */
+const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
+
+/** @param addresses Returns `host:port` of the servers at which the page may go on. */
+export function fileRoutes(
+  files: PageFiles,
+  addresses: (call: Call) => readonly string[],
+): Route[] {
+  const page = (call: Call) => {
+    const html = files.get('index.html')
+    if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
+    const others = addresses(call).filter((address) => ADDRESS.test(address))
+    const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
+    replyPacked(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
+  }
+  const file = (call: Call) => {
+    const text = files.get(call.parameter)
+    const type = TYPES[extname(call.parameter)]
+    if (text === undefined || !type) return call.fail('notFound', 'the page has no such file')
+    replyPacked(call, type, text)
+  }
+  return [
+    { method: 'GET', path: '/', isOpen: true, handle: page },
+    { method: 'GET', path: '/page/{file}', isOpen: true, handle: file },
+  ]
+}
+
+/**
+ * An address without a scheme has that of the page. A policy can't name an IPv6 address, or a host
+ * with `_`: for those it names the port.
+ */
+export function policyFor(addresses: readonly string[]): string {
+  const sources = new Set(addresses.map((address) => address.replace(/^.*[[_].*:/, '*:')))
+  return [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    "img-src 'self'",
+    ["connect-src 'self'", ...sources].join(' '),
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+    "trusted-types 'none'",
+  ].join('; ')
+}
+
+/** Answers with a text, compressed if the client takes that. */
+export function replyPacked(call: Call, type: string, text: string, headers: Headers = []): void {
+  const all = ['Content-Type', `${type}; charset=utf-8`, ...headers]
+  const packed = gzipIfAccepted(text, call.header('accept-encoding'))
+  if (packed) call.reply(200, [...all, 'Content-Encoding', 'gzip'], packed)
+  else call.reply(200, all, text)
+}
