@@ -15,6 +15,7 @@ import type { WriteOutcome } from '../server/peers/peer-messages.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
 import { replyLine } from '../server/service/outcome-lines.ts'
+import type { Items } from '../server/service/read-view.ts'
 import type { Call, Headers } from './call.ts'
 import {
   type Condition,
@@ -110,22 +111,17 @@ class Keys {
     const isLocal = from === 'local'
     if (from !== null && !isLocal) return call.fail('invalid', 'read= takes only local')
     store.stats.requestCount++
-    const isHere = !store.isAway(call.parameter)
-    if (isLocal && isHere) {
-      const why = store.whyNothingHere
-      return why === null ? this.#answer(call) : call.fail('notRead', why)
-    }
-    if (isHere && store.canReadNow()) return this.#answer(call)
-    const done = (why: string | null) => {
-      if (why === null) this.#answer(call)
-      else call.fail('notRead', why)
-    }
-    whenReadable(store, call.parameter, call.client, done)
+    const why = isLocal ? store.whyNothingHere : null
+    if (why !== null) return call.fail('notRead', why)
+    const items = store.localView.itemsFor(call.parameter)
+    if (items && (isLocal || store.canReadNow())) return this.#answer(call, items)
+    whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))
   }
 
-  #answer(call: Call): void {
+  #answer(call: Call, items: Items | string): void {
+    if (typeof items === 'string') return call.fail('notRead', items)
     const store = this.#store
-    const item = store.get(call.parameter, Math.floor(this.#wallMs() / 1000))
+    const item = items.get(call.parameter, Math.floor(this.#wallMs() / 1000))
     store.stats.read(call.parameter, item !== undefined)
     if (!item) return call.fail('notFound', NO_KEY)
     const tag = `"${item.casUnique}"`
@@ -219,9 +215,9 @@ class Keys {
     if (attemptsLeft === 0) {
       return call.fail('notStored', 'not stored: other clients keep changing the key; try again')
     }
-    whenReadable(store, call.parameter, call.client, (why) => {
-      if (why !== null) return call.fail('notStored', `not stored: ${why}`)
-      const item = store.get(call.parameter)
+    whenReadable(store, call.parameter, call.client, (items) => {
+      if (typeof items === 'string') return call.fail('notStored', `not stored: ${items}`)
+      const item = items.get(call.parameter)
       const failed = failedPrecondition(preconditions, item ? `"${item.casUnique}"` : null)
       if (failed === 'match') return call.fail('condition', item ? OTHER_VERSION : NO_KEY)
       if (failed === 'noneMatch') return call.fail('condition', KEY_EXISTS)
@@ -258,12 +254,13 @@ class Keys {
    */
   #answerNotJoined(call: Call, answer: () => void): void {
     const store = this.#store
-    const done = () => {
-      if (!store.get(call.parameter)) return answer()
+    const done = (items: Items | string) => {
+      if (typeof items === 'string' || !items.get(call.parameter)) return answer()
       call.fail('tooLarge', 'the value would get longer than the cluster takes')
     }
-    if (!store.isAway(call.parameter)) return done()
-    whenReadable(store, call.parameter, call.client, done)
+    const items = store.localView.itemsFor(call.parameter)
+    if (items) done(items)
+    else whenReadable(store, call.parameter, call.client, done)
   }
 }
 

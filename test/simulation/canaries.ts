@@ -30,10 +30,15 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-kept-at-hand',
-    what: "another shard's items stay at hand once the replies are made",
+    what: "another shard's prefetched items are served to later reads",
     edits: [
-      ['server/shards/shards.js', 'this.#atHand = before;', ''],
-      ['server/shards/shards.js', 'this.#atHand = null;', ''],
+      ['server/shards/shards.js', 'view.release();', 'this.kept = view;'],
+      [
+        'server/service/client-gateway.js',
+        'if (!node || node.isLoadingSnapshot)',
+        `if (shards?.kept && shards.kept.itemsFor(key) === shards.kept) return shards.kept;
+        if (!node || node.isLoadingSnapshot)`,
+      ],
     ],
   },
   {
@@ -91,7 +96,7 @@ export const CANARIES: readonly Canary[] = [
         'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
         'expiresAtMs',
       ],
-      ['server/shards/shards.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+      ['server/shards/routing/prefetched-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
     ],
   },
   {
@@ -600,7 +605,7 @@ export const CANARIES: readonly Canary[] = [
         'server/memcached/connection.js',
         'this.#store.write(command, slot);',
         `const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
-        const held = verb === 'incr' && !meta ? this.#store.get(key) : undefined;
+        const held = verb === 'incr' && !meta ? this.#store.localView.itemsFor(key)?.get(key) : undefined;
         const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
         const set = held && Buffer.from(\`set \${key} \${held.flags} 0 \${sum.length}\\r\\n\${sum}\\r\\n\`);
         slot.sum = sum;

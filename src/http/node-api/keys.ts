@@ -47,9 +47,9 @@ export function shardedKeyRoutes(options: ShardedKeysOptions): Route[] {
 function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
   const key = call.parameter
   store.stats.requestCount++
-  const done = (why: string | null) => {
-    if (why !== null) return refuse(call, 503, why)
-    const item = store.get(key, Math.floor(wallMs() / 1000))
+  whenReadable(store, key, call.client, (items) => {
+    if (typeof items === 'string') return refuse(call, 503, items)
+    const item = items.get(key, Math.floor(wallMs() / 1000))
     store.stats.read(key, item !== undefined)
     if (!item) return refuse(call, 404, 'Key does not exist', { doesExist: false })
     const value = item.value.toString()
@@ -59,8 +59,7 @@ function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
     }
     const message = 'Retrieved successfully'
     answer(call, 200, { doesExist: true, message, value, [METADATA]: `${item.casUnique}` })
-  }
-  whenReadable(store, key, call.client, done)
+  })
 }
 
 function put(call: Call, options: ShardedKeysOptions): void {

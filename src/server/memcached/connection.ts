@@ -39,6 +39,7 @@ import { ClientState, waiterOf } from '../requests/writes.ts'
 import { BackupReply } from '../service/backup.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { failureOf, replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
+import type { Items, ReadView } from '../service/read-view.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { answerAbout } from './answers.ts'
@@ -85,14 +86,14 @@ const LOWER_S = 115
 interface Read {
   readonly slot: Slot
   /** The first key that it reads: its value may have to wait for memory. */
-  readonly key: string | undefined
+  readonly key: string
   /** All that it reads, if there are several. */
   readonly keys?: Keys | undefined
   /**
    * @returns the reply, or null if the read is not complete with this, as it logs a change or is
    * answered in parts: then the reply is set by itself.
    */
-  readonly make: (slot: Slot) => Reply | null
+  readonly make: (items: Items, view: ReadView, slot: Slot) => Reply | null
   /** Of a client that speaks binary. */
   readonly packet: Packet | undefined
 }
@@ -104,7 +105,8 @@ interface ReadBatch {
   readonly turn: number
   /** How many of them have been made. */
   madeCount: number
-  isConfirmed: boolean
+  /** null until they are confirmed. */
+  view: ReadView | null
   failure: string | null
   /** How often `barrier` was called for them. */
   askCount: number
@@ -116,7 +118,9 @@ interface LongReply {
   /** What is still to be read; null if it is no read. */
   readonly keys: Keys | null
   /** Makes the next part, now or once a change is logged, and hands it to `#sendPart`. */
-  readonly makePart: () => void
+  readonly makePart: (view: ReadView) => void
+  /** The view of the last barrier, which may know the size of the next value. */
+  view: ReadView | null
   /** The next part, if it is made. */
   part: readonly Piece[] | null
   /** What comes behind that part if it is the last one. */
@@ -129,8 +133,8 @@ type StatsRequest = Extract<Request, { readonly kind: 'stats' }>
 type WriteRequest = Omit<Extract<Request, { readonly kind: 'write' }>, 'kind'>
 
 /** Whether these are local reads, which need no confirmation. */
-function isLocal({ isConfirmed, askCount }: ReadBatch): boolean {
-  return isConfirmed && askCount === 0
+function isLocal({ view, askCount }: ReadBatch): boolean {
+  return view !== null && askCount === 0
 }
 
 export class Connection implements StreamHandler {
@@ -333,7 +337,6 @@ export class Connection implements StreamHandler {
   #takeRequests(): void {
     if (this.#onDrained) return
     this.#canReadNow = null
-    if (this.#store.isDivided) this.#store.putAway()
     let isAllTaken = false
     while (!this.#isClosed && this.#hasRoom()) {
       const request = this.#held ?? this.#nextRequest()
@@ -456,17 +459,22 @@ export class Connection implements StreamHandler {
       case 'getLocal': {
         const { keys, more } = request
         // This server has no items of other shards, so they are read as for a `gets`.
-        if (keys.some((key) => this.#store.isAway(key))) return this.#get(keys, more, true)
+        const { localView, whyNothingHere } = this.#store
+        if (whyNothingHere === null && !keys.every((key) => localView.itemsFor(key))) {
+          return this.#get(keys, more, true)
+        }
         const left = new Keys(keys, more, true)
-        return this.#readLocally(keys, (slot) => this.#getMany(slot, left, true))
+        return this.#readLocally(keys, (_items, view, slot) =>
+          this.#getMany(view, slot, left, true),
+        )
       }
       case 'gat':
         return this.#gat(request.keys, request.options, request.withCas)
       case 'metaGet':
         return this.#metaGet(request.get)
       case 'metaDebug':
-        return this.#read([request.key], () =>
-          debugReply(this.#store, request.key, request.keyText, this.#nowS),
+        return this.#read([request.key], (items) =>
+          debugReply(this.#store, items, request.key, request.keyText, this.#nowS),
         )
       case 'packetGet':
         return this.#packetGet(request.packet)
@@ -618,25 +626,30 @@ export class Connection implements StreamHandler {
 
   /** Makes a local read, which needs no confirmation and waits only for the reads before it. */
   #readLocally(keys: readonly string[], make: Read['make']): void {
-    const reads = [{ slot: this.#openSlot(keys), key: keys[0], make, packet: undefined }]
-    const { whyNothingHere: why } = this.#store
+    const reads = [{ slot: this.#openSlot(keys), key: keys[0] as string, make, packet: undefined }]
+    const { whyNothingHere: why, localView: view } = this.#store
     const failure = why === null ? null : `SERVER_ERROR ${why}\r\n`
     // Reads behind this one must not join the batch before it: they would be made too early.
     if (this.#newBatch) this.#confirm(this.#newBatch)
     this.#newBatch = null
     const turn = ++this.#lastTurn
-    this.#pushBatch({ reads, turn, madeCount: 0, isConfirmed: true, failure, askCount: 0 })
+    this.#pushBatch({ reads, turn, madeCount: 0, view, failure, askCount: 0 })
     this.#makeReads()
   }
 
   #get(keys: readonly string[], more: KeyLine | undefined, withCas: boolean): void {
     const key = keys[0] as string
-    if (keys.length > 1 || more || !this.#isNext || !this.#mayRead(key)) {
+    const items = keys.length === 1 && !more && this.#isNext ? this.#itemsNow(key) : null
+    if (!items) {
       const left = new Keys(keys, more)
-      return this.#read(keys, (slot) => this.#getMany(slot, left, withCas), left)
+      return this.#read(
+        keys,
+        (_items, view, slot) => this.#getMany(view, slot, left, withCas),
+        left,
+      )
     }
     this.#store.stats.requestCount++
-    this.#answerGet(key, withCas)
+    this.#answerGet(items, key, withCas)
   }
 
   /**
@@ -649,8 +662,8 @@ export class Connection implements StreamHandler {
     const key = this.#text?.soleKey(chunk) ?? null
     if (key === null) return false
     this.#store.stats.requestCount++
-    const mayRead = this.#replies.pool.isAmple && !this.#store.isAway(key)
-    if (mayRead && this.#store.canReadNow()) this.#answerSole(key, null)
+    const items = this.#replies.pool.isAmple ? this.#store.localView.itemsFor(key) : null
+    if (items && this.#store.canReadNow()) this.#answerSole(key, items)
     else {
       this.#push(this.#soleGet.begin(key, chunk.length))
       this.#store.barrier(this.#soleGet)
@@ -659,40 +672,42 @@ export class Connection implements StreamHandler {
   }
 
   /** Called when the get of this slot may be made, or with the reason why it can't be. */
-  settleGet(slot: GetSlot, failure: string | null): void {
+  settleGet(slot: GetSlot, failure: string | null, view = this.#store.localView): void {
     const { key } = slot
-    if (failure === null && this.#store.isAway(key)) return this.#store.barrier(slot)
-    const line = failure === null ? null : `SERVER_ERROR ${failure}\r\n`
-    if (line === null && !this.#replies.pool.isAmple) return this.#getWithRoom(slot)
+    const items = failure === null ? view.itemsFor(key) : `SERVER_ERROR ${failure}\r\n`
+    if (items === null) return this.#store.barrier(slot)
+    if (failure === null && !this.#replies.pool.isAmple) return this.#getWithRoom(slot, view)
     if (slot.next) {
-      this.#setReply(slot, line ?? this.#value(key))
+      this.#setReply(slot, typeof items === 'string' ? items : this.#value(items, key))
       this.#makeReads()
       return this.#scheduleFlush()
     }
     this.#firstSlot = this.#lastSlot = null
     this.#countInFlight = this.#bytesInFlight = 0
-    this.#answerSole(key, line)
+    this.#answerSole(key, items)
   }
 
   /** Answers the get of this slot as soon as there is memory for its value. */
-  #getWithRoom(get: GetSlot): void {
+  #getWithRoom(get: GetSlot, view: ReadView): void {
     const { key, bytes, next } = get
     const slot = new Slot(bytes)
     slot.next = next
     get.next = null
     this.#firstSlot = slot
     if (!next) this.#lastSlot = slot
-    const reads = [{ slot, key, make: () => this.#value(key), packet: undefined }]
-    const batch = { reads, turn: 0, madeCount: 0, isConfirmed: true, failure: null, askCount: 0 }
+    const reads = [
+      { slot, key, make: (items: Items) => this.#value(items, key), packet: undefined },
+    ]
+    const batch = { reads, turn: 0, madeCount: 0, view, failure: null, askCount: 0 }
     this.#batches = [batch, ...(this.#batches ?? [])]
     this.#makeReads()
   }
 
   /** Answers a get while nothing else is in flight. */
-  #answerSole(key: string, failure: string | null): void {
+  #answerSole(key: string, items: Items | string): void {
     this.#isTaking = true
-    if (failure === null) this.#answerGet(key, false)
-    else this.#answer(failure)
+    if (typeof items === 'string') this.#answer(items)
+    else this.#answerGet(items, key, false)
     if (this.#isPaused || this.#isEnded) this.#scheduleFlush()
     this.#isTaking = false
     this.#writeBuffered()
@@ -700,12 +715,12 @@ export class Connection implements StreamHandler {
   }
 
   /** Answers a get whose reply is the next one to leave. */
-  #answerGet(key: string, withCas: boolean): void {
-    const found = this.#find(key, this.#nowS)
+  #answerGet(items: Items, key: string, withCas: boolean): void {
+    const found = this.#find(items, key, this.#nowS)
     const { replies, scratch } = this.#shared.flushes
     if (found && !isShort(found)) {
       const values = new Values(scratch, withCas)
-      this.#addTo(values, key, found)
+      this.#addTo(values, items, key, found)
       return this.#answer(values.take())
     }
     if (found) {
@@ -715,13 +730,12 @@ export class Connection implements StreamHandler {
     this.#answer(END_REPLY)
   }
 
-  /** Whether a read of this key that comes now may be made now. */
-  #mayRead(key: string | undefined): boolean {
-    if (key !== undefined && this.#store.isAway(key)) return false
-    if (this.#isAnyReadWaiting() || !this.#hasRoomForReply()) return false
-    if (!this.#replies.pool.isAmple) return false
+  /** Where a read of this key can be executed at once; null if it has to wait. */
+  #itemsNow(key: string): Items | null {
+    if (this.#isAnyReadWaiting() || !this.#hasRoomForReply()) return null
+    if (!this.#replies.pool.isAmple) return null
     this.#canReadNow ??= this.#store.canReadNow()
-    return this.#canReadNow
+    return this.#canReadNow ? this.#store.localView.itemsFor(key) : null
   }
 
   /** Whether any read is not made yet, or waits until its change is logged. */
@@ -743,8 +757,9 @@ export class Connection implements StreamHandler {
   /** @param left The same keys, if there are several: `make` takes them out. */
   #read(keys: readonly string[], make: Read['make'], left?: Keys, packet?: Packet): void {
     const slot = this.#openSlot(keys)
-    if (this.#mayRead(keys[0])) {
-      const reply = make(slot)
+    const items = this.#itemsNow(keys[0] as string)
+    if (items) {
+      const reply = make(items, this.#store.localView, slot)
       if (reply !== null) this.#setReply(slot, reply)
       this.#scheduleFlush()
       return
@@ -753,11 +768,11 @@ export class Connection implements StreamHandler {
     const isAlone = this.#store.isDivided && keys.some((key) => this.#store.isTroubled(key))
     if (this.#newBatch && isAlone) this.#confirm(this.#newBatch)
     if (!this.#newBatch || isAlone) {
-      const begun = { turn: ++this.#lastTurn, madeCount: 0, isConfirmed: false, askCount: 0 }
+      const begun = { turn: ++this.#lastTurn, madeCount: 0, view: null, askCount: 0 }
       this.#newBatch = { reads: [], failure: null, ...begun }
       this.#pushBatch(this.#newBatch)
     }
-    this.#newBatch.reads.push({ slot, key: keys[0], keys: left, make, packet })
+    this.#newBatch.reads.push({ slot, key: keys[0] as string, keys: left, make, packet })
     if (!isAlone) return
     this.#confirm(this.#newBatch)
     this.#newBatch = null
@@ -765,10 +780,10 @@ export class Connection implements StreamHandler {
 
   #confirm(batch: ReadBatch): void {
     const count = ++batch.askCount
-    batch.isConfirmed = false
-    const done = (failure: string | null) => {
+    batch.view = null
+    const done = (failure: string | null, view = this.#store.localView) => {
       if (batch.askCount !== count) return // confirmed again since: that answer counts
-      batch.isConfirmed = true
+      batch.view = view
       batch.failure = failure === null ? null : `SERVER_ERROR ${failure}\r\n`
       this.#makeReads()
     }
@@ -791,15 +806,16 @@ export class Connection implements StreamHandler {
     return this.#replies.mayHold(this.#unsentBytes + bytes)
   }
 
-  #hasRoomForValue(key: string | undefined): boolean {
+  #hasRoomForValue(view: ReadView, key: string | undefined): boolean {
     if (this.#replies.pool.isAmple || key === undefined) return this.#replies.mayHold(0)
-    if (this.#store.isAway(key)) {
-      // If it was at hand before and had no room, it is read again only once there is some.
+    const items = view.itemsFor(key)
+    if (!items) {
+      // If it was prefetched before and had no room, it is read again only once there is some.
       if (!this.#hasRoomFor(this.#refusedBytes)) return false
       this.#promisedBytes = this.#refusedBytes
       return true
     }
-    const bytes = this.#store.find(key, this.#nowS)?.valueBytes ?? 0
+    const bytes = items.find(key, this.#nowS)?.valueBytes ?? 0
     const hasRoom = bytes <= this.#promisedBytes || this.#hasRoomFor(bytes)
     this.#promisedBytes = 0
     this.#refusedBytes = hasRoom ? 0 : bytes
@@ -814,17 +830,18 @@ export class Connection implements StreamHandler {
   /** Makes the reads that are confirmed, in order, as long as there is room for their replies. */
   #makeReads(): void {
     if (this.#isClosed || this.#isSoleGetWaiting()) return
-    for (let batch = this.#batches?.[0]; batch?.isConfirmed; batch = this.#batches?.[0]) {
+    for (let batch = this.#batches?.[0]; batch?.view; batch = this.#batches?.[0]) {
       while (batch.madeCount < batch.reads.length) {
         if (this.#isChanging || this.#longReply || !this.#hasRoomForReply()) return
         const read = batch.reads[batch.madeCount] as Read
         const { slot, key, make, packet } = read
-        if (!this.#hasRoomForValue(key)) return
-        const failure = batch.failure ?? this.#failureOf(read)
-        const isAway = key !== undefined && failure === null && this.#store.isAway(key)
-        if (isAway) return this.#confirm(batch)
+        const { view } = batch
+        if (!view || !this.#hasRoomForValue(view, key)) return
+        const items = batch.failure ?? this.#failureOf(view, read) ?? view.itemsFor(key)
+        if (items === null) return this.#confirm(batch)
         batch.madeCount++
-        const reply = failure === null ? make(slot) : failureFor(packet, failure)
+        const reply =
+          typeof items === 'string' ? failureFor(packet, items) : make(items, view, slot)
         if (reply !== null) this.#setReply(slot, reply)
         this.#scheduleFlush()
       }
@@ -834,10 +851,10 @@ export class Connection implements StreamHandler {
   }
 
   /** Why one of the read's keys can't be read, though others can. */
-  #failureOf({ key, keys }: Read): string | null {
+  #failureOf(view: ReadView, { key, keys }: Read): string | null {
     if (!this.#store.isDivided) return null
-    for (const each of keys?.upcoming ?? (key === undefined ? [] : [key])) {
-      const why = this.#store.failureOf(each)
+    for (const each of keys?.upcoming ?? [key]) {
+      const why = view.failureOf(each)
       if (why !== null) return `SERVER_ERROR ${why}\r\n`
     }
     return null
@@ -854,35 +871,36 @@ export class Connection implements StreamHandler {
     return Math.floor(this.#clock.wallMs() / 1000)
   }
 
-  #value(key: string): Reply {
+  #value(items: Items, key: string): Reply {
     const values = new Values(this.#shared.flushes.scratch, false)
-    const found = this.#find(key, this.#nowS)
-    if (found) this.#addTo(values, key, found)
+    const found = this.#find(items, key, this.#nowS)
+    if (found) this.#addTo(values, items, key, found)
     return values.take()
   }
 
   /** @returns the reply, or null if it is answered in parts. */
-  #getMany(slot: Slot, keys: Keys, withCas: boolean): Reply | null {
-    const values = this.#nextValues(keys, withCas)
+  #getMany(view: ReadView, slot: Slot, keys: Keys, withCas: boolean): Reply | null {
+    const values = this.#nextValues(view, keys, withCas)
     if (keys.next === undefined) return values.take()
-    this.#answerInParts(slot, keys, values.takePart(), () => {
-      const part = this.#nextValues(keys, withCas).takePart()
+    this.#answerInParts(slot, keys, values.takePart(), (nextView) => {
+      const part = this.#nextValues(nextView, keys, withCas).takePart()
       this.#sendPart(part, keys.next === undefined ? END_REPLY : null)
     })
     return null
   }
 
   /** Gets the next items, as many as are answered together. */
-  #nextValues(keys: Keys, withCas: boolean): Values {
+  #nextValues(view: ReadView, keys: Keys, withCas: boolean): Values {
     const values = new Values(this.#shared.flushes.scratch, withCas)
     const [nowS, bytesMax] = [this.#nowS, this.#partBytes]
     for (let count = 0; count < PART_KEYS && keys.next !== undefined; count++) {
       const key = keys.next
-      if (count > 0 && this.#store.isAway(key)) break
-      const found = this.#store.find(key, nowS)
+      const items = view.itemsFor(key)
+      if (!items) break
+      const found = items.find(key, nowS)
       if (found && values.bytes > 0 && values.bytes + found.valueBytes > bytesMax) break
       this.#store.stats.read(key, found !== null)
-      if (found) this.#addTo(values, key, found)
+      if (found) this.#addTo(values, items, key, found)
       keys.advance()
     }
     return values
@@ -895,9 +913,9 @@ export class Connection implements StreamHandler {
     slot: Slot,
     keys: Keys | null,
     part: readonly Piece[],
-    makePart: () => void,
+    makePart: LongReply['makePart'],
   ): void {
-    this.#longReply = { slot, keys, makePart, part, end: null, isBeingMade: false }
+    this.#longReply = { slot, keys, makePart, view: null, part, end: null, isBeingMade: false }
   }
 
   /** The next part of the long reply is made. @param end What comes behind it if it is the last. */
@@ -925,20 +943,26 @@ export class Connection implements StreamHandler {
       this.#setReply(long.slot, long.end)
       this.#makeReads()
       this.#scheduleFlush()
-    } else if (this.#hasRoomForReply() && this.#hasRoomForValue(long.keys?.next)) {
+    } else if (
+      this.#hasRoomForReply() &&
+      this.#hasRoomForValue(long.view ?? this.#store.localView, long.keys?.next)
+    ) {
       long.isBeingMade = true
       this.#makeNextPart(long)
     }
   }
 
-  #makeNextPart({ keys, makePart }: LongReply): void {
+  #makeNextPart(long: LongReply): void {
+    const { keys, makePart } = long
+    long.view = null
     const ask = (left: Keys) => {
-      const done = (why: string | null) => {
+      const done = (why: string | null, view = this.#store.localView) => {
         if (this.#isClosed) return
-        const failure = why ?? left.upcoming.map((key) => this.#store.failureOf(key)).find(Boolean)
+        long.view = view
+        const failure = why ?? left.upcoming.map((key) => view.failureOf(key)).find(Boolean)
         if (failure) this.#sendPart([], `SERVER_ERROR ${failure}\r\n`)
-        else if (this.#store.isAway(left.next ?? '')) ask(left)
-        else makePart()
+        else if (view.itemsFor(left.next ?? '')) makePart(view)
+        else ask(left)
       }
       // Its turn comes before that of all requests behind it.
       this.#store.barrier(readerOf(done, this.#client, () => left.upcoming, 0))
@@ -948,20 +972,20 @@ export class Connection implements StreamHandler {
     if (isMore && !keys.isLocal && this.#store.isDivided) return ask(keys)
     this.#shared.makeSoon(() => {
       if (this.#isClosed) return
-      // Of another shard's items none is at hand any more that was for the part before.
-      if (isMore && this.#store.isAway(keys.next ?? '')) ask(keys)
-      else makePart()
+      const { localView } = this.#store
+      if (isMore && !localView.itemsFor(keys.next ?? '')) ask(keys)
+      else makePart(localView)
     })
   }
 
-  #addTo(values: Values, key: string, found: FoundItem): void {
+  #addTo(values: Values, items: Items, key: string, found: FoundItem): void {
     if (isShort(found)) return values.addShort(key, found)
-    const item = this.#store.get(key)
+    const item = items.get(key)
     if (item) values.add(key, item, item.value)
   }
 
-  #find(key: string, nowS: number): FoundItem | null {
-    const found = this.#store.find(key, nowS)
+  #find(items: Items, key: string, nowS: number): FoundItem | null {
+    const found = items.find(key, nowS)
     this.#store.stats.read(key, found !== null)
     return found
   }
@@ -970,19 +994,19 @@ export class Connection implements StreamHandler {
     const left = new Keys(keys)
     const { scratch } = this.#shared.flushes
     /** @param done Gets the next items, or the line that says why there are none. */
-    const touchSome = (done: (result: Values | string) => void) => {
-      const parts = touchingParts(this.#store, left, options, this.#nowS, this.#partBytes)
+    const touchSome = (view: ReadView, done: (result: Values | string) => void) => {
+      const parts = touchingParts(this.#store, view, left, options, this.#nowS, this.#partBytes)
       this.#change(parts, (failure) => done(failure ?? valuesOf(parts, scratch, withCas)))
     }
-    const makePart = () =>
-      touchSome((result) => {
+    const makePart = (view: ReadView) =>
+      touchSome(view, (result) => {
         if (typeof result === 'string') this.#sendPart([], result)
         else this.#sendPart(result.takePart(), left.next === undefined ? END_REPLY : null)
       })
     this.#read(
       keys,
-      (slot) => {
-        touchSome((result) => {
+      (_items, view, slot) => {
+        touchSome(view, (result) => {
           if (typeof result === 'string') this.#setReply(slot, result)
           else if (left.next === undefined) this.#setReply(slot, result.take())
           else this.#answerInParts(slot, left, result.takePart(), makePart)
@@ -994,24 +1018,23 @@ export class Connection implements StreamHandler {
   }
 
   #metaGet(get: MetaGet): void {
-    this.#read([get.meta.key], (slot) => {
-      const { part, makeReply } = metaRead(this.#store, get, this.#nowS)
+    this.#read([get.meta.key], (items, _view, slot) => {
+      const { part, makeReply } = metaRead(this.#store, items, get, this.#nowS)
       this.#change([part], (failure) => this.#setReply(slot, failure ?? makeReply()))
       return null
     })
   }
 
   #packetGet(packet: Packet): void {
-    const make = () => this.#packetValue(packet)
-    if (!this.#isNext || !this.#mayRead(packet.key)) {
-      return this.#read([packet.key], make, undefined, packet)
-    }
+    const make = (items: Items) => this.#packetValue(items, packet)
+    const items = this.#isNext ? this.#itemsNow(packet.key) : null
+    if (!items) return this.#read([packet.key], make, undefined, packet)
     this.#store.stats.requestCount++
-    this.#answer(make())
+    this.#answer(make(items))
   }
 
-  #packetValue(packet: Packet): Reply {
-    const found = this.#find(packet.key, this.#nowS)
+  #packetValue(items: Items, packet: Packet): Reply {
+    const found = this.#find(items, packet.key, this.#nowS)
     if (!found) return missPacket(packet)
     const { scratch } = this.#shared.flushes
     if (isShort(found)) {
@@ -1019,13 +1042,20 @@ export class Connection implements StreamHandler {
       return scratch.takeText()
     }
     const head = valueHeadPacket(packet, found, found.valueBytes)
-    return [head, this.#store.get(packet.key)?.value ?? NO_BYTES]
+    return [head, items.get(packet.key)?.value ?? NO_BYTES]
   }
 
   #packetTouch(packet: Packet, options: Options): void {
     const keys = [packet.key]
-    const make = (slot: Slot) => {
-      const parts = touchingParts(this.#store, new Keys(keys), options, this.#nowS, PART_BYTES)
+    const make: Read['make'] = (_items, view, slot) => {
+      const parts = touchingParts(
+        this.#store,
+        view,
+        new Keys(keys),
+        options,
+        this.#nowS,
+        PART_BYTES,
+      )
       this.#change(parts, (failure) => {
         const reply = failure === null ? touchPacket(packet, parts) : failurePacket(packet, failure)
         this.#setReply(slot, reply)
@@ -1136,7 +1166,7 @@ export class Connection implements StreamHandler {
     this.#writesInFlight--
     const line = replyLine(outcome)
     if (outcome.kind === 'applied') stats.wrote(kind, line)
-    if (line === 'TOUCHED') this.#store.get(kind.key, this.#nowS) // counts as an access
+    if (line === 'TOUCHED') this.#store.localView.itemsFor(kind.key)?.get(kind.key, this.#nowS) // counts as an access
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
     if (packet) {
       const { item, index } = outcome.kind === 'applied' ? outcome : NO_PLACE
@@ -1219,7 +1249,7 @@ export class Connection implements StreamHandler {
 
 /** The keys of the reads of a batch that are not made yet. */
 function nextKeys({ reads, madeCount }: ReadBatch): readonly string[] {
-  return reads.slice(madeCount).flatMap(({ key, keys }) => keys?.upcoming ?? key ?? [])
+  return reads.slice(madeCount).flatMap(({ key, keys }) => keys?.upcoming ?? key)
 }
 
 /** @param failure The error line that a client of the text protocol gets. */

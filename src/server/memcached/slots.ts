@@ -8,6 +8,7 @@ import type { MetaRequest } from '../../protocol/memcached/meta.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
+import type { ReadView } from '../service/read-view.ts'
 import type { WriteKind } from '../service/stats.ts'
 import type { Piece } from './reply-buffer.ts'
 
@@ -15,7 +16,7 @@ import type { Piece } from './reply-buffer.ts'
 interface SlotOwner {
   settle(slot: WriteSlot, outcome: WriteOutcome): void
   settleSets(slot: SetsSlot, outcome: WriteOutcome): void
-  settleGet(slot: GetSlot, failure: string | null): void
+  settleGet(slot: GetSlot, failure: string | null, view?: ReadView): void
 }
 
 export type Reply = string | readonly Piece[]
@@ -120,7 +121,7 @@ export class GetSlot extends Slot implements Reader {
     return this
   }
 
-  done(failure: string | null): void {
-    this.#owner.settleGet(this, failure)
+  done(failure: string | null, view?: ReadView): void {
+    this.#owner.settleGet(this, failure, view)
   }
 }

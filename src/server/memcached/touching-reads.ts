@@ -21,6 +21,7 @@ import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import type { Items, ReadView } from '../service/read-view.ts'
 import { PART_KEYS, Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
 import type { ReplyBuffer } from './reply-buffer.ts'
@@ -37,6 +38,7 @@ export interface Part {
 /** Takes out the next keys: as many as are answered together, with values up to `bytesMax`. */
 export function touchingParts(
   store: ClientStore,
+  view: ReadView,
   keys: Keys,
   options: Options,
   nowS: number,
@@ -46,8 +48,9 @@ export function touchingParts(
   const parts: Part[] = []
   while (keys.next !== undefined && parts.length < PART_KEYS) {
     const key = keys.next
-    if (parts.length > 0 && store.isAway(key)) break
-    const item = store.get(key, nowS)
+    const items = view.itemsFor(key)
+    if (!items) break
+    const item = items.get(key, nowS)
     const { reply, after } = store.preview(item, options)
     bytes += reply?.valueBytes ?? 0
     if (bytes > bytesMax && parts.length > 0) break
@@ -76,13 +79,14 @@ export function touchPacket(packet: Packet, [part]: readonly Part[]): Reply {
 
 export function metaRead(
   store: ClientStore,
+  items: Items,
   get: MetaGet,
   nowS: number,
 ): { readonly part: Part; readonly makeReply: () => Reply } {
   const { meta, command, options, isUnnoticed } = get
   const { key } = meta
   const { stats } = store
-  const item = store.get(key, isUnnoticed ? undefined : nowS)
+  const item = items.get(key, isUnnoticed ? undefined : nowS)
   if (options.has('exptime')) stats.touched(key, item !== undefined)
   else stats.read(key, item !== undefined)
   const { reply, after } = store.preview(item, options)
@@ -90,7 +94,7 @@ export function metaRead(
   const part: Part = { key, reply, change: after === undefined ? null : command }
   const makeReply = () => {
     // An item that this get has just created counts as read.
-    if (!item && !isUnnoticed) store.get(key, nowS)
+    if (!item && !isUnnoticed) store.localView.itemsFor(key)?.get(key, nowS)
     const { line, hasValue } = metaGetReply(get, part.reply, usage)
     const value = part.reply?.value
     return hasValue && value ? [line, value, '\r\n'] : line
@@ -98,9 +102,15 @@ export function metaRead(
   return { part, makeReply }
 }
 
-export function debugReply(store: ClientStore, key: string, keyText: string, nowS: number): Reply {
+export function debugReply(
+  store: ClientStore,
+  items: Items,
+  key: string,
+  keyText: string,
+  nowS: number,
+): Reply {
   store.stats.add('cmd_meta')
-  const item = store.get(key)
+  const item = items.get(key)
   const { reply } = store.preview(item, NO_OPTIONS)
   const bytes = itemBytes(key.length, reply?.valueBytes ?? 0)
   return metaDebugReply(keyText, reply, usageOf(item, nowS), bytes)

@@ -10,6 +10,7 @@
  * gather for the next. If its answer seems lost, the index is asked for again. See ReadIndex in
  * Raft's dissertation, 6.4.
  */
+import type { ReadView } from '../service/read-view.ts'
 import { ClientPace } from './batch-delay.ts'
 
 /** A read index is asked for again if there is no answer for this long. */
@@ -30,8 +31,11 @@ export interface Reader {
    * of these the one that came first. 0 if absent.
    */
   readonly turn?: number
-  /** @param failure Why the reads can't be made. If null, they have to be made during this call. */
-  done(failure: string | null): void
+  /**
+   * @param failure Why the reads cannot be executed; null if they can.
+   * @param view What a read across shards may see. Absent if the local replica alone confirmed the read.
+   */
+  done(failure: string | null, view?: ReadView): void
 }
 
 export function readerOf(

@@ -28,6 +28,7 @@ import type { Admission } from './admission.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
+import type { ReadView } from './read-view.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -171,23 +172,20 @@ export class ClientGateway implements ClientStore {
   }
 
   get whyNothingHere(): string | null {
-    return this.node ? null : this.#options.whyNoNode()
+    return this.node || this.#isMoving ? null : this.#options.whyNoNode()
   }
 
   get isDivided(): boolean {
     return this.shards !== null || this.#isMoving
   }
 
-  isAway(key: string): boolean {
-    // A read that was confirmed earlier, such as the rest of a long reply, has to wait again.
-    if (this.node?.isLoadingSnapshot) {
-      return this.shards?.get(key) === undefined && this.failureOf(key) === null
-    }
-    return this.shards?.isAway(key) ?? this.#isMoving
-  }
-
-  putAway(): void {
-    this.shards?.putAway()
+  readonly localView: ReadView = {
+    itemsFor: (key) => {
+      const { node, shards } = this
+      if (!node || node.isLoadingSnapshot) return null
+      return (shards ? shards.isLocal(key) : !this.#isMoving) ? node.machine : null
+    },
+    failureOf: () => null,
   }
 
   /** The shard that has a key, as far as this server knows. */
@@ -197,20 +195,6 @@ export class ClientGateway implements ClientStore {
 
   isTroubled(key: string): boolean {
     return this.shards?.isTroubled(key) ?? false
-  }
-
-  failureOf(key: string): string | null {
-    return this.shards?.failureOf(key) ?? null
-  }
-
-  get(key: string, nowS?: number) {
-    const remote = this.shards?.get(key)
-    return remote === undefined ? this.node?.machine.get(key, nowS) : (remote ?? undefined)
-  }
-
-  find(key: string, nowS: number) {
-    const remote = this.shards?.find(key)
-    return remote === undefined ? (this.node?.machine.find(key, nowS) ?? null) : remote
   }
 
   preview(item: Item | undefined, options: Options) {

@@ -2,12 +2,13 @@
 import type { Users } from '../../auth/users.ts'
 import type { Address } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
-import type { FoundItem, Item, StoredItem } from '../keystore/arena.ts'
+import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import type { Backup } from './backup.ts'
+import type { Items, ReadView } from './read-view.ts'
 import type { Stats } from './stats.ts'
 
 /** The parts of a long reply. What it returns in the end is the last line. */
@@ -28,39 +29,21 @@ export interface ClientStore {
    * @returns false if they can't be written together; then nothing has happened.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
+  /** This server's own items, which may be stale unless `canReadNow` or a barrier says otherwise. */
+  readonly localView: ReadView
   /**
-   * Tells the reader once reads on this server are linearizable, or why they can't be made. Its keys may have
-   * moved by then: it has to ask `isAway` before it reads one, or it would take that for a miss.
+   * Calls the reader once its reads are linearizable in the view that it is given, by default `localView`.
+   * It may keep the view, but items from other shards are in it only during the call.
    */
   barrier(reader: Reader): void
   /** Whether reads are linearizable right now; this holds until more input is taken in. */
   canReadNow(): boolean
   /** Whether some keys are another shard's. */
   readonly isDivided: boolean
-  /**
-   * Whether a key is another shard's, and was not read there just now: then `barrier` has to be asked
-   * for it, and it is at hand only while that tells the reader. While a snapshot is being loaded,
-   * this server's own keys are away as well.
-   */
-  isAway(key: string): boolean
-  /** New requests are taken: what is at hand was read before they came, and is not for them. */
-  putAway(): void
   /** Whether a read of this key may have to wait for long, while other shards answer. */
   isTroubled(key: string): boolean
-  /**
-   * Why this key can't be read, though `barrier` has told a reader of several keys that some of them
-   * can; null if it can.
-   */
-  failureOf(key: string): string | null
   /** Why this server can't even answer local reads, which may be out of date; null if it can. */
   readonly whyNothingHere: string | null
-  /** @param nowS If given, the item counts as read at this time. */
-  get(key: string, nowS?: number): StoredItem | undefined
-  /**
-   * Finds an item without copying it. All calls return the same object, which is valid only until
-   * the next call or change.
-   */
-  find(key: string, nowS: number): FoundItem | null
   /** What a get with these options would answer and change, if `item` is what the key has now. */
   preview(item: Item | undefined, options: Options): GetResult
   /**
@@ -118,16 +101,17 @@ export interface ClientStore {
   openBackup(): Promise<Backup>
 }
 
-/** Calls back once this key can be read, which has to be done at once; or with the reason why it can't be. */
+/** Calls back with the items in which to look this key up at once, or with the reason why it cannot be read. */
 export function whenReadable(
   store: ClientStore,
   key: string,
   pace: ClientPace,
-  done: (failure: string | null) => void,
+  done: (result: Items | string) => void,
 ): void {
-  const told = (failure: string | null) => {
-    if (failure === null && store.isAway(key)) whenReadable(store, key, pace, done)
-    else done(failure)
+  const confirmed = (failure: string | null, view = store.localView) => {
+    const result = failure ?? view.itemsFor(key)
+    if (result === null) whenReadable(store, key, pace, done)
+    else done(result)
   }
-  store.barrier(readerOf(told, pace, () => [key]))
+  store.barrier(readerOf(confirmed, pace, () => [key]))
 }

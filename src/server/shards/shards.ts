@@ -2,8 +2,7 @@
  * Lets a server of one shard take requests for all of them.
  *
  * In: requests of this server's clients, and what servers of other shards ask and tell. Out: requests
- * about other shards' keys are passed on; what they have read is at hand while the client's connection
- * makes its reply, as if it stood in this server's own memory.
+ * about other shards' keys are passed on; a read gets the items from other shards in its `ReadView`.
  */
 import type { Address, Io, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
@@ -26,8 +25,7 @@ import {
   withoutNumber,
 } from '../../protocol/commands/session-lines.ts'
 import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
-import { FoundItem, type StoredItem } from '../keystore/arena.ts'
-import type { PeerMessage, SentItem, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
+import type { PeerMessage, ShardView, WriteOutcome } from '../peers/peer-messages.ts'
 import { WHY_OLDER, whyNotOpen } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -46,6 +44,7 @@ import { FlushAll } from './routing/flush-all.ts'
 import { HeldWrites } from './routing/held-writes.ts'
 import { InOrder } from './routing/in-order.ts'
 import { Lists } from './routing/lists.ts'
+import { PrefetchedView } from './routing/prefetched-view.ts'
 import { ReadsForOthers } from './routing/reads-for-others.ts'
 import { RemoteShard } from './routing/remote-shard.ts'
 import { Routes } from './routing/routes.ts'
@@ -73,16 +72,6 @@ export interface ShardsOptions {
   readonly onSettled: () => void
   /** Its shard has ended, or was founded in vain: the server has to join another one. */
   readonly onEnded: () => void
-}
-
-/** What reads of other shards' keys have found, until the replies are made. */
-interface AtHand {
-  readonly items: Map<string, StoredItem | null>
-  /** Why these keys can't be read; also of this server's own shard. */
-  readonly failures: Map<string, string>
-  /** Whether this server's own shard can be read as well, as it was at that version of the routes. */
-  readonly isOwnRead: boolean
-  readonly version: number
 }
 
 /** A write that was passed on to another shard. */
@@ -134,12 +123,9 @@ export class Shards implements Companion {
   readonly #remotes: (RemoteShard | null)[] = []
   /** The groups that these are for, without their recoveries. */
   readonly #remoteGroups: (string | null)[] = []
-  /** For the reads that are being made; null while none is. */
-  #atHand: AtHand | null = null
   /** Of each client, as several shards may answer its reads in any order. */
   readonly #reads = new WeakMap<ClientPace, InOrder>()
   readonly #anyReads: AnyReadsOptions
-  readonly #found = new FoundItem()
   readonly #plain = new PlainCommand()
   /** Of writes that came while their shard had no leader, and wait. */
   readonly #heldBytes: number[] = []
@@ -412,23 +398,12 @@ export class Shards implements Companion {
 
   // ---------------------------------------------------------------- clients
 
-  /** Whether a key is another shard's, and its item not at hand. */
-  isAway(key: string): boolean {
+  /** Whether this server has the key's data. */
+  isLocal(key: string): boolean {
     this.#mover.pace.clientCame()
     const hash = hashOf(key)
-    const isHere = this.#options.node.hasHash(hash)
-    if (!this.#atHand) {
-      return !isHere || !this.#hasData || this.#routes.shardOf(hash) !== this.place.index
-    }
-    const { items, failures, isOwnRead, version } = this.#atHand
-    // A key that has arrived since may have an item that is not applied here yet.
-    const isRead = isOwnRead && isHere && !this.#routes.hasChanged(hash, version)
-    return !items.has(key) && !failures.has(key) && !isRead
-  }
-
-  /** Nothing is at hand any more for the reader that is being told. */
-  putAway(): void {
-    this.#atHand = null
+    const isHere = this.#options.node.hasHash(hash) && this.#hasData
+    return isHere && this.#routes.shardOf(hash) === this.place.index
   }
 
   /** The shard that has a key; null while it is on its way to another one. */
@@ -445,24 +420,6 @@ export class Shards implements Companion {
   #isTroubled(shard: number): boolean {
     const remote = this.#remoteOf(shard)
     return remote ? remote.isTroubled : this.#options.node.raft.leaderId === null
-  }
-
-  /** Why a key that was asked for can't be read; null if it can. */
-  failureOf(key: string): string | null {
-    return this.#atHand?.failures.get(key) ?? null
-  }
-
-  /** An item of another shard, if it is at hand; undefined if the key is this shard's own. */
-  get(key: string): StoredItem | null | undefined {
-    return this.#atHand?.items.get(key)
-  }
-
-  /** Does the same for answers to clients; the same object is returned each time. */
-  find(key: string): FoundItem | null | undefined {
-    const item = this.#atHand?.items.get(key)
-    if (!item) return item
-    this.#found.setAlone(key, item)
-    return this.#found
   }
 
   /** @param command A canonical command; valid only during the call. */
@@ -611,14 +568,13 @@ export class Shards implements Companion {
   }
 
   /**
-   * Tells the reader once its keys can be read, or why none of them can. Items of other shards are at
-   * hand while it is told. Some may be missing, because values are long or keys have moved, and have to be
-   * asked for again. Readers of one client are told in their order (`turn`). Who was overtaken finds no
-   * items at hand: they may be older than what the client was answered meanwhile.
+   * Gives the reader a view of its keys, or the reason why none can be read. The view may lack some,
+   * because values are long or keys have migrated. A client's readers are served in the order of `turn`.
    */
   barrier(reader: Reader): void {
     const { node, onAnswered } = this.#options
     const { pace } = reader
+    this.#mover.pace.clientCame()
     const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
     let failure: string | null = null
     const read = new AnyRead(this.#anyReads, keys, pace, node.clientCame(pace), (why) => {
@@ -629,18 +585,9 @@ export class Shards implements Companion {
     })
     const told = this.#readsOf(pace).add((isOvertaken) => {
       if (failure !== null) return reader.done(failure)
-      const { timeMs } = node.machine // as it is now: the answers may have taken long
-      const items = new Map<string, StoredItem | null>()
-      for (const [key, item] of isOvertaken ? [] : read.found) {
-        // Where the key has moved since, the client may have read it there by now.
-        if (this.#routes.hasChanged(hashOf(key), read.version)) continue
-        items.set(key, item && storedItem(item, timeMs))
-      }
-      const before = this.#atHand
-      const { failures, isOwnRead, version } = read
-      this.#atHand = { items, failures, isOwnRead, version }
-      reader.done(null)
-      this.#atHand = before
+      const view = new PrefetchedView(this.#anyReads, read, isOvertaken)
+      reader.done(null, view)
+      view.release()
     }, reader.turn)
     read.onAgain = told.again
     read.start()
@@ -730,9 +677,4 @@ export class Shards implements Companion {
     if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)
     return shard
   }
-}
-
-/** @param timeMs This shard's log time, by which the item's lifetime is told to the client. */
-function storedItem({ leftMs, ...item }: SentItem, timeMs: number): StoredItem {
-  return { ...item, expiresAtMs: leftMs === 0 ? 0 : timeMs + leftMs }
 }

@@ -122,13 +122,13 @@ describe('PUT and GET', () => {
   })
 
   test('a local read of a key of another shard asks that one', async () => {
-    const isAway = vi.spyOn(served.store, 'isAway').mockReturnValue(true)
+    const itemsFor = vi.spyOn(served.store.localView, 'itemsFor').mockReturnValue(null)
     const barrier = vi.spyOn(served.store, 'barrier')
     barrier.mockImplementation((reader) => reader.done('shard 1 has no leader'))
     try {
       expect((await ask('GET', `${path}?read=local`)).status).toBe(503)
     } finally {
-      isAway.mockRestore()
+      itemsFor.mockRestore()
       barrier.mockRestore()
     }
   })
@@ -305,19 +305,10 @@ describe('DELETE and POST', () => {
   test('append to a value of another shard that would get too long', async () => {
     await ask('PUT', path, { body: 'x'.repeat(ITEM_SIZE_MAX) })
     const { store } = served
-    const [get, barrier] = [store.get.bind(store), store.barrier.bind(store)]
-    let isAtHand = false
+    const view = { itemsFor: () => store.machine, failureOf: () => null }
     const spies = [
-      vi.spyOn(store, 'isAway').mockImplementation(() => !isAtHand),
-      vi.spyOn(store, 'get').mockImplementation((...of) => (isAtHand ? get(...of) : undefined)),
-      vi.spyOn(store, 'barrier').mockImplementation((reader) => {
-        const done = (failure: string | null) => {
-          isAtHand = true
-          reader.done(failure)
-          isAtHand = false
-        }
-        barrier({ ...reader, done })
-      }),
+      vi.spyOn(store.localView, 'itemsFor').mockReturnValue(null),
+      vi.spyOn(store, 'barrier').mockImplementation((reader) => reader.done(null, view)),
     ]
     const appended = await ask('POST', `${path}?append`, { body: 'y' })
     for (const spy of spies) spy.mockRestore()

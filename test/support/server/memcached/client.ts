@@ -17,6 +17,7 @@ import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import type { Backup } from '../../../../src/server/service/backup.ts'
 import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
 import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
+import type { ReadView } from '../../../../src/server/service/read-view.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'
 
@@ -86,26 +87,18 @@ export class ReplicaStore implements ClientStore {
     return this.#awayKey !== null
   }
 
-  isAway(key: string): boolean {
-    return key === this.#awayKey
+  readonly localView: ReadView = {
+    itemsFor: (key) => (key === this.#awayKey ? null : this.machine),
+    failureOf: () => null,
   }
-
-  putAway(): void {}
 
   isTroubled(): boolean {
     return false
   }
 
-  failureOf(): null {
-    return null
-  }
-
-  get(key: string, nowS?: number) {
-    return this.isAway(key) ? undefined : this.machine.get(key, nowS)
-  }
-
-  find(key: string, nowS: number) {
-    return this.isAway(key) ? null : this.machine.find(key, nowS)
+  /** What the replica holds, for assertions. */
+  get(key: string) {
+    return this.machine.get(key)
   }
 
   preview(item: Item | undefined, options: Options) {

@@ -17,3 +17,22 @@ test.each([
   store.leaves('b', 4)
   expect(client.say(request).split(LONG).length - 1).toBe(valueCount)
 })
+
+test('a read that waits for reply memory keeps the failure of its barrier', () => {
+  const client = new Client()
+  const { store } = client
+  const long = 'v'.repeat(300_000)
+  store.apply(`set remote 0 0 ${long.length}\r\n${long}\r\n`)
+  store.apply('set own 0 0 5\r\nstale\r\n')
+  store.leaves('remote', 1)
+  store.barrier = (reader) => {
+    const view = {
+      itemsFor: (key: string) => (key === 'remote' ? store.machine : null),
+      failureOf: (key: string) => (key === 'own' ? 'no leader' : null),
+    }
+    store.barriers.push(() => reader.done(null, view))
+  }
+  expect(client.say('get remote\r\nget own\r\n').split(long)[1]).toBe(
+    '\r\nEND\r\nSERVER_ERROR no leader\r\n',
+  )
+})

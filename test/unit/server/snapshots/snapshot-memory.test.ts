@@ -109,13 +109,14 @@ test('while it is loaded, reads wait and lists are refused', async () => {
   gateway.lists.ofAllShards?.({ after: null, looksMax: 9, isLocal: true }, (part) => {
     answers.push(part)
   })
-  gateway.barrier(readerOf((why) => answers.push(why ?? `${gateway.get('key0')?.value}`)))
+  const items = () => gateway.localView.itemsFor('key0')
+  gateway.barrier(readerOf((why) => answers.push(why ?? `${items()?.get('key0')?.value}`)))
   await world.advance(2_000)
-  expect(gateway.isAway('key0')).toBe(true)
+  expect(items()).toBeNull()
   expect(answers).toEqual([expect.stringContaining('loading a snapshot')])
   release()
   await world.until(() => answers.length === 2)
-  expect([answers[1], gateway.isAway('key0')]).toEqual(['new', false])
+  expect([answers[1], items() === node.machine]).toEqual(['new', true])
 })
 
 test('if the leader dies while it is loaded, the server votes, and then catches up', async () => {

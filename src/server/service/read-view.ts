@@ -1,0 +1,22 @@
+/**
+ * The only way in which a client's read reaches an item. A view has no items for a key that it cannot
+ * answer correctly, so such a key is never mistaken for a miss.
+ */
+import type { FoundItem, StoredItem } from '../keystore/arena.ts'
+
+export interface Items {
+  /** @param nowS If given, the item counts as read at this time. */
+  get(key: string, nowS?: number): StoredItem | undefined
+  /** Finds an item without copying it. The result is valid only until the next call or change. */
+  find(key: string, nowS: number): FoundItem | null
+}
+
+export interface ReadView {
+  /**
+   * Where to look this key up, right now. null if the read needs a new barrier: the key is in another
+   * shard and not prefetched, it is migrating, or this server is loading a snapshot.
+   */
+  itemsFor(key: string): Items | null
+  /** Why the barrier failed for this key although it succeeded for others; null if it did not. */
+  failureOf(key: string): string | null
+}

@@ -1,0 +1,60 @@
+/** The view of one cross-shard read: items prefetched from other shards, and this server's own. */
+import { hashOf } from '../../../protocol/key-hash.ts'
+import { FoundItem, type StoredItem } from '../../keystore/arena.ts'
+import type { Items, ReadView } from '../../service/read-view.ts'
+import type { AnyRead, AnyReadsOptions } from './any-reads.ts'
+
+const found = new FoundItem()
+
+export class PrefetchedView implements ReadView, Items {
+  readonly #options: AnyReadsOptions
+  readonly #read: AnyRead
+  readonly #items = new Map<string, StoredItem | null>()
+
+  /** @param isOvertaken Whether the client may have received newer items than the read has found. */
+  constructor(options: AnyReadsOptions, read: AnyRead, isOvertaken: boolean) {
+    this.#options = options
+    this.#read = read
+    const { timeMs } = options.node.machine // lifetimes are reported in this shard's log time
+    for (const [key, sent] of isOvertaken ? [] : read.found) {
+      // If the key has migrated since, the client may have read it in its new shard.
+      if (options.routes.hasChanged(hashOf(key), read.version)) continue
+      if (!sent) this.#items.set(key, null)
+      else {
+        const { leftMs, ...item } = sent
+        this.#items.set(key, { ...item, expiresAtMs: leftMs === 0 ? 0 : timeMs + leftMs })
+      }
+    }
+    read.found.clear()
+  }
+
+  /** Drops the prefetched items, which no memory limit counts and later reads may overtake. */
+  release(): void {
+    this.#items.clear()
+  }
+
+  itemsFor(key: string): Items | null {
+    if (this.#items.has(key)) return this
+    const { node, routes, isStopped } = this.#options
+    const { isOwnRead, version } = this.#read
+    if (!isOwnRead || node.isLoadingSnapshot || isStopped()) return null
+    const hash = hashOf(key)
+    // A key that has arrived since the barrier may have writes that are not applied here yet.
+    return node.hasHash(hash) && !routes.hasChanged(hash, version) ? node.machine : null
+  }
+
+  failureOf(key: string): string | null {
+    return this.#read.failures.get(key) ?? null
+  }
+
+  get(key: string): StoredItem | undefined {
+    return this.#items.get(key) ?? undefined
+  }
+
+  find(key: string): FoundItem | null {
+    const item = this.#items.get(key)
+    if (!item) return null
+    found.setAlone(key, item)
+    return found
+  }
+}
