@@ -34,6 +34,10 @@ async function untruths(world: World, startMs: number): Promise<string[]> {
   const spare =
     leaders.length < world.shape.shards ? 0 : Math.min(...leaders.map((one) => one.spare))
   const isAnyFull = world.live.some(({ room }) => room !== 'enough')
+  // A voter with a full disk votes but stores nothing. If a quorum needs it, each new leader steps
+  // down again (CheckQuorum), so two observations need not see the same leader.
+  const isLeaderChanging = !reads && !writes && world.live.some(({ room }) => room === 'none')
+  const liveIds = replies.map(({ status, text }) => status === 200 && JSON.parse(text).from)
   const said = new Set<string>()
   const found = replies.flatMap(({ status, text }) => {
     if (status !== 200) return [`no overview: ${text}`]
@@ -52,7 +56,9 @@ async function untruths(world: World, startMs: number): Promise<string[]> {
       writes: isOpen || sentence.includes('writes go on') === writes,
       margin:
         promised === Math.max(0, spare) || (promised === 0 && leaders.some((one) => !one.areFit)),
-      leaders: `${named.sort()}` === `${leaders.map(({ id }) => id).sort()}`,
+      leaders: isLeaderChanging
+        ? named.every((id) => liveIds.includes(id))
+        : `${named.sort()}` === `${leaders.map(({ id }) => id).sort()}`,
       gaps: shards
         .flatMap(({ reigns }) => reigns)
         .every(({ fromMs, gapMs }) => fromMs <= atMs && atMs - fromMs + (gapMs ?? 0) < ageMs),
