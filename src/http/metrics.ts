@@ -1,7 +1,7 @@
 /** `GET /metrics`: the figures of this server, for Prometheus. */
 import type { Gate } from '../auth/peer-transport.ts'
 import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
-import type { Node } from '../server/replica/replica.ts'
+import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
 import type { Headers } from './call.ts'
 import { Exposition, type Sample } from './exposition.ts'
@@ -16,7 +16,7 @@ export interface MetricsSource {
   /** This program's version; null if it is not known. */
   readonly version: string | null
   /** null until this server belongs to a cluster. */
-  readonly node: Node | null
+  readonly node: Replica | null
 }
 
 /** @param text Returns the figures as of now. */
@@ -84,9 +84,10 @@ function writeDropped(out: Exposition, { dropped: { counts } }: Gate): void {
   out.add('counter', 'raftcached_dropped_total', help, samples)
 }
 
-function writeCluster(out: Exposition, node: Node): void {
-  const { raft, leaderCount } = node
-  const { members } = node.status()
+function writeCluster(out: Exposition, node: Replica): void {
+  const { raft } = node
+  const { leaderCount } = node.info
+  const { members } = node.info.status()
   const { shard } = raft.config
   if (shard) {
     const help = 'The shard that this server belongs to, as a label.'
@@ -108,23 +109,23 @@ function writeCluster(out: Exposition, node: Node): void {
   out.add('gauge', 'raftcached_member_up', 'Whether the leader hears a server.', up)
 }
 
-function writeRequests(out: Exposition, { tally, logSyncTimes }: Node): void {
+function writeRequests(out: Exposition, { tally, info }: Replica): void {
   out.histogram(
     'raftcached_write_seconds',
     "Time of each write of this server's clients, from its arrival to its outcome.",
     tally.writeTimes,
   )
-  out.histogram('raftcached_log_sync_seconds', 'Time of each sync of the log.', logSyncTimes)
+  out.histogram('raftcached_log_sync_seconds', 'Time of each sync of the log.', info.logSyncTimes)
   const reasons = Object.entries(tally.refused) as [RefusalReason, number][]
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])
   const help = 'Requests that were not carried out, or whose outcome is unknown.'
   out.add('counter', 'raftcached_refused_total', help, refused)
 }
 
-function writeSpace(out: Exposition, { machine, memoryLimitBytes, diskFacts }: Node): void {
-  const { freeBytes, keptBytes, logBytes, keystoreBytes } = diskFacts
+function writeSpace(out: Exposition, { machine, limits, info }: Replica): void {
+  const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
   out.gauge('raftcached_memory_bytes', 'What the items take.', machine.items.bytes)
-  out.gauge('raftcached_memory_limit_bytes', 'What the items may take.', memoryLimitBytes)
+  out.gauge('raftcached_memory_limit_bytes', 'What the items may take.', limits.memoryBytes)
   out.gauge('raftcached_disk_free_bytes', 'Free space of the disk.', freeBytes ?? undefined)
   out.gauge('raftcached_disk_kept_bytes', 'With less free space, writes end.', keptBytes)
   out.gauge('raftcached_log_bytes', 'Entries that the keystore file lacks.', logBytes)

@@ -6,7 +6,7 @@
  */
 
 import type { Gate } from '../auth/peer-transport.ts'
-import type { Timer } from '../io/io.ts'
+import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { clusterOfGroup, type ShardPlace, shardOfGroup } from '../protocol/cluster/shard-map.ts'
@@ -36,7 +36,8 @@ import type { EntryId } from './raft/types.ts'
 import { ConfirmedMoves } from './relocation/confirmed-moves.ts'
 import { type Arrival, doubt, settle } from './relocation/fingerprint.ts'
 import { type Confirmed, Presence } from './relocation/presence.ts'
-import { type Beginning, Node } from './replica/replica.ts'
+import { type Beginning, createLog } from './replica/open.ts'
+import { Replica } from './replica/replica.ts'
 import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
 import { newestPlan } from './shards/migration/planner.ts'
@@ -98,7 +99,7 @@ export class Seat {
   #registered: readonly Registration[] = []
   #registeredMs = 0
   #announceTimer: Timer | null = null
-  #node: Node | null = null
+  #node: Replica | null = null
   /** null if the cluster has one shard. */
   #shards: Shards | null = null
   /** What the disk says of shards, or what this server was told when it joined. */
@@ -193,7 +194,7 @@ export class Seat {
         this.#setRegistered(servers)
         this.#shards?.gossip.setNeighbours(neighbours)
       },
-      onCampaign: () => this.#node?.campaign(),
+      onCampaign: () => this.#node?.admin.campaign(),
       onSuperseded: (why) => options.onFailure(new Error(why)),
       onCopy: (why) => this.#endAsCopy(why),
     })
@@ -208,7 +209,7 @@ export class Seat {
     return this.#identity.clusterId
   }
 
-  get node(): Node | null {
+  get node(): Replica | null {
     return this.#node
   }
 
@@ -245,7 +246,7 @@ export class Seat {
     const { access } = this.#gateway
     const was = this.#options.before?.id
     const shared = { life, requestCount, protocol, hport, zone, shards, was, access }
-    if (this.#node) return { ...this.#node.report(), ...shared }
+    if (this.#node) return { ...this.#node.info.report(), ...shared }
     return {
       ...shared,
       isLoading: this.#isLoading || undefined,
@@ -319,7 +320,7 @@ export class Seat {
       await VoteFile.create(io.disk, directory, serverId)
       // The log is created before the identity is written. A server with an identity and no log has
       // lost its log, and must not begin anew.
-      await Node.createLog(io, directory, GROUP, cluster)
+      await createLog(io, directory, GROUP, cluster)
       const { before } = this.#options
       // Where one shard is left, load balancers name none; its other members answer for this server at first.
       const place = told ?? (before ? { index: 0, count: 1 } : null)
@@ -337,7 +338,7 @@ export class Seat {
     this.#confirmedMoves = await ConfirmedMoves.open(io, directory, cluster, this.#twins)
     // It takes no part until it is certain that no other process is this server.
     if (this.#arrival.why !== null) this.#peers.standApart(cluster, GROUP)
-    const node = await Node.open(
+    const node = await Replica.open(
       {
         io,
         logger,
@@ -381,7 +382,7 @@ export class Seat {
     this.#sense = new Sense()
     this.#findShards(node)
     this.#gateway.node = node
-    node.memoryLimitBytes = this.#gateway.memoryLimitBytes
+    node.limits.memoryBytes = this.#gateway.memoryLimitBytes
     this.#peers.join(cluster, GROUP, settledMs)
     this.#tellNode()
     node.start()
@@ -396,7 +397,7 @@ export class Seat {
   }
 
   /** Begins to pass on requests for other shards, once it is known that there are any. */
-  #findShards(node: Node): void {
+  #findShards(node: Replica): void {
     const place = node.machine.config.shard ?? this.#known?.place
     const { clusterId } = this.#identity
     if (this.#shards || !place || clusterId === null) return
@@ -416,7 +417,12 @@ export class Seat {
     this.#findShards(this.#node)
   }
 
-  #createShards(node: Node, group: string, place: ShardPlace, views: readonly ShardView[]): Shards {
+  #createShards(
+    node: Replica,
+    group: string,
+    place: ShardPlace,
+    views: readonly ShardView[],
+  ): Shards {
     const { io, directory, requestTimeoutMs } = this.#options
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES } = this.#options
     return new Shards({
@@ -493,8 +499,8 @@ export class Seat {
     before?.stop()
   }
 
-  #setAddresses(node: Node): void {
-    this.#peers.setAddresses(node.addresses(), this.#shards?.addresses())
+  #setAddresses(node: Replica): void {
+    this.#peers.setAddresses(node.members.addresses(), this.#shards?.addresses())
   }
 
   /**
@@ -558,7 +564,7 @@ export class Seat {
 
   #tellNode(): void {
     if (!this.#node) return
-    this.#node.setRegistered(this.#presence.withTold(this.#registeredNow))
+    this.#node.members.setRegistered(this.#presence.withTold(this.#registeredNow))
     this.#setAddresses(this.#node)
   }
 
@@ -642,8 +648,4 @@ export class Seat {
     await this.#peers.stop()
     await this.#confirmedMoves?.save().catch(() => {})
   }
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
 }

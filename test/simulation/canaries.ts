@@ -201,7 +201,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-still-written',
     what: 'a shard takes writes for keys that have left it',
-    edits: [['server/replica/replica.js', '!takesHash(shard, hash, epoch)', 'false']],
+    edits: [['server/replica/proposer.js', '!takesHash(shard, hash, epoch)', 'false']],
   },
   {
     name: 'move-still-read',
@@ -435,7 +435,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'sets that came together count as one where an entry may take no more',
     edits: [
       [
-        'server/replica/replica.js',
+        'server/replica/parts.js',
         'writer.extendEntry(entry, command, count)',
         'writer.extendEntry(entry, command, 1)',
       ],

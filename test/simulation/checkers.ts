@@ -9,7 +9,7 @@ import type { LogEntry } from '../../src/server/log/record.ts'
 import { EMPTY_CONFIG, isQuorum, isSingleChange, voterIds } from '../../src/server/raft/config.ts'
 import { furthest, isUpToDate } from '../../src/server/raft/term-runs.ts'
 import type { Config, EntryId } from '../../src/server/raft/types.ts'
-import type { Node } from '../../src/server/replica/replica.ts'
+import type { Replica } from '../../src/server/replica/replica.ts'
 import { DATA, type ServerProcess, Violation } from './cluster.ts'
 import type { Host } from './host.ts'
 import { Ownership } from './ownership.ts'
@@ -49,14 +49,14 @@ export class Checkers {
   readonly #ownership: Ownership
   readonly #watched = new WeakSet<StateMachine>()
   /** Of each server the node that runs, or ran last. */
-  readonly #lastNodes = new Map<ServerProcess, Node>()
+  readonly #lastNodes = new Map<ServerProcess, Replica>()
   readonly #leaders = new Map<number, string>()
   readonly #votes = new Map<string, string>()
   /** By log index; what was applied anywhere is the same everywhere, for ever. */
   readonly #committed = new Map<number, Committed>()
   /** Of those that lead: where they stood at the event before. */
-  readonly #leading = new WeakMap<Node, { configIndex: number; commitIndex: number }>()
-  readonly #items = new WeakMap<Node, StateMachine['items']>()
+  readonly #leading = new WeakMap<Replica, { configIndex: number; commitIndex: number }>()
+  readonly #items = new WeakMap<Replica, StateMachine['items']>()
   #lastConfig: { readonly index: number; readonly config: Config } | null = null
   #pending: unknown = null
   /** The newest entry that was applied anywhere. */
@@ -88,7 +88,7 @@ export class Checkers {
   }
 
   /** After each event, for each member that runs. */
-  check(server: ServerProcess, node: Node): void {
+  check(server: ServerProcess, node: Replica): void {
     const { host } = server
     // It gets another one with a snapshot.
     if (!this.#watched.has(node.machine)) {
@@ -118,7 +118,7 @@ export class Checkers {
   // ---------------------------------------------------------------- one each
 
   /** One that is its own majority leads, for others, once its vote for itself is durable. */
-  #checkLeader(host: Host, { raft }: Node): void {
+  #checkLeader(host: Host, { raft }: Replica): void {
     const known = this.#leaders.get(raft.term)
     if (known === raft.id) return
     if (!host.disk.hasDurably(DATA, Buffer.from(`vote ${raft.term} ${raft.id} `))) return
@@ -132,7 +132,7 @@ export class Checkers {
    * A leader commits by counting only entries of its own term (thesis 3.6.2), and
    * appends a configuration only after the one before it is committed (4.1).
    */
-  #checkProgress(host: Host, node: Node): void {
+  #checkProgress(host: Host, node: Replica): void {
     const { log, term } = node.raft
     const { commitIndex } = log
     const configIndex = log.config?.index ?? 0
@@ -158,7 +158,7 @@ export class Checkers {
   }
 
   /** While a leader's lease holds nobody leads in a later term, and what it serves at once is the newest. */
-  #checkLease(host: Host, node: Node): void {
+  #checkLease(host: Host, node: Replica): void {
     const { raft, machine } = node
     if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
     this.leaseCount++
@@ -173,7 +173,7 @@ export class Checkers {
     }
   }
 
-  #watch(host: Host, node: Node): void {
+  #watch(host: Host, node: Replica): void {
     const { machine } = node
     this.#watched.add(machine)
     if ((this.#items.get(node) ?? machine.items) !== machine.items) {
@@ -208,7 +208,7 @@ export class Checkers {
     }
   }
 
-  #applied(host: Host, node: Node, entry: LogEntry): void {
+  #applied(host: Host, node: Replica, entry: LogEntry): void {
     const { index } = entry
     this.#appliedIndex = Math.max(this.#appliedIndex, index)
     const record = entry.record.toString('latin1')
@@ -248,7 +248,7 @@ export class Checkers {
   }
 
   /** What is applied anywhere is durable on a majority of the voters at that moment. */
-  #checkDurable(node: Node, entry: LogEntry): void {
+  #checkDurable(node: Replica, entry: LogEntry): void {
     const holders = new Set<string | null>()
     for (const { host, id, isDamaged, lostIds, group } of this.#servers) {
       for (const lost of lostIds) holders.add(lost)
@@ -279,7 +279,7 @@ export class Checkers {
 
   /** If all lost power now, nobody could be elected who lacks what is committed. */
   #checkCompleteness(entry: LogEntry): void {
-    const logs = new Map<string, { readonly raft: Node['raft']; readonly last: EntryId }>()
+    const logs = new Map<string, { readonly raft: Replica['raft']; readonly last: EntryId }>()
     for (const [server, { raft }] of this.#lastNodes) {
       const { log } = raft
       const index = log.stableIndex

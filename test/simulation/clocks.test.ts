@@ -114,7 +114,7 @@ test('a backup says what time it was by most clocks, also where a follower with 
   const follower = cluster.servers.find((server) => server !== cluster.leader)
   follower?.host.setWallClock(-8 * HOUR_MS)
   await cluster.pass(3_000)
-  void follower?.node?.writeKeystoreNow()
+  void follower?.node?.keystore.writeNow()
   await cluster.pass(1_000)
   const disk = follower?.host.disk as MemoryDisk
   const header = await readKeystore(disk, `${DATA}/groups/0/keystore`, () => {})

@@ -10,7 +10,7 @@ import { shardOfGroup } from '../../src/protocol/cluster/shard-map.ts'
 import { DROP_REASONS } from '../../src/protocol/cluster/status.ts'
 import type { Limits, SlownessRules } from '../../src/server/limits/capacity-rules.ts'
 import type { RaftTiming } from '../../src/server/raft/raft.ts'
-import type { Node } from '../../src/server/replica/replica.ts'
+import type { Replica } from '../../src/server/replica/replica.ts'
 import { Server, type ServerOptions } from '../../src/server/server.ts'
 import type { CrashPolicy, MemoryDisk } from '../support/io/memory-disk.ts'
 import { Host } from './host.ts'
@@ -212,7 +212,7 @@ export class ServerProcess extends Process {
     return shardOfGroup(this.group ?? '')
   }
 
-  get node(): Node | null {
+  get node(): Replica | null {
     return this.host.isUp ? (this.server?.node ?? null) : null
   }
 

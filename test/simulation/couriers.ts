@@ -4,7 +4,7 @@
  */
 
 import type { Forward, PeerMessage } from '../../src/server/peers/peer-messages.ts'
-import type { Node } from '../../src/server/replica/replica.ts'
+import type { Replica } from '../../src/server/replica/replica.ts'
 import type { ServerProcess } from './cluster.ts'
 import type { World } from './world.ts'
 
@@ -15,7 +15,7 @@ const LATE_MS = [0.1, 300] as const
 export class Couriers {
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
-  readonly #known = new WeakSet<Node>()
+  readonly #known = new WeakSet<Replica>()
   isStopped = false
 
   constructor(world: World, servers: readonly ServerProcess[]) {
@@ -30,7 +30,7 @@ export class Couriers {
     }
   }
 
-  #takeOver(server: ServerProcess, node: Node): void {
+  #takeOver(server: ServerProcess, node: Replica): void {
     const world = this.#world
     this.#known.add(node)
     const receive = node.receive.bind(node)

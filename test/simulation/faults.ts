@@ -583,10 +583,10 @@ export class Faults {
     const { id } = this.#world.pick(this.#servers)
     this.#removalUntilMs = this.#world.nowMs + REMOVAL_MS
     return this.#onLeader(({ node }) => {
-      if (id !== null) node?.remove(id)
+      if (id !== null) node?.admin.remove(id)
       this.#world.after(1_000, () => {
         const leader = this.#servers.find((server) => server.node?.raft.role === 'leader')
-        if (id !== null) leader?.node?.remove(id)
+        if (id !== null) leader?.node?.admin.remove(id)
       })
     })
   }
@@ -595,14 +595,14 @@ export class Faults {
   #changeReadMode(): boolean {
     if (!this.#hasLeases) return false
     this.#later(() => this.#askForLeases())
-    return this.#onLeader(({ node }) => node?.changeReadMode('quorum'))
+    return this.#onLeader(({ node }) => node?.admin.changeReadMode('quorum'))
   }
 
   /** Until it is done. */
   #askForLeases(): void {
     let isDone = this.#isStopped
     this.#onLeader(({ node }) => {
-      isDone ||= node?.changeReadMode('lease').isDone ?? false
+      isDone ||= node?.admin.changeReadMode('lease').isDone ?? false
     })
     if (!isDone) this.#world.after(300, () => this.#askForLeases())
   }

@@ -40,7 +40,7 @@ export function keepRecord(
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
       ...seconds.last(isAll ? SECONDS_MAX : NEWS_S, nowMs),
-      reigns: server.node?.reigns.asOf(nowMs) ?? [],
+      reigns: server.node?.info.reigns.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
       silentBalancers: silent.map(({ address }) => addressText(address)),
       plan: planOf(server),
@@ -65,7 +65,7 @@ function countersOf({ gateway, node }: Server): Counters {
     reads: sum(READS),
     writes: sum(WRITES),
     refused: { ...node?.tally.refused },
-    syncs: [...(node?.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
-    syncS: node?.logSyncTimes.sumS ?? 0,
+    syncs: [...(node?.info.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
+    syncS: node?.info.logSyncTimes.sumS ?? 0,
   }
 }

@@ -2,7 +2,7 @@
  * Log time beside the clocks of people: how far apart the two are, and what that means for expiry times
  * that a client gave as Unix time.
  */
-import type { Io } from '../../io/io.ts'
+import type { Clock, Io } from '../../io/io.ts'
 import { APART_MS, withTimeLeft } from '../../protocol/commands/absolute-times.ts'
 import { ClockFile, type ClockReading } from '../log/clock-file.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -15,12 +15,14 @@ export class GroupClocks {
   /** By how much log time is ahead of most voters' wall clocks, as of the last look. */
   aheadMs = 0
   readonly #raft: Raft<LogEntry>
+  readonly #clock: Clock
   readonly #wallClocks: WallClocks
   readonly #file: ClockFile
 
   /** @param saved What the file of the last start said. */
   constructor(io: Io, directory: string, saved: ClockReading | null, raft: Raft<LogEntry>) {
     this.#raft = raft
+    this.#clock = io.clock
     this.#wallClocks = new WallClocks(io.clock)
     this.#file = new ClockFile(io, directory, saved)
   }
@@ -46,6 +48,21 @@ export class GroupClocks {
   /** Whether a Unix time can't be taken for log time. */
   get areApart(): boolean {
     return Math.abs(this.aheadMs) > APART_MS
+  }
+
+  /** How far log time, by which items expire, is ahead of the wall clocks; 0 if the difference is small. */
+  get logTimeAheadMs(): number {
+    return this.areApart ? this.aheadMs : 0
+  }
+
+  /** The current time by the clocks that clients' Unix times refer to. */
+  get unixMs(): number {
+    return this.#raft.logTimeMs - this.logTimeAheadMs
+  }
+
+  /** Unix time in seconds, by this machine's clock. */
+  get wallS(): number {
+    return Math.floor(this.#clock.wallMs() / 1000)
   }
 
   /** A command with an expiry that means the same by log time. */

@@ -14,7 +14,7 @@ import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import type { Admits } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Node } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import type { Shards } from '../shards/shards.ts'
 
 const MARKER = 'login-required'
@@ -40,7 +40,7 @@ interface Options {
 
 /** The server's current place in its cluster. */
 export interface Membership {
-  readonly node: Node
+  readonly node: Replica
   readonly shards: () => Shards | null
   /** Asks another server for its hello. */
   readonly greet: (id: ServerId) => void
@@ -165,7 +165,7 @@ export class Admission {
     this.#setMarker(true)
     // Load balancers send clients to the leader.
     if (raft.role === 'leader' && this.#ticks % TRANSFER_TICKS === 0) {
-      node.relieve(raft.id, 'this server serves no client')
+      node.admin.relieve(raft.id, 'this server serves no client')
     }
   }
 

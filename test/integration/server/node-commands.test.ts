@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { configProtocol } from '../../../src/server/raft/config.ts'
-import type { Node } from '../../../src/server/replica/replica.ts'
+import type { Replica } from '../../../src/server/replica/replica.ts'
 import { CONFIG, createDisks, IDS, World, write } from '../../support/server/three-nodes.ts'
 
 async function start(config = CONFIG, old: readonly string[] = [], spoken = 2): Promise<World> {
@@ -13,7 +13,7 @@ async function start(config = CONFIG, old: readonly string[] = [], spoken = 2): 
   return world
 }
 
-function leader(world: World): Node {
+function leader(world: World): Replica {
   if (!world.leader) throw new Error('nobody leads')
   return world.leader
 }
@@ -133,9 +133,9 @@ describe('a server of an older version among the members', () => {
       }
     }
     const refused = { isDone: false, why: expect.stringMatching(WHY) }
-    expect(leader(world).changeItemSizeMax(2_048)).toEqual(refused)
-    expect(leader(world).changeReadMode('lease')).toEqual(refused)
-    expect(leader(world).changeReadMode('quorum')).toEqual({ isDone: true, why: 'quorum' })
+    expect(leader(world).admin.changeItemSizeMax(2_048)).toEqual(refused)
+    expect(leader(world).admin.changeReadMode('lease')).toEqual(refused)
+    expect(leader(world).admin.changeReadMode('quorum')).toEqual({ isDone: true, why: 'quorum' })
     await world.advance(2_000)
     expect(configProtocol(leader(world).raft.config)).toBe(2)
     expect(await valuesAt(world, 'n')).toEqual(['1', '1', '1'])
@@ -155,15 +155,15 @@ describe('a server of an older version among the members', () => {
 
   test('keeps it from leases, not from commands, where it knows those', async () => {
     const world = await start({ ...OLD, protocol: 3 }, ['c'], 3)
-    await world.until(() => leader(world).changeItemSizeMax(2_048).isDone)
+    await world.until(() => leader(world).admin.changeItemSizeMax(2_048).isDone)
     expect(await write(world, 'a', 'incr n 1\r\n')).toMatchObject({ reply: 'NOT_FOUND' })
-    expect(leader(world).changeReadMode('lease').why).toMatch(WHY)
+    expect(leader(world).admin.changeReadMode('lease').why).toMatch(WHY)
 
     await world.stop('c')
     world.protocols.delete('c')
     await world.start('c')
-    await world.until(() => world.leader?.changeReadMode('lease').isDone === true)
-    expect(leader(world).itemSizeMax).toBe(2_048)
+    await world.until(() => world.leader?.admin.changeReadMode('lease').isDone === true)
+    expect(leader(world).raft.config.itemSizeMax).toBe(2_048)
   })
 
   test('keeps it from what came later than those, whoever is asked', async () => {
@@ -197,20 +197,20 @@ describe('the limit for values', () => {
   test('is the same on all servers, and there after a start', async () => {
     const world = await start()
     const follower = world.node(followerId(world))
-    expect(follower.changeItemSizeMax(2_048)).toEqual({
+    expect(follower.admin.changeItemSizeMax(2_048)).toEqual({
       isDone: false,
       why: `server ${leader(world).raft.leaderId} leads`,
     })
-    expect(leader(world).changeItemSizeMax(2_048)).toEqual({
+    expect(leader(world).admin.changeItemSizeMax(2_048)).toEqual({
       isDone: false,
       why: 'not committed yet',
     })
-    expect(leader(world).changeItemSizeMax(4_096)).toEqual({
+    expect(leader(world).admin.changeItemSizeMax(4_096)).toEqual({
       isDone: false,
       why: 'another change of the configuration is under way',
     })
-    await world.until(() => leader(world).changeItemSizeMax(2_048).isDone)
-    await world.until(() => IDS.every((id) => world.node(id).itemSizeMax === 2_048))
+    await world.until(() => leader(world).admin.changeItemSizeMax(2_048).isDone)
+    await world.until(() => IDS.every((id) => world.node(id).raft.config.itemSizeMax === 2_048))
 
     await write(world, 'a', `set k 0 0 2000\r\n${'x'.repeat(2_000)}\r\n`)
     const append = `append k 0 0 40\r\n${'y'.repeat(40)}\r\n`
@@ -222,14 +222,14 @@ describe('the limit for values', () => {
     for (const id of IDS) world.kill(id)
     for (const id of IDS) await world.start(id)
     await world.until(() => world.leader !== undefined)
-    expect(IDS.map((id) => world.node(id).itemSizeMax)).toEqual([2_048, 2_048, 2_048])
+    expect(IDS.map((id) => world.node(id).raft.config.itemSizeMax)).toEqual([2_048, 2_048, 2_048])
     expect(await write(world, 'a', append)).toMatchObject({ reply: 'NOT_STORED' })
   })
 
   test('asked for again while it is so, it is done', async () => {
     const world = await start()
-    await world.until(() => leader(world).changeItemSizeMax(1_048_576).isDone)
-    expect(leader(world).changeItemSizeMax(1_048_576)).toEqual({
+    await world.until(() => leader(world).admin.changeItemSizeMax(1_048_576).isDone)
+    expect(leader(world).admin.changeItemSizeMax(1_048_576)).toEqual({
       isDone: true,
       why: '1048576 bytes',
     })

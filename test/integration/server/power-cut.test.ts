@@ -25,7 +25,7 @@ const POLICIES = process.env.LONG
 
 async function run(world: World, client: Client): Promise<void> {
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
   await client.write(world, 'a', 1)
   await client.write(world, 'a', 3)

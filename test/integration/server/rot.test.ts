@@ -9,7 +9,7 @@
 // batch cannot be told from one that a power loss tore, and is cut.
 // What loading an identity makes of a rotten one is in restore.test.ts.
 import { beforeAll, describe, expect, test } from 'vitest'
-import type { Node } from '../../../src/server/replica/replica.ts'
+import type { Replica } from '../../../src/server/replica/replica.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import type { CrashPolicy, MemoryDisk } from '../../support/io/memory-disk.ts'
 import {
@@ -48,7 +48,7 @@ async function createScene(): Promise<Scene> {
   const world = new World(disks, { segmentBytes: SEGMENT_BYTES })
   const client = new Client()
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
   for (let round = 0; round < 5; round++) await client.write(world, 'a', 2)
   await world.until(() => itemsOf(world.node('b')) === itemsAfter(client.issuedCount))
@@ -80,7 +80,7 @@ function bitsOf(path: string, offset: number): readonly number[] {
 /** Fails at the first thing that must never be. */
 function watch(world: World, { issuedCount, ackedCount }: Client): void {
   const states = Array.from({ length: issuedCount + 2 }, (_, count) => itemsAfter(count))
-  const seen = new Map<Node, number>()
+  const seen = new Map<Replica, number>()
   world.onStep = () => {
     for (const [id, node] of world.nodes) {
       const { raft, machine } = node
@@ -120,14 +120,14 @@ async function checkRepair(disks: Disks, client: Client, isFullLate: boolean): P
   const outcome = rotten.raft.log.isOwing ? 'owing' : 'whole'
   await world.start('b')
   if (isFullLate) {
-    rotten.campaign()
+    rotten.admin.campaign()
     await world.advance(ALONE_MS)
     // Nobody can lead who lacks what was acknowledged; who has it does.
     expect(world.leader?.raft.id).toBe(outcome === 'whole' ? ROTTEN : undefined)
     if (world.leader) expect(await read(world, 'b')).toBe(all)
   }
   await world.start('a')
-  if (!isFullLate) rotten.campaign()
+  if (!isFullLate) rotten.admin.campaign()
   await world.until(() => world.leader !== undefined)
   expect(await read(world, ROTTEN)).toBe(all)
   await world.until(() => {
@@ -143,7 +143,7 @@ async function checkRepair(disks: Disks, client: Client, isFullLate: boolean): P
   await world.until(() => world.leader !== undefined)
   const [gone, next] = world.leader?.raft.id === 'b' ? ['b', 'a'] : ['a', 'b']
   world.kill(gone)
-  world.node(next).campaign()
+  world.node(next).admin.campaign()
   await world.until(() => world.node(next).raft.role === 'leader')
   expect(await read(world, ROTTEN)).toBe(all)
   const later = Object.assign(new Client(), { ackedCount, issuedCount })

@@ -131,7 +131,7 @@ export class ReshardingRun {
     const { world, servers } = cluster
     await this.#until(() => this.#whyNotAllMembers)
     await cluster.pass(3_000)
-    if (shape.hasLeases) for (const { node } of servers) node?.changeReadMode('lease')
+    if (shape.hasLeases) for (const { node } of servers) node?.admin.changeReadMode('lease')
     const stock = new Stock(scene, shape.stock, shape.trouble === 'all')
     await this.#until(() => (stock.isStored ? null : 'the first keys are not stored'))
     if (shape.hardware === 'tight') this.#limitMemory(world.between(0.6, 1.5) * this.#itemBytes)

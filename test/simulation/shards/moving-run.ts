@@ -130,7 +130,7 @@ export class MovingRun {
   async #run(): Promise<void> {
     const [world, keys] = [this.#world, this.#keys]
     await this.#until('a cluster', () => this.#areAllMembers)
-    if (world.chance(0.3)) for (const { node } of this.#servers) node?.changeReadMode('lease')
+    if (world.chance(0.3)) for (const { node } of this.#servers) node?.admin.changeReadMode('lease')
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true

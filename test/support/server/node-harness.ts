@@ -13,7 +13,8 @@ import { type LogEntry, RecordWriter } from '../../../src/server/log/record.ts'
 import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import type { PeerMessage, WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
 import type { EntryId, Payload } from '../../../src/server/raft/types.ts'
-import { Node } from '../../../src/server/replica/replica.ts'
+import { createLog } from '../../../src/server/replica/open.ts'
+import { Replica } from '../../../src/server/replica/replica.ts'
 import { type ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { Server } from '../../../src/server/server.ts'
 import { settle } from '../io/manual-timers.ts'
@@ -161,13 +162,13 @@ export class Machine {
 /** A node and the messages between it and peers that the test plays. */
 export class Member {
   readonly machine: Machine
-  readonly node: Node
+  readonly node: Replica
   readonly #sent: PeerMessage[]
   readonly #writer = new RecordWriter(CLUSTER)
   /** Under which ids writes were forwarded. */
   readonly #ids = new Map<string, number>()
 
-  private constructor(machine: Machine, node: Node, sent: PeerMessage[]) {
+  private constructor(machine: Machine, node: Replica, sent: PeerMessage[]) {
     this.machine = machine
     this.node = node
     this.#sent = sent
@@ -183,8 +184,8 @@ export class Member {
     const sent: PeerMessage[] = []
     await io.disk.makeDirectory(DATA)
     await VoteFile.create(io.disk, DATA, SELF)
-    await Node.createLog(io, DATA, 0, CLUSTER)
-    const node = await Node.open(
+    await createLog(io, DATA, 0, CLUSTER)
+    const node = await Replica.open(
       {
         io,
         logger: SILENT,
@@ -293,7 +294,7 @@ export class Member {
   /** Wins the election of `term`, the one after its own, with the vote of `voter`. */
   async becomeLeader(term: number, voter: string): Promise<void> {
     const answer = { from: voter, to: SELF, term, granted: true }
-    this.node.campaign()
+    this.node.admin.campaign()
     this.node.receive({ type: 'preVoteResp', ...answer })
     await this.machine.advance()
     this.node.receive({ type: 'voteResp', ...answer, wallMs: 0 })

@@ -10,7 +10,7 @@ import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import { DEFAULT_RETURNING, type ReturningRules } from '../../../src/server/members/catching-up.ts'
 import type { PeerMessage, WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
 import type { Config } from '../../../src/server/raft/types.ts'
-import { Node } from '../../../src/server/replica/replica.ts'
+import { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { settle } from '../io/manual-timers.ts'
 import { type CrashPolicy, MemoryDisk, seededRandom } from '../io/memory-disk.ts'
@@ -55,7 +55,7 @@ export async function createDisks(config = CONFIG): Promise<Disks> {
 /** Three machines from the moment they have power to the moment they lose it. */
 export class World {
   readonly disks: Map<string, MemoryDisk>
-  readonly nodes = new Map<string, Node>()
+  readonly nodes = new Map<string, Replica>()
   /** What those speak that are not of this version. */
   readonly protocols = new Map<string, number>()
   /** What is sent to this one waits in its senders' memory. */
@@ -88,11 +88,11 @@ export class World {
     for (const [id, disk] of disks) this.#mount(id, disk)
   }
 
-  get leader(): Node | undefined {
+  get leader(): Replica | undefined {
     return [...this.nodes.values()].find(({ raft }) => raft.role === 'leader')
   }
 
-  node(id: string): Node {
+  node(id: string): Replica {
     const node = this.nodes.get(id)
     if (!node) throw new Error(`${id} is down`)
     return node
@@ -100,7 +100,7 @@ export class World {
 
   async start(id: string): Promise<void> {
     const disk = this.disks.get(id) as MemoryDisk
-    const node = await Node.open(
+    const node = await Replica.open(
       {
         ...{ io: this.#ioOf(id, disk), logger: SILENT, directory: DATA, group: 0 },
         ...{ clusterId: CLUSTER, self: { id, cip: id, cport: 1, sip: id, sport: 1 } },
@@ -280,6 +280,6 @@ export function itemsAfter(count: number): string {
   return JSON.stringify([...items].sort())
 }
 
-export function itemsOf({ machine }: Node): string {
+export function itemsOf({ machine }: Replica): string {
   return JSON.stringify([...machine.items].map(([key, { value }]) => [key, `${value}`]).sort())
 }

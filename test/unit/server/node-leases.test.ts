@@ -9,7 +9,7 @@ const LEASE_OVER_MS = 600
 async function start(): Promise<World> {
   const world = new World(await createDisks())
   for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader?.changeReadMode('lease').isDone === true)
+  await world.until(() => world.leader?.admin.changeReadMode('lease').isDone === true)
   await world.until(() => world.leader?.canReadNow() === true)
   return world
 }
@@ -56,12 +56,12 @@ test('where others wait for its reads, they get the index at once', async () => 
 test('the mode is the same on all servers, and there after a start', async () => {
   const world = await start()
   await write(world, 'a', 'set k 0 0 1\r\nx\r\n')
-  await world.until(() => IDS.every((id) => world.node(id).readMode === 'lease'))
+  await world.until(() => IDS.every((id) => world.node(id).info.readMode === 'lease'))
   for (const id of IDS) await world.stop(id) // each leaves a keystore file
   for (const id of IDS) await world.start(id)
-  expect(IDS.map((id) => world.node(id).status().reads)).toEqual(['lease', 'lease', 'lease'])
+  expect(IDS.map((id) => world.node(id).info.status().reads)).toEqual(['lease', 'lease', 'lease'])
   await world.until(() => world.leader?.canReadNow() === true)
-  await world.until(() => leaderOf(world).changeReadMode('quorum').isDone)
+  await world.until(() => leaderOf(world).admin.changeReadMode('quorum').isDone)
   expect(leaderOf(world).canReadNow()).toBe(false)
   expect(leaderOf(world).raft.config).not.toHaveProperty('reads')
 })
@@ -69,10 +69,10 @@ test('the mode is the same on all servers, and there after a start', async () =>
 test('who leads knows whether a mode was taken; others say who does', async () => {
   const world = await start()
   const leader = leaderOf(world)
-  expect(leader.changeReadMode('lease')).toEqual({ isDone: true, why: 'lease' })
-  expect(leader.changeReadMode('quorum')).toEqual({ isDone: false, why: 'not committed yet' })
+  expect(leader.admin.changeReadMode('lease')).toEqual({ isDone: true, why: 'lease' })
+  expect(leader.admin.changeReadMode('quorum')).toEqual({ isDone: false, why: 'not committed yet' })
   const follower = world.node(IDS.find((id) => id !== leader.raft.id) as string)
-  expect(follower.changeReadMode('quorum')).toEqual({
+  expect(follower.admin.changeReadMode('quorum')).toEqual({
     isDone: false,
     why: `server ${leader.raft.id} leads`,
   })

@@ -81,7 +81,7 @@ class Leading {
   }
 
   get note(): string | null | undefined {
-    return this.member.node.status().members.find(({ id }) => id === SELF)?.note
+    return this.member.node.info.status().members.find(({ id }) => id === SELF)?.note
   }
 }
 
@@ -259,7 +259,7 @@ test('something else fills the disk while a keystore file is written', async () 
   for (const id of PEERS) leading.peers.set(id, WELL)
   await leading.pass(1_000)
   expect(await leading.set('k', 'y')).toMatchObject({ kind: 'applied' })
-  await member.node.writeKeystoreNow()
+  await member.node.keystore.writeNow()
   expect(await machine.disk.list(GROUP)).toContain('keystore')
 })
 
@@ -361,7 +361,7 @@ test('a keystore file for which there is no room since the disk was looked at is
   await leading.pass(2_000)
   const { node } = leading.member
   Object.defineProperty(node.machine.items, 'bytes', { get: () => 10 * RESERVE })
-  await expect(node.writeKeystoreNow()).rejects.toThrow('running out of disk space')
+  await expect(node.keystore.writeNow()).rejects.toThrow('running out of disk space')
 })
 
 test('what is in flight counts', async () => {

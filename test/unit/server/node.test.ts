@@ -410,7 +410,7 @@ test('a keystore file begun before what is committed is applied has the configur
   })
   await machine.advance()
   expect([node.machine.appliedIndex, node.raft.log.appliedIndex]).toEqual([4_000, 4_120])
-  const written = node.writeKeystoreNow()
+  const written = node.keystore.writeNow()
   await machine.advance()
   release()
   await machine.advance(50)
@@ -452,7 +452,7 @@ test('a leader that stops on a full disk ends, though its vote for the next one 
   await machine.advance()
   machine.disk.isFull = true
   const ended: string[] = []
-  void node.handOver().then(() => ended.push('handOver'))
+  void node.admin.handOver().then(() => ended.push('handOver'))
   await machine.advance()
   node.receive({ type: 'vote', ...route, term: 3, last, handover: true })
   await machine.advance()
@@ -470,7 +470,7 @@ test('heartbeats are answered while a snapshot waits for the keystore file that 
   const { last } = leader.node.raft.log
   await leader.hearAppend('b', 1, last, [leader.entry(1, 2), leader.entry(1, 3)], 3)
   await leader.machine.advance(10)
-  await leader.node.writeKeystoreNow()
+  await leader.node.keystore.writeNow()
   const KEYSTORE = `${DATA}/groups/0/keystore`
   const piece = leader.machine.disk.bytes(KEYSTORE)
 
@@ -479,7 +479,7 @@ test('heartbeats are answered while a snapshot waits for the keystore file that 
   await member.joinVoters('b', 1)
   await member.hearAppend('b', 1, last, [], 1)
   const release = machine.hold('write', KEYSTORE)
-  const written = node.writeKeystoreNow()
+  const written = node.keystore.writeNow()
   await machine.advance(10)
   const snap = { type: 'snap', from: 'b', to: SELF, term: 1, id: 's', size: piece.length } as const
   node.receive({ ...snap, offset: 0, piece: Buffer.alloc(0) })
@@ -612,15 +612,15 @@ describe('removals', () => {
       await member.machine.advance()
     }
     await acknowledge()
-    expect(member.node.remove('c').isOut).toBe(false)
+    expect(member.node.admin.remove('c').isOut).toBe(false)
     await member.machine.advance()
-    expect(member.node.remove('c')).toEqual({
+    expect(member.node.admin.remove('c')).toEqual({
       isOut: false,
       why: 'the change is not committed yet',
     })
     expect(member.sent('leave')).toEqual([])
     await acknowledge()
-    expect(member.node.remove('c').isOut).toBe(true)
+    expect(member.node.admin.remove('c').isOut).toBe(true)
     await member.machine.advance()
     expect(member.sent('leave').map(({ to }) => to)).toEqual(['c'])
   })

@@ -18,7 +18,7 @@ import {
 import { RELATIVE_EXPTIME_MAX } from '../../../protocol/numbers.ts'
 import type { PeerMessage, Pull, PullResp } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 import {
   type KnownShard,
@@ -55,7 +55,7 @@ const FEW_MS = 3_000
 export interface MoverOptions {
   readonly io: Io
   readonly self: ServerId
-  readonly node: Node
+  readonly node: Replica
   readonly group: string
   /** What is known of all other shards; null for one that nothing is known of. */
   readonly others: () => readonly (KnownShard | null)[]
@@ -208,7 +208,7 @@ export class Mover {
     }
     if (gone.length > 0 && !this.#wipe(gone)) return
     const settings = before ? firstSettings(before, shard) : {}
-    if (!node.changeConfig({ ...node.raft.config, ...settings, shard })) return
+    if (!node.admin.changeConfig({ ...node.raft.config, ...settings, shard })) return
     const nowMs = io.clock.monotonicMs()
     const [gift, next] = [before?.moves?.gift, shard.moves?.gift]
     if (next && next.id !== gift?.id) this.pace.given(nowMs)
@@ -326,7 +326,7 @@ export class Mover {
       if (!node.logMoving(flushLine(exptime, nextFlush), 1)) return false
     }
     for (const { part, count } of entries) {
-      taking.isDeclined = !node.hasRoomFor(part, count)
+      taking.isDeclined = !node.limits.surelyTakes(part, count)
       if (taking.isDeclined) return true
       if (!this.#logLines(part, count)) return false
     }
@@ -342,7 +342,7 @@ export class Mover {
     const { firstPlace = 0 } = own.moves ?? {}
     const next = Math.max(firstPlace, (place ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
     const shard = isDeclined ? withoutGift(own, gift, from) : withGift(own, gift, from, next)
-    if (node.changeConfig({ ...config, shard })) this.#takings.delete(from.group)
+    if (node.admin.changeConfig({ ...config, shard })) this.#takings.delete(from.group)
   }
 
   // ---------------------------------------------------------------- giving

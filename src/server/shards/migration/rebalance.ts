@@ -10,7 +10,7 @@ import type { PeerMessage, Release } from '../../peers/peer-messages.ts'
 import { whyNotLeader } from '../../peers/refusals.ts'
 import { memberOf } from '../../raft/config.ts'
 import type { ServerId } from '../../raft/types.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { type Divided, WHY_NO_BALANCER } from './reshard.ts'
 
 /** Shards may have too few servers for so long before another one helps: new ones may be about to join. */
@@ -48,7 +48,7 @@ export interface ReleasesOptions {
   readonly clock: Clock
   readonly self: ServerId
   readonly own: number
-  readonly node: Node
+  readonly node: Replica
   /** How many members each shard has, as far as is known. */
   readonly sizes: () => readonly number[]
   readonly states: () => readonly (ShardState | null)[]
@@ -108,7 +108,7 @@ export class Releases {
     this.#ownCount = ownCount
     if (this.#leaving) return this.#goOn(this.#leaving, nowMs)
     if (!this.#isDue(nowMs)) return
-    const id = node.spareMember()
+    const id = node.members.spare
     if (id !== null) this.#prepare(id)
   }
 
@@ -130,15 +130,15 @@ export class Releases {
     }
     if (!this.#options.hasBalancer()) return { isDone: false, why: WHY_NO_BALANCER }
     // It would hold its clients' requests, and then not be let go.
-    if (node.liveMemberCount <= needed) return { isDone: false, why: 'too few others answer' }
+    if (node.members.liveCount <= needed) return { isDone: false, why: 'too few others answer' }
     if (id === self) {
-      void node.handOver()
+      void node.admin.handOver()
       return { isDone: false, why: 'it leads, and hands over first' }
     }
     if (this.#leaving && this.#leaving.id !== id)
       return { isDone: false, why: 'another server is leaving' }
     if (config.shard && config.shard.serversMin !== serversMin) {
-      node.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
+      node.admin.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
       return { isDone: false, why: 'that is being written down' }
     }
     if (!this.#leaving) this.#prepare(id, shard)
@@ -172,7 +172,7 @@ export class Releases {
   #goOn(leaving: Leaving, nowMs: number): void {
     const { node } = this.#options
     const { id, untilMs, isReady, shard } = leaving
-    if (isReady && node.letGo(id)) {
+    if (isReady && node.admin.letGo(id)) {
       this.#tell(id, 'done', shard)
       this.#leftMs.push(nowMs)
       this.#leaving = null

@@ -8,14 +8,14 @@
  */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { SentItem } from '../../peers/peer-messages.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
 import { readerOf } from '../../requests/reads.ts'
 import type { FoundItems } from './remote-reads.ts'
 import type { Routes } from './routes.ts'
 
 export interface AnyReadsOptions {
-  readonly node: Node
+  readonly node: Replica
   /** Whether this server has the shard's data itself. */
   readonly isHere: (shard: number) => boolean
   readonly routes: Routes

@@ -23,7 +23,7 @@ import {
   type ShardView,
 } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
 /** Without an answer for so long another server is asked. */
@@ -49,7 +49,7 @@ export type OnListed = (result: ListedPart | string) => void
 export interface ListsOptions {
   readonly io: Io
   readonly self: ServerId
-  readonly node: Node
+  readonly node: Replica
   /** Whether this server has the data of that shard itself. */
   readonly isHere: (shard: number | null) => boolean
   /** Which shard has this hash, and up to which one it has all. */
@@ -161,7 +161,7 @@ export class Lists {
       asked.timer = this.#options.io.timers.after(RETRY_MS, () => this.#ask(id))
       return
     }
-    const { logTimeAheadMs } = this.#options.node
+    const { logTimeAheadMs } = this.#options.node.clocks
     const listed = items.map(({ key, bytes, cas, expiresAtMs, ...rest }) => {
       const item = {
         ...rest,
@@ -203,7 +203,7 @@ export class Lists {
   }
 
   #ownForOthers(what: ListQuestion, range: HashRange): Pick<ListResp, 'last' | 'items'> {
-    const { logTimeAheadMs } = this.#options.node
+    const { logTimeAheadMs } = this.#options.node.clocks
     const { items, last } = this.#own(what, range)
     const listed = items.map(([key, { flags, casUnique, isFetched, accessedS, ...item }]) => ({
       ...{ key, flags, isFetched, accessedS, cas: String(casUnique), bytes: item.value.length },

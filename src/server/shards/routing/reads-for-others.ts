@@ -1,7 +1,7 @@
 /** Reads items of this server's shard for servers of other ones, in the order in which they ask. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { Reads, ReadsResp } from '../../peers/peer-messages.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
 /** An answer has no more values once they are this long together. */
@@ -10,11 +10,11 @@ const ANSWER_BYTES = 1024 * 1024
 export type ReadsAnswer = Pick<ReadsResp, 'failure' | 'items'>
 
 export class ReadsForOthers {
-  readonly #node: Node
+  readonly #node: Replica
   /** How many questions wait until they may be answered. */
   #waitingCount = 0
 
-  constructor(node: Node) {
+  constructor(node: Replica) {
     this.#node = node
   }
 
@@ -35,8 +35,9 @@ export class ReadsForOthers {
   }
 }
 
-function itemsOf(node: Node, keys: readonly string[]): ReadsResp['items'] {
-  const { machine, wallS } = node
+function itemsOf(node: Replica, keys: readonly string[]): ReadsResp['items'] {
+  const { machine } = node
+  const { wallS } = node.clocks
   const items: ReadsResp['items'][number][] = []
   let bytes = 0
   for (const key of keys) {

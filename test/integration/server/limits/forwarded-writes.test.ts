@@ -30,7 +30,7 @@ async function filled(freeBytes: number, protocol: number): Promise<World> {
     world.protocols.set(id, protocol)
     await world.start(id)
   }
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
   for (let at = 0; at < KEYS; at++) {
     await write(world, 'b', `set key${at} 0 0 ${VALUE.length}\r\n${VALUE}\r\n`)
@@ -81,7 +81,7 @@ test.each([7, 8])(
     }
     const leader = IDS.find((id) => world.node(id) === world.leader) ?? ''
     expect.soft(await write(world, leader, 'delete key1\r\n')).toMatchObject({ reply: 'DELETED' })
-    world.node(followerOf(world)).campaign()
+    world.node(followerOf(world)).admin.campaign()
     await world.advance(5_000)
     const failures: (string | null)[] = []
     world.leader?.barrier(readerOf((failure) => void failures.push(failure)))

@@ -24,7 +24,7 @@ const NO_DISK = { kind: 'notStored', lacks: 'disk' }
 async function started(): Promise<{ world: World; client: Client; disks: MemoryDisk[] }> {
   const world = new World(await createDisks(), { segmentBytes: 10_000 })
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
   const client = new Client()
   await client.write(world, 'a', 3)
@@ -57,7 +57,7 @@ test('all disks full at once: what was under way ends, writes are refused, reads
   for (const disk of disks) expect(disk.files()).not.toContain(RESERVE)
   for (const id of IDS) expect(await write(world, id, SET)).toMatchObject(NO_DISK)
   for (const id of IDS) expect(await read(world, id)).toBeNull()
-  expect(world.leader?.status().members.map(({ note }) => note)).toEqual(
+  expect(world.leader?.info.status().members.map(({ note }) => note)).toEqual(
     IDS.map(() => expect.stringMatching(/^out of disk space: \d+ KiB free, 2048 KiB kept$/)),
   )
   // Another leader can be elected, and serves reads.
@@ -115,7 +115,7 @@ test('the log is kept for a follower only as long as nobody is refused for that'
   // Of this 2 MiB are the reserve.
   for (const disk of world.disks.values()) disk.freeBytes = async () => 2_600_000 - disk.usedBytes
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
   world.stuck = 'c'
   const kinds = new Set<string>()

@@ -3,7 +3,7 @@
  * keystore file needs its room beside the last one and the log, or the log is never cut again.
  */
 import { expect, test } from 'vitest'
-import type { Node } from '../../../../src/server/replica/replica.ts'
+import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { type CrashPolicy, type MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
 import { createDisks, IDS, itemsOf, World, write } from '../../../support/server/three-nodes.ts'
 
@@ -23,7 +23,7 @@ async function started(diskBytes: number, segmentBytes = SEGMENT_BYTES): Promise
   const world = new World(await createDisks(), { segmentBytes })
   for (const disk of world.disks.values()) resize(disk, diskBytes)
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
   return world
 }
@@ -65,7 +65,7 @@ async function startedAgain(disks: ReadonlyMap<string, MemoryDisk>): Promise<Wor
   )
   for (const [id, disk] of world.disks) resize(disk, (id === 'c' ? 2.5 : 100) * DATA_BYTES)
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
   return world
 }
@@ -158,7 +158,7 @@ async function storm(seed: number): Promise<void> {
     const key = `key${below(KEY_COUNT)}`
     const value = `${at}:`.padEnd(VALUE.length, 'v')
     const command = `set ${key} 0 0 ${value.length}\r\n${value}\r\n`
-    const { kind } = await write(world, (world.leader as Node).raft.id, command)
+    const { kind } = await write(world, (world.leader as Replica).raft.id, command)
     if (kind === 'applied') expected.set(key, [value])
     else if (kind === 'unknown') expected.set(key, [...(expected.get(key) ?? ['']), value])
   }
@@ -191,7 +191,7 @@ test('what has come of a snapshot does not take the room of the next one', async
   await world.until(() => !world.nodes.has('a'))
   world.onStep = () => {}
   await world.start('a')
-  world.node('b').campaign()
+  world.node('b').admin.campaign()
   await world.until(() => areSame(world))
 })
 

@@ -5,7 +5,7 @@ import { rangeOf, shardOfHash, shardOfKey } from '../../../../src/protocol/clust
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { PeerMessage, ShardView } from '../../../../src/server/peers/peer-messages.ts'
 import { EMPTY_CONFIG } from '../../../../src/server/raft/config.ts'
-import type { Node } from '../../../../src/server/replica/replica.ts'
+import type { Replica } from '../../../../src/server/replica/replica.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import { type ListedPart, Lists } from '../../../../src/server/shards/routing/lists.ts'
 import { ManualTimers } from '../../../support/io/manual-timers.ts'
@@ -41,9 +41,9 @@ function machineOf(index: number): StateMachine {
 /** Server `s0` has shard 0, and so on; each other shard also has a member `t1`, `t2`. */
 function createServer(index: number, machine = machineOf(index)): Lists {
   const node = {
-    ...{ machine, logTimeAheadMs: index * 1_000, canReadNow: () => false },
+    ...{ machine, clocks: { logTimeAheadMs: index * 1_000 }, canReadNow: () => false },
     barrier: (reader: Reader) => reader.done(failures.get(index) ?? null),
-  } as unknown as Node
+  } as unknown as Replica
   const clock = { monotonicMs: () => nowMs }
   const io = { clock, timers, random: { float: () => 0.5 } } as unknown as Io
   return new Lists({

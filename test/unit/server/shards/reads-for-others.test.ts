@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Node } from '../../../../src/server/replica/replica.ts'
+import type { Replica } from '../../../../src/server/replica/replica.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { ReadsAnswer } from '../../../../src/server/shards/routing/reads-for-others.ts'
 import { ReadsForOthers } from '../../../../src/server/shards/routing/reads-for-others.ts'
@@ -11,14 +11,14 @@ test('a question that came later is not answered from an older state', () => {
   const node = {
     canReadNow: () => isLeased,
     barrier: (reader: Reader) => void waiting.push(reader),
-    wallS: 0,
+    clocks: { wallS: 0 },
     hasHash: () => true,
     machine: {
       timeMs: 0,
       get: () => ({ value: Buffer.alloc(0), expiresAtMs: 0, casUnique }),
     },
   }
-  const reads = new ReadsForOthers(node as unknown as Node)
+  const reads = new ReadsForOthers(node as unknown as Replica)
   const seen: string[] = []
   const ask = (id: number) => {
     const question = { type: 'reads', from: 'a', to: 'b', id, keys: ['k'] } as const

@@ -21,14 +21,14 @@ async function setAll(world: World, value: string): Promise<void> {
 async function withServerBehind(): Promise<World> {
   const world = new World(await createDisks())
   for (const id of IDS) await world.start(id)
-  world.node('a').campaign()
+  world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
   await setAll(world, 'old')
   await world.advance(200)
   await world.stop('c')
   await world.advance(11_000)
   await setAll(world, 'new')
-  await world.node('a').writeKeystoreNow()
+  await world.node('a').keystore.writeNow()
   return world
 }
 

@@ -1,0 +1,134 @@
+import type { ReadMode } from '../../protocol/cluster/status.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
+import type { LogEntry } from '../log/record.ts'
+import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { Config, ServerId } from '../raft/types.ts'
+import type { Parts } from './parts.ts'
+
+/** Whether a change is committed, and if not, why. */
+export interface Changed {
+  readonly isDone: boolean
+  readonly why: string
+}
+
+interface SettingChange {
+  readonly isCurrent: boolean
+  readonly value: string
+  /** The protocol version that the configuration must record for this change. */
+  readonly protocol: number
+  readonly next: Config
+  readonly logMessage: string
+}
+
+export class Admin {
+  readonly #parts: Parts
+  #onDeposed = (): void => {}
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Returns the Raft core with its clock updated, and schedules a turn to carry out what it decides. */
+  #begin(): Raft<LogEntry> {
+    this.#parts.tick()
+    this.#parts.wake()
+    return this.#parts.raft
+  }
+
+  campaign(): void {
+    this.#begin().campaign()
+  }
+
+  /** Asks the leader to remove a server. The request expires unless it is repeated. */
+  remove(id: ServerId, isInsisted = false): { readonly isOut: boolean; readonly why: string } {
+    const raft = this.#begin()
+    if (raft.role !== 'leader') return { isOut: false, why: whyNotLeader(raft.leaderId) }
+    const why = this.#parts.members.remove(id, isInsisted)
+    if (why !== null) return { isOut: false, why }
+    this.#parts.options.send({ type: 'leave', from: raft.id, to: id, term: raft.term })
+    return { isOut: true, why: `server ${id} is no member` }
+  }
+
+  /** As the leader: removes a server that is reassigned to another shard. Returns whether it is out. */
+  letGo(id: ServerId): boolean {
+    this.#begin()
+    return this.#parts.members.remove(id, true) === null
+  }
+
+  /** As the leader: proposes a configuration. Returns false, with no effect, if Raft refuses it. */
+  changeConfig(next: Config): boolean {
+    return !('refused' in this.#begin().proposeConfig(next))
+  }
+
+  changeItemSizeMax(bytes: number): Changed {
+    const { config } = this.#parts.raft
+    return this.#changeSetting({
+      isCurrent: (config.itemSizeMax ?? ITEM_SIZE_MAX) === bytes,
+      value: `${bytes} bytes`,
+      protocol: SINCE.commands,
+      next: { ...config, itemSizeMax: bytes },
+      logMessage: `values may have ${bytes} bytes from now on`,
+    })
+  }
+
+  changeReadMode(mode: ReadMode): Changed {
+    const { reads = 'quorum', ...rest } = this.#parts.raft.config
+    return this.#changeSetting({
+      isCurrent: reads === mode,
+      value: mode,
+      protocol: SINCE.leases,
+      next: mode === 'lease' ? { ...rest, reads: mode } : rest,
+      logMessage: `the read mode is ${mode} from now on`,
+    })
+  }
+
+  #changeSetting({ isCurrent, value, protocol, next, logMessage }: SettingChange): Changed {
+    const raft = this.#begin()
+    if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
+    const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
+    if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
+    if (configProtocol(raft.config) < protocol) return { isDone: false, why: WHY_OLDER }
+    const proposed = raft.proposeConfig(next)
+    if ('refused' in proposed) return { isDone: false, why: refusalText(proposed.refused) }
+    this.#parts.options.logger.info({ term: raft.term }, logMessage)
+    return { isDone: false, why: 'not committed yet' }
+  }
+
+  /** Passes this server's vote to a standby before it stops. Resolves when that is done or impossible. */
+  async transferVote(): Promise<void> {
+    if (!this.#parts.isStopped) await this.#parts.voteTransfer.run()
+  }
+
+  /** Transfers leadership to another voter. Resolves when that is done or impossible. */
+  async handOver(): Promise<void> {
+    const { isStopped, conditions, options, raft, wake } = this.#parts
+    if (isStopped || !conditions.handOverToBest()) return
+    options.logger.info({ term: raft.term }, 'handing over leadership')
+    await new Promise<void>((resolve) => {
+      this.#onDeposed = resolve
+      wake()
+    })
+  }
+
+  /** Called by the loop when this server does not lead or has failed. */
+  deposed(): void {
+    this.#onDeposed()
+  }
+
+  /** Takes one step in transferring leadership away from server `id`. */
+  relieve(id: ServerId, reason = 'a client asked'): Changed & { readonly isRefused?: boolean } {
+    const raft = this.#begin()
+    if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
+    if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
+    if (!raft.isHandingOver) {
+      if (!this.#parts.conditions.handOverToBest()) {
+        return { isDone: false, isRefused: true, why: 'no other voter answers that could lead' }
+      }
+      this.#parts.options.logger.info({ term: raft.term }, `handing over leadership: ${reason}`)
+    }
+    return { isDone: false, why: `server ${id} hands over` }
+  }
+}

@@ -1,0 +1,107 @@
+import type { Parts } from './parts.ts'
+
+/** How often a leader checks whether the members should change. */
+const MEMBERSHIP_MS = 100
+/** How often the leader appends the time while items can expire. */
+const TIME_ENTRY_MS = 1_000
+/** How often log time is compared with the wall clocks. */
+const CLOCKS_MS = 250
+/** How often a leader sends its followers a `condition` message. */
+const TELL_MS = 1_000
+
+export class Maintenance {
+  readonly #parts: Parts
+  #membershipAtMs = 0
+  #timeEntryAtMs = 0
+  #clocksAtMs = 0
+  #tellAtMs = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** @param writtenIndex The last entry that was passed to the log. */
+  runDue(nowMs: number, writtenIndex: number): void {
+    const { raft, machine, disk, conditions, catchingUp, logDistance, members } = this.#parts
+    conditions.watch(nowMs, writtenIndex)
+    if (nowMs >= this.#clocksAtMs) {
+      this.checkClocks(nowMs)
+      this.#reclaimSpace()
+    }
+    if (catchingUp.isDue(nowMs)) this.#helpReturning(nowMs, writtenIndex)
+    if (raft.role !== 'leader') return
+    if (nowMs >= this.#membershipAtMs) {
+      this.#membershipAtMs = nowMs + MEMBERSHIP_MS
+      logDistance.mark(writtenIndex)
+      members.change()
+    }
+    if (nowMs >= this.#tellAtMs) this.#tellFollowers(nowMs)
+    const isStuck = disk.room === 'none' || conditions.isQuorumFull
+    if (machine.hasExpiring && nowMs >= this.#timeEntryAtMs && !isStuck) {
+      this.#timeEntryAtMs = nowMs + TIME_ENTRY_MS
+      raft.propose({ kind: 'time' })
+    }
+  }
+
+  #helpReturning(nowMs: number, writtenIndex: number): void {
+    const { raft, disk, keystore, catchingUp, logDistance, snapshots } = this.#parts
+    const { config, id: self } = raft
+    logDistance.mark(writtenIndex)
+    const followers = config.members.flatMap(({ id }) => {
+      const progress = raft.progressOf(id)
+      if (id === self || !progress) return []
+      const { matchIndex, contactMs, state } = progress
+      const snapshotIndex = state === 'snapshot' ? snapshots.sentIndex(id) : null
+      return [{ id, matchIndex, contactMs, snapshotIndex }]
+    })
+    catchingUp.look(nowMs, followers, {
+      bytesBehind: (index) => logDistance.behind(index),
+      keystoreBytes: keystore.bytes,
+      hasRoom: disk.hasRoomToSpare,
+      keystoreIndex: keystore.index,
+    })
+    keystore.cutIfKept()
+  }
+
+  checkClocks(nowMs: number): void {
+    this.#clocksAtMs = nowMs + CLOCKS_MS
+    this.#parts.clocks.look()
+  }
+
+  /**
+   * Tells followers what time it is, because backups that they make state the time and their own
+   * clocks may be wrong. Followers short of disk space also learn which entries a majority holds.
+   */
+  #tellFollowers(nowMs: number): void {
+    this.#tellAtMs = nowMs + TELL_MS
+    const { raft, clocks, conditions, options } = this.#parts
+    const { config, id: from } = raft
+    const { wallMs } = clocks
+    for (const { id: to } of config.members) {
+      const route = { type: 'condition', from, to } as const
+      const held = conditions.heldWithout(to)
+      if (to !== from) options.send({ ...route, ...conditions.own, wallMs, held })
+    }
+  }
+
+  /** Writes a keystore file when space is short and many items are gone: it frees the old file and the log. */
+  #reclaimSpace(): void {
+    const { disk, keystore, machine } = this.#parts
+    const { bytes, grownBytes } = keystore
+    if (disk.room !== 'enough') keystore.cutLog()
+    const isLess = machine.items.bytes < bytes / 2
+    if (disk.room !== 'enough' && isLess && grownBytes > 0) keystore.begin()
+    else keystore.beginIfDue() // applying an entry does this too, but a full disk may prevent that
+  }
+
+  diskSpaceChanged(): void {
+    const { disk, keystore, conditions, options, wake } = this.#parts
+    const { room, freeBytes, keptBytes } = disk
+    const what = room === 'enough' ? 'there is disk space again' : 'running out of disk space'
+    options.logger.warn({ room, freeBytes, keptBytes }, what)
+    conditions.refresh()
+    // A new keystore file lets the log be compacted, which frees space.
+    if (room === 'low' && keystore.grownBytes > 0) keystore.begin()
+    wake()
+  }
+}

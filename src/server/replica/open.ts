@@ -1,0 +1,175 @@
+import type { Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
+import { foundedState } from '../../protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
+import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
+import { DiskWatch } from '../limits/disk-watch.ts'
+import { ReserveFile } from '../limits/reserve-file.ts'
+import { type ClockReading, readClock } from '../log/clock-file.ts'
+import { groupDirectory } from '../log/group-directory.ts'
+import { LogStore } from '../log/log-store.ts'
+import { type LogEntry, RecordWriter } from '../log/record.ts'
+import { VoteFile } from '../log/vote-file.ts'
+import type { ReturningRules } from '../members/catching-up.ts'
+import type { MembershipRules } from '../members/membership.ts'
+import type { Founding } from '../peers/balancer-link.ts'
+import type { PeerMessage, Release } from '../peers/peer-messages.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { RaftTiming } from '../raft/raft.ts'
+import type { RaftLogState } from '../raft/raft-log.ts'
+import type { Config, HardState, ServerId } from '../raft/types.ts'
+import { type Restored, restore } from '../snapshots/restore.ts'
+
+export interface ReplicaOptions {
+  readonly io: Io
+  readonly logger: Logger
+  /** The server's data directory; the group's files are in `groups/<group>`. */
+  readonly directory: string
+  readonly group: number
+  readonly clusterId: string
+  readonly self: ServerAddress
+  readonly requestTimeoutMs: number
+  readonly timing?: RaftTiming
+  readonly membership?: MembershipRules
+  /** The size at which a segment of the log ends. Keystore files are not written more often than that. */
+  readonly segmentBytes?: number
+  readonly snapshotPieceBytes?: number
+  readonly scrubIntervalMs?: number
+  readonly limits?: Limits
+  readonly slowness?: SlownessRules
+  readonly returning?: ReturningRules
+  /** The version of the protocol between servers; tests set an older one. */
+  readonly protocol?: number
+  /** Returns the version that a peer speaks, or null if it has not said so. */
+  readonly protocolOf?: (id: ServerId) => number | null
+  /**
+   * Called after recovery, before the group starts. It may wait until other servers have confirmed
+   * that the data directory is not a copy, and returns the state to start with.
+   */
+  readonly onFound?: (found: Beginning) => Promise<Beginning>
+  /** Returns the number of the stream that takes the message, or null if it certainly is not sent. */
+  readonly send: (message: PeerMessage) => number | null
+  /** Called when an operator has removed this server from the cluster. */
+  readonly onLeave: () => void
+  /** Called when a server is being reassigned to another shard. */
+  readonly onRelease: (message: Release) => void
+  /** Called when the role, the leader or the members have changed. */
+  readonly onChange: () => void
+  /** Writes all messages to the network that were sent since the last call. */
+  readonly flush?: () => void
+  /** Returns whether all messages have left, so that the memory they were read from can be used again. */
+  readonly hasAllLeft?: () => boolean
+  /** Called after each request that is answered; more may follow in this turn. */
+  readonly onAnswered?: () => void
+  /** Called at the end of a turn, when nothing more can be answered for now. */
+  readonly onSettled?: () => void
+  /** Called when the disk has failed: nothing may be acknowledged after that. */
+  readonly onFailure: (error: Error) => void
+}
+
+/** The vote and the log that a group starts with. */
+export interface Beginning {
+  readonly hardState: HardState
+  readonly raftLog: RaftLogState<LogEntry>
+}
+
+export interface Recovered extends Restored {
+  readonly voteFile: VoteFile
+  readonly hardState: HardState
+  readonly clock: ClockReading | null
+  readonly disk: DiskWatch
+}
+
+/**
+ * Durably creates an empty log. It deletes the files left by an interrupted attempt to join a group,
+ * or by a shard that this server has left.
+ */
+export async function createLog(
+  io: Io,
+  directory: string,
+  group: number,
+  clusterId: string,
+): Promise<void> {
+  const groupAt = groupDirectory(directory, group, clusterId)
+  const at = `${groupAt}/log`
+  const { disk, timers } = io
+  for (const name of await disk.list(at)) await disk.remove(`${at}/${name}`)
+  const others = (await disk.list(groupAt)).filter((name) => name !== 'log')
+  for (const name of others) await disk.remove(`${groupAt}/${name}`)
+  if (others.length > 0) await disk.syncDirectory(groupAt)
+  const { log } = await LogStore.open({ disk, timers, directory: at, clusterId, group })
+  await log.close()
+}
+
+/**
+ * Reads the group's files and applies the entries that are known to be committed.
+ * @param founding How to bootstrap a new group if the log is empty; null to leave it empty.
+ * @param dataBytes Returns the current size of the data; null until the replica exists.
+ */
+export async function recover(
+  options: ReplicaOptions,
+  founding: Founding | null,
+  dataBytes: () => number | null,
+): Promise<Recovered> {
+  const { io, logger, directory, self } = options
+  // Recovery may need the space that this file reserves.
+  await new ReserveFile(io.disk, directory, 0).giveUp()
+  if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
+    throw new Error(
+      `${directoryOf(options)}/log is missing, though ${directory} is a member's: restore it, or move ${directory} away and start again as a new server`,
+    )
+  }
+  const { file: voteFile, hardState } = await VoteFile.open(io.disk, directory, self.id)
+  const open = () => restore(options)
+  let restored = await open()
+  if (founding && restored.summary.lastIndex === 0 && !restored.summary.damage) {
+    await bootstrap(options, founding, restored.store)
+    await restored.store.close()
+    restored = await open()
+  }
+  const spoken = restored.raftLog.configs.map(({ config }) => configProtocol(config))
+  if (Math.max(...spoken, 0) > PROTOCOL) {
+    await restored.store.close()
+    throw new Error(
+      `${directory} was written by a later version, which all members spoke: start that version again`,
+    )
+  }
+  const found = { hardState, raftLog: restored.raftLog }
+  const begun = (await options.onFound?.(found)) ?? found
+  if (begun.hardState !== hardState) await voteFile.write(begun.hardState)
+  const reserveBytes = (options.limits ?? DEFAULT_LIMITS).diskReserveBytes
+  const disk = await DiskWatch.open({
+    io,
+    logger,
+    directory,
+    reserveBytes,
+    dataBytes: () => dataBytes() ?? restored.machine.items.bytes,
+  })
+  const clock = await readClock(io.disk, directory)
+  return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, voteFile, clock, disk }
+}
+
+export function directoryOf({ directory, group, clusterId }: ReplicaOptions): string {
+  return groupDirectory(directory, group, clusterId)
+}
+
+/** Writes the first entry of a new group: a configuration with this server alone. */
+async function bootstrap(
+  { self, io, clusterId }: ReplicaOptions,
+  { shard, isSingle }: Founding,
+  store: LogStore,
+): Promise<void> {
+  const members = [{ ...self, voter: true }]
+  const ofShard = shard ? { shard: foundedState(clusterId, shard), protocol: SINCE.shards } : {}
+  const config: Config = { members, floor: isSingle ? 1 : 2, ...ofShard }
+  const id = { term: 1, index: 1 }
+  const payload = { kind: 'config', config } as const
+  const wallMs = Math.floor(io.clock.wallMs())
+  const entry = new RecordWriter(clusterId).createEntry(id, wallMs, payload)
+  await new Promise<void>((resolve, reject) => {
+    store.onStable = () => resolve()
+    store.onFailure = reject
+    store.append([entry])
+  })
+}

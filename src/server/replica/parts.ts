@@ -1,0 +1,204 @@
+import { asError } from '../../io/io.ts'
+import { PROTOCOL } from '../../protocol/cluster/versions.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
+import { DEFAULT_LIMITS, DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import { logTimeAt, readingOf } from '../log/clock-file.ts'
+import { LogMemory, PIECE_BYTES } from '../log/log-memory.ts'
+import { type LogStore, SEGMENT_BYTES } from '../log/log-store.ts'
+import { type LogEntry, RecordWriter } from '../log/record.ts'
+import type { VoteFile } from '../log/vote-file.ts'
+import { CatchingUp } from '../members/catching-up.ts'
+import { DiskConditions } from '../members/disk-conditions.ts'
+import { GroupClocks } from '../members/group-clocks.ts'
+import { LogDistance } from '../members/log-distance.ts'
+import { Members } from '../members/members.ts'
+import { DEFAULT_RULES } from '../members/membership.ts'
+import { VoteTransfer } from '../members/vote-transfer.ts'
+import type { PeerMessage } from '../peers/peer-messages.ts'
+import { mayGroup } from '../raft/config.ts'
+import { DEFAULT_TIMING, Raft } from '../raft/raft.ts'
+import { ProposalLimits } from '../requests/proposal-limits.ts'
+import { KeystoreFiles } from '../snapshots/keystore-files.ts'
+import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
+import { SNAPSHOT_PIECE_BYTES } from '../snapshots/snapshot-chunks.ts'
+import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
+import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
+
+/** What the components need from the replica's loop. */
+export interface Loop {
+  /** Schedules a turn of the loop, after all pending input has been processed. */
+  readonly wake: () => void
+  readonly fail: (error: Error) => void
+  readonly receive: (message: PeerMessage) => void
+  /** How many proposed commands have no outcome yet. */
+  readonly proposedCount: () => number
+}
+
+export class Parts {
+  /** Replaced when a snapshot is installed. */
+  machine: StateMachine
+  isStopped = false
+  readonly options: ReplicaOptions
+  readonly wake: () => void
+  readonly raft: Raft<LogEntry>
+  readonly store: LogStore
+  readonly disk: DiskWatch
+  readonly voteFile: VoteFile
+  readonly logMemory: LogMemory
+  readonly logDistance = new LogDistance()
+  readonly clocks: GroupClocks
+  readonly catchingUp: CatchingUp
+  readonly conditions: DiskConditions
+  readonly members: Members
+  readonly voteTransfer: VoteTransfer
+  readonly keystore: KeystoreFiles
+  readonly limits: ProposalLimits
+  readonly snapshots: SnapshotExchange
+  readonly scrubber: Scrubber
+
+  constructor(options: ReplicaOptions, recovered: Recovered, loop: Loop) {
+    const { io, logger, clusterId, self, timing, send } = options
+    const { machine, store, raftLog, hardState, voteFile, clock, disk } = recovered
+    const { wake } = loop
+    const onFailure = (error: unknown): void => loop.fail(asError(error))
+    const directory = directoryOf(options)
+    this.options = options
+    this.wake = wake
+    this.store = store
+    this.disk = disk
+    this.voteFile = voteFile
+    this.machine = machine
+    const { segmentBytes = SEGMENT_BYTES } = options
+    // Tests have short segments: smaller pieces let them see memory being used again.
+    this.logMemory = new LogMemory(Math.min(PIECE_BYTES, 16 * segmentBytes))
+    const writer = new RecordWriter(clusterId, this.logMemory)
+    this.raft = new Raft<LogEntry>({
+      id: self.id,
+      hardState,
+      log: raftLog,
+      nowMs: io.clock.monotonicMs(),
+      wallMs: io.clock.wallMs(),
+      passedMs: io.clock.passedMs(),
+      logTimeMs: logTimeAt(clock, readingOf(io)),
+      random: () => io.random.float(),
+      createEntry: writer.createEntry,
+      extendEntry: (entry, command, count) =>
+        mayGroup(this.raft.config) && writer.extendEntry(entry, command, count),
+      closeEntry: writer.closeEntry,
+      explain: (what) => logger.debug?.({}, what),
+      ...(timing ? { timing } : {}),
+    })
+    const { raft } = this
+    this.clocks = new GroupClocks(io, options.directory, clock, raft)
+    this.catchingUp = new CatchingUp(options.returning)
+    this.conditions = new DiskConditions({
+      raft,
+      disk,
+      logger,
+      clock: io.clock,
+      slowness: options.slowness ?? DEFAULT_SLOWNESS,
+      send,
+      onHandOver: wake,
+    })
+    const { protocol = PROTOCOL, protocolOf = () => protocol } = options
+    const { electionTimeoutMs } = timing ?? DEFAULT_TIMING
+    this.members = new Members({
+      raft,
+      logger,
+      clock: io.clock,
+      rules: options.membership ?? DEFAULT_RULES,
+      conditions: this.conditions,
+      bytesBehind: (index) => this.logDistance.behind(index),
+      protocol,
+      protocolOf,
+      electionTimeoutMs,
+    })
+    this.voteTransfer = new VoteTransfer({
+      io,
+      logger,
+      raft,
+      members: this.members,
+      electionTimeoutMs,
+      send,
+      deliver: loop.receive,
+    })
+    this.keystore = new KeystoreFiles(
+      {
+        io,
+        logger,
+        raft,
+        store,
+        disk,
+        clusterId,
+        group: options.group,
+        segmentBytes,
+        directory,
+        machine: () => this.machine,
+        aheadMs: () => this.clocks.aheadMs,
+        keptFromIndex: () => this.catchingUp.keptFromIndex,
+        whyNot: () => {
+          if (this.isStopped) return 'this server is stopping'
+          return this.snapshots.received && 'a snapshot is being installed here: ask again'
+        },
+        isStopped: () => this.isStopped,
+        onFailure,
+      },
+      recovered,
+    )
+    store.onStable = (id) => {
+      this.raft.stable(id)
+      wake()
+    }
+    store.onFailure = onFailure
+    store.withRoom = (write) => disk.withRoom(write)
+    store.hasRoomAhead = () => disk.room === 'enough'
+    voteFile.withRoom = store.withRoom
+    this.limits = new ProposalLimits({
+      limits: options.limits ?? DEFAULT_LIMITS,
+      raft,
+      disk,
+      conditions: this.conditions,
+      machine: () => this.machine,
+      proposedCount: loop.proposedCount,
+    })
+    this.snapshots = new SnapshotExchange({
+      io,
+      logger,
+      raft,
+      disk,
+      clusterId,
+      keystore: this.keystore,
+      items: () => this.machine.items,
+      directory,
+      pieceBytes: options.snapshotPieceBytes ?? SNAPSHOT_PIECE_BYTES,
+      send: (message) => void send(message),
+      isUrgent: () => this.catchingUp.isUrgent,
+      isStopped: () => this.isStopped,
+      onDamaged: () => void this.repair('the keystore file that a peer was to have is damaged'),
+      onFailure,
+      wake,
+    })
+    this.scrubber = new Scrubber({
+      timers: io.timers,
+      disk: io.disk,
+      store,
+      path: this.keystore.path,
+      intervalMs: options.scrubIntervalMs ?? SCRUB_INTERVAL_MS,
+      onDamage: (what) => void this.repair(what),
+      onFailure,
+    })
+  }
+
+  /** Gives the Raft core the current time. A leader that was paused steps down here, before it decides anything. */
+  tick(): void {
+    const { clock } = this.options.io
+    const monotonicMs = clock.monotonicMs()
+    const wallMs = clock.wallMs()
+    this.raft.tick(monotonicMs, wallMs, clock.passedMs(monotonicMs, wallMs))
+  }
+
+  async repair(what: string): Promise<void> {
+    if (await this.keystore.repair(what)) this.conditions.mendedCount++
+  }
+}

@@ -1,0 +1,126 @@
+import { takesHash } from '../../protocol/cluster/shard-map.ts'
+import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
+import { isCanonical, protocolFor } from '../../protocol/commands/commands.ts'
+import { MOVED } from '../../protocol/commands/migration-lines.ts'
+import {
+  isOnceAt,
+  isOpen,
+  isVoid,
+  type Run,
+  readOnce,
+  runLine,
+  VOID,
+} from '../../protocol/commands/session-lines.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { WriteOutcome } from '../peers/peer-messages.ts'
+import {
+  lackOutcome,
+  MOVED_OUTCOME,
+  WHY_OLDER,
+  WHY_UNAWARE,
+  WHY_UNSURE,
+  whyNotOpen,
+} from '../peers/refusals.ts'
+import { configProtocol, mayGroup } from '../raft/config.ts'
+import type { Raft, Refusal } from '../raft/raft.ts'
+import type { EntryId } from '../raft/types.ts'
+import type { ProposedRun } from '../requests/writes.ts'
+import type { Parts } from './parts.ts'
+
+export class Proposer {
+  readonly #parts: Parts
+  readonly #raft: Raft<LogEntry>
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#raft = parts.raft
+  }
+
+  /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
+  proposeSets(commands: Buffer, count: number): EntryId | null {
+    const { raft, clocks, limits } = this.#parts
+    if (count > 1 && !mayGroup(raft.config)) return null
+    if (clocks.areApart && hasAbsoluteTime(commands)) return null
+    if (!limits.surelyTakes(commands, count) || this.#isThrottled()) return null
+    const id = raft.propose({ kind: 'command', command: commands, count })
+    return 'refused' in id ? null : id
+  }
+
+  propose(command: Buffer, epoch?: number): EntryId | Refusal | WriteOutcome {
+    const ready = this.#prepare(command, epoch)
+    if ('kind' in ready) return ready
+    if (ready === MOVED) return MOVED_OUTCOME
+    if (this.#isThrottled()) return { refused: 'busy' }
+    return this.#raft.propose({ kind: 'command', command: ready })
+  }
+
+  /** Proposes a forwarded batch as one entry. A refused command is replaced by `void`. */
+  proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun {
+    if (this.#isThrottled()) return { id: { refused: 'busy' }, refusals: [] }
+    const parts: Buffer[] = [Buffer.from(runLine(run))]
+    const refusals: (WriteOutcome | null)[] = []
+    for (const command of commands) {
+      const ready = this.#prepare(command, epoch)
+      const isRefused = 'kind' in ready
+      parts.push(isRefused ? VOID : ready)
+      refusals.push(isRefused ? ready : null)
+    }
+    const command = Buffer.concat(parts)
+    const count = Math.max(1, commands.length)
+    return { id: this.#raft.propose({ kind: 'command', command, count }), refusals }
+  }
+
+  /** Whether writes must wait so that a returning follower can catch up. */
+  #isThrottled(): boolean {
+    const { catchingUp, options } = this.#parts
+    return catchingUp.isHolding && catchingUp.mustWait(options.io.clock.monotonicMs())
+  }
+
+  /**
+   * @param epoch The version of the shard's hash ranges that the sender knew.
+   * @returns the command to log, or the reason to refuse it.
+   */
+  #prepare(command: Buffer, epoch = Number.POSITIVE_INFINITY): Buffer | WriteOutcome {
+    const spoken = configProtocol(this.#raft.config)
+    if (spoken < PROTOCOL && spoken < protocolFor(command)) {
+      return { kind: 'notStored', why: WHY_OLDER }
+    }
+    if (isVoid(command)) return command
+    if (isOpen(command)) {
+      const why = whyNotOpen(command, this.#raft.config.shard?.count ?? 1)
+      return why === null ? command : { kind: 'notStored', why }
+    }
+    if (isOnceAt(command, 0)) return this.#prepareOnce(command, epoch)
+    const { shard } = this.#raft.config
+    if (shard) {
+      const hash = hashOfCommand(command)
+      const hasMoved = hash !== null && !takesHash(shard, hash, epoch)
+      const isFlush = hash === null
+      if (spoken < SINCE.shards && (hasMoved || isFlush))
+        return { kind: 'notStored', why: WHY_OLDER }
+      // While shard 0 recovers, a flush could reuse a sequence number, and other shards would skip it.
+      if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
+        return { kind: 'notStored', why: WHY_UNSURE }
+      // The sender may mistake this shard for the whole cluster, and would answer OK for all keys.
+      if (isFlush && shard.index === 0 && epoch === 0 && shard.moves?.epoch)
+        return { kind: 'notStored', why: WHY_UNAWARE }
+      // The sender learns this from the log, because it may also have sent the write to another leader.
+      if (hasMoved) return MOVED
+    }
+    const timed = this.#parts.clocks.byLogTime(command)
+    // While this leader hands over, a lack of space is no reason: the next leader may have some.
+    const lacks = this.#raft.isHandingOver ? null : this.#parts.limits.lackFor(timed)
+    return lacks ? lackOutcome(lacks) : timed
+  }
+
+  /** Prepares an idempotent write. A duplicate of an applied write needs no space. */
+  #prepareOnce(bytes: Buffer, epoch: number): Buffer | WriteOutcome {
+    if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
+    const once = readOnce(bytes, 0)
+    if (this.#parts.machine.sessions.isApplied(once)) return bytes
+    const ready = this.#prepare(bytes.subarray(once.end), epoch)
+    return 'kind' in ready ? ready : Buffer.concat([bytes.subarray(0, once.end), ready])
+  }
+}
