@@ -37,7 +37,7 @@ import {
   timeLeftRequest,
   touchRequest,
 } from './requests.ts'
-import { Shards } from './shards.ts'
+import { ShardedCaller } from './shards.ts'
 import { withTls } from './tls.ts'
 import { Updater } from './updater.ts'
 import { parseCluster } from './where.ts'
@@ -79,7 +79,7 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
   const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
-  const shards = new Shards(io, directory, (shard, ownerOf) => {
+  const shards = new ShardedCaller(io, directory, (shard, ownerOf) => {
     return new Caller(io, serversIo, directory, shard, ownerOf)
   })
   try {
@@ -110,13 +110,13 @@ function checkedTls(given: true | ClientTls): ClientTls {
 export const init = connect
 
 class ShardsClient implements Client {
-  readonly #shards: Shards
+  readonly #shards: ShardedCaller
   readonly #updater: Updater
   readonly #timeoutMs: number
   readonly #wallMs: () => number
   #closing: Promise<void> | null = null
 
-  constructor(shards: Shards, updater: Updater, timeoutMs: number, wallMs: () => number) {
+  constructor(shards: ShardedCaller, updater: Updater, timeoutMs: number, wallMs: () => number) {
     this.#shards = shards
     this.#updater = updater
     this.#timeoutMs = timeoutMs

@@ -18,7 +18,7 @@ const LEARN_MS = 500
 
 type CreateCaller = (place: ShardPlace, ownerOf: OwnerOf) => Caller
 
-export class Shards {
+export class ShardedCaller {
   readonly #directory: Directory
   readonly #io: Io
   readonly #createCaller: CreateCaller

@@ -32,11 +32,12 @@ export const CANARIES: readonly Canary[] = [
     name: 'shard-kept-at-hand',
     what: "another shard's prefetched items are served to later reads",
     edits: [
-      ['server/shards/shards.js', 'view.release();', 'this.kept = view;'],
+      ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
       [
         'server/service/client-gateway.js',
         'if (!node || node.isLoadingSnapshot)',
-        `if (shards?.kept && shards.kept.itemsFor(key) === shards.kept) return shards.kept;
+        `const kept = shards?.reads.kept;
+        if (kept && kept.itemsFor(key) === kept) return kept;
         if (!node || node.isLoadingSnapshot)`,
       ],
     ],

@@ -143,7 +143,7 @@ export class ClientGateway implements ClientStore {
   }
 
   write(command: Buffer, waiter: Waiter): void {
-    if (this.shards && !this.#mustWait) return this.shards.write(command, waiter)
+    if (this.shards && !this.#mustWait) return this.shards.writes.write(command, waiter)
     if (this.node && !this.#mustWait) return this.node.write(command, waiter)
     const kept = Buffer.from(command)
     this.#whenJoined(
@@ -154,12 +154,12 @@ export class ClientGateway implements ClientStore {
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     if (this.#mustWait) return false
-    if (this.shards && !this.shards.areOwn(commands, waiter.client)) return false
+    if (this.shards && !this.shards.writes.areOwn(commands, waiter.client)) return false
     return this.node?.writeSets(commands, waiter) ?? false
   }
 
   barrier(reader: Reader): void {
-    if (this.shards && !this.#mustWait) return this.shards.barrier(reader)
+    if (this.shards && !this.#mustWait) return this.shards.reads.barrier(reader)
     if (this.node && !this.#mustWait) return this.node.barrier(reader)
     this.#whenJoined(
       () => this.barrier(reader),
@@ -183,7 +183,7 @@ export class ClientGateway implements ClientStore {
     itemsFor: (key) => {
       const { node, shards } = this
       if (!node || node.isLoadingSnapshot) return null
-      return (shards ? shards.isLocal(key) : !this.#isMoving) ? node.machine : null
+      return (shards ? shards.reads.isLocal(key) : !this.#isMoving) ? node.machine : null
     },
     failureOf: () => null,
   }
@@ -194,7 +194,7 @@ export class ClientGateway implements ClientStore {
   }
 
   isTroubled(key: string): boolean {
-    return this.shards?.isTroubled(key) ?? false
+    return this.shards?.reads.isUnavailable(key) ?? false
   }
 
   preview(item: Item | undefined, options: Options) {

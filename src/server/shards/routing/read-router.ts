@@ -1,0 +1,90 @@
+/** Confirms clients' reads in the shards that own their keys, and serves each client's reads in order. */
+import { hashOf } from '../../../protocol/key-hash.ts'
+import type { ClientPace } from '../../requests/batch-delay.ts'
+import type { Reader } from '../../requests/reads.ts'
+import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
+import type { RouterOptions } from './destinations.ts'
+import { InOrder } from './in-order.ts'
+import { PrefetchedView } from './prefetched-view.ts'
+
+export class ReadRouter {
+  readonly #options: RouterOptions
+  readonly #anyReads: AnyReadsOptions
+  /** By client, because shards may answer in any order. */
+  readonly #queues = new WeakMap<ClientPace, InOrder>()
+  /** Reads of migrating keys. */
+  readonly #waiting: (() => void)[] = []
+  #isStopped = false
+
+  constructor(options: RouterOptions) {
+    const { io, node, destinations, requestTimeoutMs, retrySoon } = options
+    this.#options = options
+    this.#anyReads = {
+      ...{ node, routes: destinations.routes, requestTimeoutMs },
+      isHere: (shard) => destinations.isHere(shard),
+      readFrom: (shard, keys, nowMs, done) => destinations.remoteOf(shard)?.read(keys, nowMs, done),
+      later: (retry) => {
+        this.#waiting.push(retry)
+        retrySoon()
+      },
+      isStopped: () => this.#isStopped,
+      nowMs: () => io.clock.monotonicMs(),
+    }
+  }
+
+  /** Whether this server has the key's data. */
+  isLocal(key: string): boolean {
+    const { node, destinations, place, throttle } = this.#options
+    throttle.clientCame()
+    const hash = hashOf(key)
+    const isHere = node.hasHash(hash) && destinations.hasData
+    return isHere && destinations.routes.shardOf(hash) === place.index
+  }
+
+  /** Whether a read of this key may take long: it is migrating, or its shard has no leader. */
+  isUnavailable(key: string): boolean {
+    const { destinations } = this.#options
+    const shard = destinations.routes.shardOf(hashOf(key))
+    return shard === null || destinations.isUnavailable(shard)
+  }
+
+  /**
+   * Gives the reader a view of its keys, or the reason why none can be read. The view may lack some,
+   * because values are long or keys have migrated. A client's readers are served in the order of `turn`.
+   */
+  barrier(reader: Reader): void {
+    const { node, throttle, onAnswered } = this.#options
+    const { pace } = reader
+    throttle.clientCame()
+    const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
+    let failure: string | null = null
+    const read = new AnyRead(this.#anyReads, keys, pace, node.clientCame(pace), (why) => {
+      failure = why
+      node.clientAnswered(pace)
+      queued.ready()
+      onAnswered()
+    })
+    if (!this.#queues.has(pace)) this.#queues.set(pace, new InOrder())
+    const queued = (this.#queues.get(pace) as InOrder).add((isOvertaken) => {
+      if (failure !== null) return reader.done(failure)
+      const view = new PrefetchedView(this.#anyReads, read, isOvertaken)
+      reader.done(null, view)
+      view.release()
+    }, reader.turn)
+    read.onAgain = queued.again
+    read.start()
+  }
+
+  get isAnyHeld(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  retry(): void {
+    for (const retry of this.#waiting.splice(0)) retry()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.retry()
+  }
+}

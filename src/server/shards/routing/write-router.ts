@@ -1,0 +1,198 @@
+/** Sends clients' writes to the shards that own their keys. A write never overtakes an earlier one for its key. */
+import { hasHash, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
+import { goalOf, hashOfCommand } from '../../../protocol/commands/command-shard.ts'
+import { MOVED_NUMBER } from '../../../protocol/commands/migration-lines.ts'
+import { PlainCommand } from '../../../protocol/commands/plain-commands.ts'
+import {
+  isOnceAt,
+  isOpen,
+  SESSION_OVER,
+  withoutNumber,
+} from '../../../protocol/commands/session-lines.ts'
+import { hashOfBytes } from '../../../protocol/key-hash.ts'
+import type { WriteOutcome } from '../../peers/peer-messages.ts'
+import { WHY_OLDER, whyNotOpen } from '../../peers/refusals.ts'
+import { type ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
+import { newestPlan } from '../migration/planner.ts'
+import type { Gossip } from '../topology/gossip.ts'
+import type { RouterOptions } from './destinations.ts'
+import { FlushAll } from './flush-all.ts'
+import { HeldWrites } from './held-writes.ts'
+
+interface WriteRouterOptions extends RouterOptions {
+  readonly gossip: Gossip
+  readonly states: () => readonly (ShardState | null)[]
+  /** Whether some members of this shard may run a version that cannot flush all shards. */
+  readonly hasOlder: () => boolean
+  readonly onPolled: () => void
+}
+
+/** A write that was forwarded to another shard. */
+interface Forwarded extends Waiter {
+  readonly original: Waiter
+}
+
+export class WriteRouter {
+  readonly held: HeldWrites
+  readonly flushes: FlushAll
+  readonly #options: WriteRouterOptions
+  readonly #plain = new PlainCommand()
+  /** By shard, the size of the writes that wait for it to have a leader. */
+  readonly #heldBytes: number[] = []
+
+  constructor(options: WriteRouterOptions) {
+    const { gossip } = options
+    this.#options = options
+    this.held = new HeldWrites({
+      bytesMax: options.heldBytesMax,
+      send: (command, waiter, deadlineMs) => this.#route(command, waiter, deadlineMs),
+      refuse: (waiter, why) => waiter.done({ kind: 'notStored', why }),
+    })
+    this.flushes = new FlushAll({
+      ...options,
+      ownView: () => gossip.ownView,
+      groups: () => gossip.views.map((view) => view?.group ?? null),
+      hasKeys: (shard) => this.#hasKeys(shard),
+      write: (shard, command, waiter, deadlineMs) =>
+        this.#writeTo(shard, command, waiter, deadlineMs),
+      askState: (shard) => gossip.askState(shard),
+    })
+  }
+
+  /** @param command A canonical command; valid only during the call. */
+  write(command: Buffer, waiter: Waiter): void {
+    const { io, requestTimeoutMs, place, throttle } = this.#options
+    throttle.clientCame()
+    const why = isOpen(command) ? whyNotOpen(command, place.count) : null
+    if (why !== null) return waiter.done({ kind: 'notStored', why })
+    this.#route(command, waiter, Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs)
+  }
+
+  /** Sends a write to its shard, or holds it until that is possible. */
+  #route(command: Buffer, waiter: Waiter, deadlineMs: number): void {
+    const { destinations, place, retrySoon } = this.#options
+    const { routes } = destinations
+    const { client } = waiter
+    const goal = goalOf(command)
+    const hash = 'hash' in goal ? goal.hash : null
+    const shard = 'hash' in goal ? routes.shardOf(goal.hash) : goal.shard
+    if (client.openCount === 0) client.routes = routes.version
+    // Earlier writes for this key may be with another shard, and may come back.
+    const mayOvertake = hash !== null && routes.hasChanged(hash, client.routes)
+    const isMigrating = hash !== null && shard === null
+    const isForAll = hash === null && shard === null
+    // Until this server had its shard's data, it also forwarded that shard's idempotent writes.
+    const isForwarded =
+      hash === null &&
+      shard === place.index &&
+      destinations.remotes[shard]?.isIdle === false &&
+      client.at(shard).openCount > 0
+    const mustWait = client.isFlushing || (isForAll && client.openCount > 0)
+    const isBehind = isForwarded && destinations.hasData
+    if (this.held.has(client) || mustWait || mayOvertake || isMigrating || isBehind) {
+      this.held.hold(command, waiter, deadlineMs, Number.POSITIVE_INFINITY)
+      retrySoon()
+    } else if (shard === null) this.#flushAll(command, waiter, deadlineMs)
+    else if (shard >= place.count) {
+      waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // it went with its shard
+    } else {
+      const told = isOnceAt(command, 0) ? this.#reportingShard(command, waiter) : waiter
+      const counted = destinations.isUnavailable(shard) ? this.#counted(shard, command, told) : told
+      if (counted) this.#writeTo(shard, command, counted, deadlineMs)
+    }
+  }
+
+  /** If the key of an idempotent write has migrated, adds its new shard to the reply. */
+  #reportingShard(command: Buffer, waiter: Waiter): Waiter {
+    const hash = hashOfCommand(withoutNumber(command))
+    const done = (outcome: WriteOutcome) => {
+      const isMoved = outcome.kind === 'applied' && outcome.reply === MOVED_NUMBER
+      const shard =
+        isMoved && hash !== null ? this.#options.destinations.routes.shardOf(hash) : null
+      if (shard === null) waiter.done(outcome)
+      else waiter.done({ ...outcome, reply: `${MOVED_NUMBER} ${shard}` } as WriteOutcome)
+    }
+    return waiterOf(waiter.client, done, waiter.count)
+  }
+
+  /** A write was returned, because its key has migrated. */
+  moved(command: Buffer, waiter: Waiter, number: number): void {
+    this.held.hold(command, waiter, waiter.deadlineMs, number)
+    this.#options.retrySoon()
+  }
+
+  /** The same for a write that was forwarded to another shard. */
+  movedElsewhere(command: Buffer, waiter: Waiter, number: number): void {
+    const { original, deadlineMs } = waiter as Forwarded
+    this.#options.node.clientAnswered(original.client)
+    original.deadlineMs = deadlineMs
+    this.moved(command, original, number)
+  }
+
+  /**
+   * Limits the writes that wait for a shard without a leader, so that they leave client memory for
+   * requests to other shards.
+   * @returns null if the write was refused.
+   */
+  #counted(shard: number, { length }: Buffer, waiter: Waiter): Waiter | null {
+    const heldBytes = this.#heldBytes[shard] ?? 0
+    if (heldBytes > 0 && heldBytes + length > this.#options.heldBytesMax) {
+      const why = `shard ${shard} has no leader, and too many requests wait for one`
+      waiter.done({ kind: 'notStored', why })
+      return null
+    }
+    this.#heldBytes[shard] = heldBytes + length
+    const done = (outcome: WriteOutcome) => {
+      this.#heldBytes[shard] = (this.#heldBytes[shard] ?? 0) - length
+      waiter.done(outcome)
+    }
+    return waiterOf(waiter.client, done, waiter.count)
+  }
+
+  #writeTo(shard: number, command: Buffer, waiter: Waiter, deadlineMs?: number): void {
+    const { node, destinations } = this.#options
+    const remote = destinations.remoteOf(shard)
+    if (!remote) return node.write(command, waiter, deadlineMs)
+    const { client, count } = waiter
+    const done = (outcome: WriteOutcome) => {
+      node.clientAnswered(client)
+      waiter.done(outcome)
+    }
+    const forwarded: Forwarded = { ...waiterOf(client.at(shard), done, count), original: waiter }
+    remote.write(command, forwarded, node.clientCame(client), deadlineMs)
+  }
+
+  /** Whether all of these plain sets are this shard's own, if this server leads it. */
+  areOwn(commands: Buffer, client: ClientState): boolean {
+    this.#options.throttle.clientCame()
+    const plain = this.#plain
+    const { shard } = this.#options.node.raft.config
+    if (!shard || this.held.has(client) || client.openCount > 0) return false
+    for (let at = 0; at < commands.length; at = plain.end) {
+      if (!plain.readFirst(commands, at, commands.length)) return false
+      const hash = hashOfBytes(commands, plain.keyStart, plain.keyEnd)
+      if (!hasHash(shard, hash)) return false
+    }
+    return true
+  }
+
+  #flushAll(command: Buffer, waiter: Waiter, deadlineMs: number): void {
+    const { client } = waiter
+    if (this.#options.hasOlder()) return waiter.done({ kind: 'notStored', why: WHY_OLDER })
+    const done = (outcome: WriteOutcome) => {
+      client.isFlushing = false
+      waiter.done(outcome)
+    }
+    client.isFlushing = true
+    this.flushes.start(Buffer.from(command), waiterOf(client, done), deadlineMs)
+  }
+
+  /** False for a shard that is being bootstrapped, or is retired. */
+  #hasKeys(shard: number): boolean {
+    const states = this.#options.states()
+    const state = states[shard]
+    const plan = newestPlan(states)
+    if (plan && !plan.groups[shard]) return false
+    return !state || rangesOf(state).length > 0 || state.moves?.isUnsure === true
+  }
+}
