@@ -20,7 +20,10 @@ import {
 } from '../lib/service.ts'
 import { addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
 
-interface NewClusterFlags {
+interface AddlbFlags extends BalancerFlags, HttpFlags {
+  readonly discover: DiscoverPolicy
+  readonly maxConnections: number
+  readonly unusedDataPorts?: readonly number[]
   readonly shards?: number
   readonly singleCopy?: boolean
 }
@@ -46,50 +49,51 @@ export function register(program: Command): void {
       parseCount,
       BALANCER_CONNECTIONS_MAX,
     )
+    .addOption(
+      new Option('--unused-data-ports <ports>', 'set by store up')
+        .argParser((ports) => ports.split(',').map((port) => parsePort(port)))
+        .hideHelp(),
+    )
     .addHelpText('after', '\nExample:\n  store addlb --cip 0.0.0.0 --sip 0.0.0.0')
-    .action(
-      (
-        flags: BalancerFlags &
-          HttpFlags &
-          NewClusterFlags & { discover: DiscoverPolicy; maxConnections: number },
-      ) =>
-        runService('store addlb', async () => {
-          const { cip, cport, sip, sport } = flags
-          const directory = resolve(flags.data ?? `./data/lb-${cport}`)
-          const logger = new EventLog(await createLogger(`lb-${cport}`), io.clock)
-          const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
-          const client = { host: cip, port: cport }
-          const keys = await watchKeys(io, logger, flags)
-          const secured = await watchTls(io, logger, flags)
-          const start = () =>
-            Balancer.start({
-              keys,
-              tls: secured.tls,
-              io,
-              logger,
-              client,
-              server: { host: sip, port: sport },
-              directory,
-              discover: flags.discover,
-              ...(flags.shards === undefined ? {} : { shards: flags.shards }),
-              isSingle: flags.singleCopy ?? false,
-              connectionsMax,
-              onFailure: failWith(logger, directory),
-            })
-          const parts = {
-            ...secured,
+    .action((flags: AddlbFlags) =>
+      runService('store addlb', async () => {
+        const { cip, cport, sip, sport } = flags
+        const directory = resolve(flags.data ?? `./data/lb-${cport}`)
+        const logger = new EventLog(await createLogger(`lb-${cport}`), io.clock)
+        const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+        const client = { host: cip, port: cport }
+        const keys = await watchKeys(io, logger, flags)
+        const secured = await watchTls(io, logger, flags)
+        const start = () =>
+          Balancer.start({
+            keys,
+            tls: secured.tls,
+            io,
             logger,
-            events: logger,
             client,
-            flags,
-            httpConnectionsMax,
-            pageFiles: readPageFiles(),
-          }
-          await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
-          logger.info(
-            { directory },
-            `load balancer for clients at ${addressText({ host: cip, port: cport })}, for servers at ${addressText({ host: sip, port: sport })}`,
-          )
-        }),
+            server: { host: sip, port: sport },
+            directory,
+            discover: flags.discover,
+            ...(flags.shards === undefined ? {} : { shards: flags.shards }),
+            isSingle: flags.singleCopy ?? false,
+            unusedDataPorts: flags.unusedDataPorts,
+            connectionsMax,
+            onFailure: failWith(logger, directory),
+          })
+        const parts = {
+          ...secured,
+          logger,
+          events: logger,
+          client,
+          flags,
+          httpConnectionsMax,
+          pageFiles: readPageFiles(),
+        }
+        await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
+        logger.info(
+          { directory },
+          `load balancer for clients at ${addressText({ host: cip, port: cport })}, for servers at ${addressText({ host: sip, port: sport })}`,
+        )
+      }),
     )
 }

@@ -63,6 +63,7 @@ const isShard = shaped({
   whyNoLeader: isTextOrNull,
   membership: isTextOrNull,
   members: listOf(isName, MEMBERS_MAX),
+  unreachableMs: optional(isCount),
 })
 
 const isGate = shaped({
@@ -84,6 +85,8 @@ const STATUS_SHAPE = {
   gate: optional(isGate),
   access: optional(isClientAccess),
   shards: optional(listOf(isShard, SHARDS_MAX)),
+  stalledMs: optional(isCount),
+  unusedDataPorts: optional(listOf(isPort, MEMBERS_MAX)),
 }
 
 /** Parses and checks an answer. If the port was mistyped it may come from any program. */

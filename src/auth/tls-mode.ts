@@ -1,9 +1,12 @@
 /** Summarizes the TLS settings of a process for its status. */
-import type { ServerTls } from '../io/io.ts'
-import type { TlsMode } from '../protocol/cluster/status.ts'
+import type { Clock, ServerTls } from '../io/io.ts'
+import type { ClientAccess } from '../protocol/cluster/status.ts'
 
-export function tlsModeOf(tls: ServerTls | undefined): TlsMode {
-  if (!tls) return 'off'
-  if (tls.acceptsPlain) return 'optional'
-  return tls.current.ca ? 'mutual' : 'required'
+export function tlsStatusOf(tls: ServerTls | undefined, clock: Clock): ClientAccess {
+  if (!tls) return { tls: 'off' }
+  const { ca, expiresMs } = tls.current
+  return {
+    tls: tls.acceptsPlain ? 'optional' : ca ? 'mutual' : 'required',
+    ...(expiresMs && { certificateLeftS: Math.floor((expiresMs - clock.wallMs()) / 1_000) }),
+  }
 }

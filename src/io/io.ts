@@ -206,6 +206,8 @@ export interface Certificates {
   readonly key: Buffer
   /** If there is one, each client needs a certificate that it has signed. */
   readonly ca?: Buffer
+  /** Wall time at which the first certificate of the chain in `cert` expires. */
+  readonly expiresMs?: number
 }
 
 export interface ServerTls {

@@ -15,7 +15,7 @@
 
 import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import { Gate } from '../auth/peer-transport.ts'
-import { tlsModeOf } from '../auth/tls-mode.ts'
+import { tlsStatusOf } from '../auth/tls-mode.ts'
 import {
   type Address,
   addressText,
@@ -67,6 +67,8 @@ export interface BalancerOptions {
   readonly shards?: number
   /** A new cluster has each key on one server only, and no failover. */
   readonly isSingle?: boolean
+  /** See `ClusterStatus`. */
+  readonly unusedDataPorts?: readonly number[] | undefined
   /** How many clients may be connected at the same time. */
   readonly connectionsMax?: number
   /** Absent: clients speak no TLS. */
@@ -309,8 +311,9 @@ export class Balancer {
   }
 
   get #status(): ClusterStatus {
-    const access = { tls: tlsModeOf(this.#options.tls) }
-    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status, access }
+    const { tls, io, unusedDataPorts } = this.#options
+    const access = tlsStatusOf(tls, io.clock)
+    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status, access, unusedDataPorts }
   }
 
   /** @returns null if there is no server to name. */

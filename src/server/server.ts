@@ -5,7 +5,7 @@
  * server under another id.
  */
 import { Gate } from '../auth/peer-transport.ts'
-import { tlsModeOf } from '../auth/tls-mode.ts'
+import { tlsStatusOf } from '../auth/tls-mode.ts'
 import type { Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
@@ -61,7 +61,7 @@ export class Server {
       connectionsMax,
       idleTimeoutMs,
       users: options.users,
-      tls: tlsModeOf(options.tls),
+      tls: tlsStatusOf(options.tls, io.clock).tls,
       admission,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,

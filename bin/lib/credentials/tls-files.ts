@@ -24,7 +24,8 @@ export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Cer
   const fits = fitsKey(cert, key)
   if (fits === null) throw new Error(`${tlsKey} has no private key in PEM without a passphrase`)
   if (!fits) throw new Error(`${tlsKey} is not the key of the first certificate in ${tlsCert}`)
-  const certificates = { cert, key, ...(await readAuthority(disk, flags)) }
+  const expiresMs = Math.min(...certificatesIn(cert).map(({ validTo }) => Date.parse(validTo)))
+  const certificates = { cert, key, expiresMs, ...(await readAuthority(disk, flags)) }
   try {
     contextFor(certificates)
   } catch (error) {

@@ -16,7 +16,7 @@ import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import type { Io } from '../../../src/io/io.ts'
-import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
+import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
 import { type ClusterFlags, clusterWith, readWayIn } from '../../lib/cluster-flags.ts'
 import { guardArguments, watchKeys, watchTls } from '../../lib/credentials/security.ts'
@@ -37,6 +37,7 @@ import {
   greeting,
   hereOf,
 } from './text.ts'
+import { unusedDataPorts } from './unused-data.ts'
 
 /** Members say themselves what they find in their files. */
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
@@ -64,12 +65,14 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
   const print = (text: string) => output.write(`${text}\n`)
   const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
   if (!view) for (const line of describeDivision(options)) print(line)
+  const unused = await unusedDataPorts(io.disk, options)
+  if (unused.length > 0) print(`Note: ${describeUnusedData(unused)}.`)
   let end = () => {}
   const ended = new Promise<void>((resolve) => {
     end = resolve
   })
   const stop = () => void supervisor.stop().then(end)
-  const supervisor = new Supervisor(membersOf(options), {
+  const supervisor = new Supervisor(membersOf(options, unused), {
     io,
     fork(args, name) {
       const child = forkMember(command, args, view !== null)
@@ -203,7 +206,7 @@ function askBalancer(
   })
 }
 
-function membersOf(options: UpOptions): MemberOptions[] {
+function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOptions[] {
   const { servers, data, cip, cport, sport, lbcport, lbsport } = options
   const { memoryLimit, diskReserve, maxConnections, clientMemory, idleTimeout } = options
   const { authFile, socket, socketMode, hport, lbhport = hport === 0 ? 0 : undefined } = options
@@ -242,6 +245,7 @@ function membersOf(options: UpOptions): MemberOptions[] {
     // Named only if somebody asked for it: then the load balancer says where it has no effect.
     ...(options.shards === undefined && options.copies === undefined ? [] : ['--shards', shards]),
     ...(copies === 1 ? ['--single-copy'] : []),
+    ...(unusedPorts.length > 0 ? ['--unused-data-ports', unusedPorts.join()] : []),
     ...forHttp(lbhport),
   ])
   const rest = Array.from({ length: servers }, (_, k) =>

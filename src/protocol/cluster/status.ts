@@ -29,6 +29,10 @@ export interface ClusterStatus {
   readonly isSingle?: boolean
   /** How far the keys are from where they shall be; absent if all are there, or the server does not know. */
   readonly moving?: string
+  /** With `moving`: how long the server has seen the migration make no progress. */
+  readonly stalledMs?: number
+  /** Client ports for which `store up` found server data but started no server. */
+  readonly unusedDataPorts?: readonly number[] | undefined
   /** Of the process that answers; absent from earlier versions. */
   readonly gate?: GateStatus
   /** Likewise. */
@@ -44,9 +48,15 @@ export interface ClientAccess {
   /** Absent for a load balancer, which has no users. */
   readonly login?: boolean
   readonly tls: TlsMode
+  /** Seconds until its certificate chain expires; negative afterwards. */
+  readonly certificateLeftS?: number
 }
 
-export const isClientAccess = shaped({ login: optional(isBoolean), tls: oneOf(...TLS_MODES) })
+export const isClientAccess = shaped({
+  login: optional(isBoolean),
+  tls: oneOf(...TLS_MODES),
+  certificateLeftS: optional(Number.isSafeInteger),
+})
 
 /** Why a datagram or a stream was dropped at a port for members, and the words for that. */
 export const DROP_REASONS = {
@@ -80,6 +90,8 @@ export interface ShardStatus {
   readonly members: readonly string[]
   /** The hashes of its keys, as pairs of the first and the last one; absent if that is not known. */
   readonly ranges?: readonly HashRange[]
+  /** Reported by servers of other shards: how long they have had no contact with a leader of it. */
+  readonly unreachableMs?: number | undefined
 }
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
@@ -135,4 +147,10 @@ export function lackOfVoters(members: readonly MemberStatus[]): string | null {
         ? 'the servers'
         : `${missing} of the servers`
   return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters is lost see "store recover --help"`
+}
+
+/** @param ports In ascending order; see `ClusterStatus.unusedDataPorts`. */
+export function describeUnusedData(ports: readonly number[]): string {
+  const names = ports.map((port) => `srv-${port}`).join(', ')
+  return `store up started no server for the data in ${names}: to use it, restart with a --cport and --servers that include port ${ports.join(', ')}`
 }

@@ -22,7 +22,7 @@ import type { Changed } from '../../members/settings.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Node } from '../../replica/replica.ts'
-import { type KnownShard, planned, wantedRange } from './planner.ts'
+import { type KnownShard, newestPlan, planned, wantedRange } from './planner.ts'
 
 /** With fewer, a shard would take no writes once one of them fails. */
 const SERVERS_PER_SHARD = 2
@@ -124,6 +124,20 @@ export function progressOf(plan: Plan | null, shards: Known): Changed {
   const why = whyNotDivided(plan, shards)
   if (why !== null) return { isDone: false, why }
   return { isDone: true, why: plan?.isHeld ? 'no more keys move' : 'every shard has its keys' }
+}
+
+/**
+ * A value that changes whenever the migration advances, begins or ends. A declined batch, which is
+ * offered again and again, does not change it.
+ */
+export function progressMark(shards: Known): string {
+  const plan = newestPlan(shards.map((known) => known?.state))
+  const placed = shards.map((known, shard) => {
+    const wanted = plan && wantedRange(plan, shard)
+    const ranges = known?.state ? rangesOf(known.state) : []
+    return wanted ? widthOf(ranges) - widthOf(without(ranges, wanted)) : 0
+  })
+  return `${whyNotDivided(plan, shards) === null} ${plan?.number} ${placed}`
 }
 
 function whyNotDivided(plan: Plan | null, shards: Known): string | null {

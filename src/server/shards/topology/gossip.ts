@@ -10,6 +10,7 @@ import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
 import type { PeerMessage, ShardNews, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Node } from '../../replica/replica.ts'
+import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
 /** How often servers of different shards tell each other what they know. */
@@ -44,6 +45,8 @@ export class Gossip {
   #isLeader = false
   /** Counts the times at which members were told something, so that all have their turn. */
   #turn = 0
+  /** The migration's last `progressMark`, and when it was first seen. */
+  #progress = { mark: '', atMs: 0 }
 
   constructor(options: GossipOptions) {
     this.#options = options
@@ -64,6 +67,21 @@ export class Gossip {
     const sinceMs = this.#options.io.clock.monotonicMs() - SILENT_MS
     const members = this.#options.table.views.flatMap((view) => view.members)
     return members.filter(({ id }) => (this.#heardMs.get(id) ?? 0) >= sinceMs).length
+  }
+
+  /** How long this server has known no leader of another shard; undefined if it knows one. */
+  unreachableMs(shard: number): number | undefined {
+    const heard = this.#heard[shard]
+    if (heard?.leader !== null || this.#options.table.view(shard)?.leader) return undefined
+    return Math.floor(this.#options.io.clock.monotonicMs() - heard.atMs)
+  }
+
+  /** How long the migration has made no progress. Each call samples it. */
+  stalledMs(): number {
+    const nowMs = this.#options.io.clock.monotonicMs()
+    const mark = progressMark(this.views)
+    if (mark !== this.#progress.mark) this.#progress = { mark, atMs: nowMs }
+    return Math.floor(nowMs - this.#progress.atMs)
   }
 
   /** What this server knows of all shards, in their order. */
@@ -149,6 +167,7 @@ export class Gossip {
     this.#timer = io.timers.after(TELL_MS, () => this.#tell())
     this.changed()
     this.#forgetSilentLeaders()
+    this.stalledMs()
     this.#turn++
     for (const shard of this.#others) {
       const members = table.view(shard)?.members ?? []
