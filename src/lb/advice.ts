@@ -1,5 +1,5 @@
 /**
- * Texts that tell people what to do when a cluster has no leader and only they can know why. Pure.
+ * Advice for operators on a refused server, or a missing leader that only they can explain. Pure.
  *
  * A load balancer can't know whether missing data is lost or only late. So each text first names
  * what to start, and then which data directories to remove if that data is lost: the servers that
@@ -8,6 +8,8 @@
  */
 import { addressText } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
+import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import type { Life } from './duplicate-servers.ts'
 
 interface Facts {
   readonly cluster: string
@@ -72,4 +74,26 @@ function listed(reports: readonly Report[]): string {
 /** The server and its data directory, which servers of earlier versions do not report. */
 function directoryOf({ id, cip, cport, directory }: Report): string {
   return `server ${id} at ${addressText({ host: cip, port: cport })}${directory ? `, ${directory}` : ''}`
+}
+
+/** Why a server of another cluster may not register. */
+export function refusalOfForeign({ cluster, directory }: Report, ours: string): string {
+  const theirs = cluster ?? ''
+  const away = `move its data directory${directory ? `, ${directory},` : ''} away, and it joins as a new server`
+  if (isSuccessor(ours, theirs)) {
+    return `cluster ${theirs} was recovered without it, as ${ours}: ${away}`
+  }
+  if (isSuccessor(theirs, ours)) {
+    return `it was recovered as ${theirs}, but cluster ${ours} has a leader and lost nothing: ${away}`
+  }
+  return `it belongs to cluster ${theirs}, this load balancer to ${ours}: give it a load balancer of its own, or ${away}`
+}
+
+export function refusalOfDuplicate({ report, copyOf }: Life): string {
+  return `server ${report.id} runs already, at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
+}
+
+/** A process's address and data directory. */
+export function locationOf({ from, report: { directory } }: Life): string {
+  return `${addressText(from)}${directory ? `, ${directory}` : ''}`
 }

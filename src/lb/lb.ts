@@ -38,15 +38,15 @@ import {
 import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import type { ClusterRecord } from './bootstrap.ts'
 import { type Answer, Clients } from './clients.ts'
 import {
   type Action,
-  type ClusterRecord,
   type CoordinatorTiming,
   DEFAULT_COORDINATOR_TIMING,
   type DiscoverPolicy,
 } from './coordinator.ts'
-import { Shards } from './shards.ts'
+import { ShardCoordinators } from './shards.ts'
 
 /** How often the coordinator runs for each heartbeat. */
 const TICKS_PER_HEARTBEAT = 2
@@ -85,7 +85,7 @@ export class Balancer {
   http: BalancerHttp | undefined
   readonly gate: Gate
   readonly #options: BalancerOptions
-  readonly #shards: Shards
+  readonly #shards: ShardCoordinators
   readonly #lock: Lock
   #socket: DatagramSocket | null = null
   #timer: Timer | null = null
@@ -102,7 +102,7 @@ export class Balancer {
   #isCountSaid = false
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(options: BalancerOptions, shards: Shards, lock: Lock) {
+  private constructor(options: BalancerOptions, shards: ShardCoordinators, lock: Lock) {
     this.#options = options
     this.gate = new Gate(options.io, options.logger, options.keys)
     this.#shards = shards
@@ -130,7 +130,7 @@ export class Balancer {
       await lock.release()
       throw error
     })
-    const shards = new Shards({
+    const shards = new ShardCoordinators({
       nowMs: io.clock.monotonicMs(),
       ...{ records, placed },
       count: count ?? options.shards ?? 1,

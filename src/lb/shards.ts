@@ -16,17 +16,16 @@ import {
   shardOfGroup,
 } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
+import { type ClusterRecord, knowsShards } from './bootstrap.ts'
 import {
   type Action,
-  type ClusterRecord,
   Coordinator,
   type CoordinatorTiming,
   type DiscoverPolicy,
-  knowsShards,
 } from './coordinator.ts'
 import { placementOf } from './placement.ts'
 
-export interface ShardsOptions {
+export interface ShardCoordinatorsOptions {
   readonly nowMs: number
   /** One for each shard that was founded, or is being founded. */
   readonly records: readonly ClusterRecord[]
@@ -49,8 +48,8 @@ const FORMING_MS = 10_000
  */
 const START_SPREAD_MS = 500
 
-export class Shards {
-  readonly #options: ShardsOptions
+export class ShardCoordinators {
+  readonly #options: ShardCoordinatorsOptions
   #coordinators: Coordinator[] = []
   #placed: Map<string, number>
   /** Since when groups of a new plan are being formed. */
@@ -64,7 +63,7 @@ export class Shards {
   /** Counts answers to clients, so that another shard's leader is named first each time. */
   #turn = 0
 
-  constructor(options: ShardsOptions) {
+  constructor(options: ShardCoordinatorsOptions) {
     this.#options = options
     this.#placed = new Map(options.placed)
     this.#noServerMs = options.nowMs
@@ -90,7 +89,7 @@ export class Shards {
       ...{ nowMs, random, timing, directory, record },
       // Flags count only for a new cluster.
       isSingle: () =>
-        this.#division ? this.first.reports.some((each) => each.isSingle) : isSingle,
+        this.#division ? this.first.registry.reports.some((each) => each.isSingle) : isSingle,
       createClusterId: () => this.#newGroupId(index),
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
       isLater: () => index > 0 && this.#division !== null,
@@ -103,11 +102,11 @@ export class Shards {
   #isPartOfLiveCluster(nowMs: number, shard: number): boolean {
     if (this.#division?.groups[shard] === null) return false
     const own = this.#coordinators[shard]
-    if (own?.liveReports(nowMs).some(({ id }) => id === own.record?.formedBy)) return false
+    if (own?.registry.liveReports(nowMs).some(({ id }) => id === own.record?.formedBy)) return false
     return this.#coordinators.some((other) => {
       const hasData = ({ cluster, lastIndex, isLoading }: Report) =>
         cluster === other.cluster && (lastIndex > 0 || isLoading)
-      return other !== own && other.liveReports(nowMs).some(hasData)
+      return other !== own && other.registry.liveReports(nowMs).some(hasData)
     })
   }
 
@@ -135,7 +134,7 @@ export class Shards {
       return known && !hasEnded ? known : this.#createCoordinator(nowMs, index, null)
     })
     return groups.flatMap((group, index) => {
-      return (group !== null && this.#coordinators[index]?.isGroup(group)) || []
+      return (group !== null && this.#coordinators[index]?.bootstrap.adoptGroup(group)) || []
     })
   }
 
@@ -161,14 +160,15 @@ export class Shards {
     const learned = this.#learnDivision(server)
     this.#learnCount(nowMs, server)
     if (server.cluster !== null) this.#placed.delete(server.id)
-    if (server.was !== undefined) for (const each of this.#coordinators) each.forget(server.was)
+    if (server.was !== undefined)
+      for (const each of this.#coordinators) each.registry.forget(server.was)
     if (this.#isOver(server)) return [...learned, ...this.#nameOthers(message, from)]
     if (this.#isTooEarly(nowMs, message)) return learned
     const shard = this.#shardOf(nowMs, server)
     for (const [index, coordinator] of this.#coordinators.entries()) {
       if (index === shard) continue
-      coordinator.forget(server.id)
-      if (coordinator.record?.formedBy === server.id) coordinator.founderGone()
+      coordinator.registry.forget(server.id)
+      if (coordinator.record?.formedBy === server.id) coordinator.bootstrap.founderGone()
     }
     return [...learned, ...(this.#coordinators[shard]?.receive(nowMs, message, from) ?? [])]
   }
@@ -250,11 +250,13 @@ export class Shards {
     const alone = this.#coordinators.findIndex((coordinator, shard) => {
       const leader = shard < wanted ? null : coordinator.leader(nowMs)
       if (!leader || leader.isSingle) return false
-      return coordinator.liveReports(nowMs).every((each) => each.id === id || each.id === leader.id)
+      return coordinator.registry
+        .liveReports(nowMs)
+        .every((each) => each.id === id || each.id === leader.id)
     })
     if (alone !== -1) return alone
     const zones = this.#coordinators.slice(0, wanted).map((coordinator) => {
-      const others = coordinator.liveReports(nowMs).filter((report) => report.id !== id)
+      const others = coordinator.registry.liveReports(nowMs).filter((report) => report.id !== id)
       const zones = others.map((report) => report.zone ?? report.sip)
       // A shard of which no member was heard has one all the same: the server that founded it.
       const { record } = coordinator
@@ -269,21 +271,24 @@ export class Shards {
 
   /** Gives all servers that wait to shards, if there are enough: the cluster is formed then. */
   #spread(nowMs: number): void {
-    const live = this.first.liveReports(nowMs)
-    const needed = this.count * this.first.serversNeeded
-    if (live.length < needed || this.first.founder(nowMs) === null) return
+    const live = this.first.registry.liveReports(nowMs)
+    const needed = this.count * this.first.bootstrap.serversNeeded
+    if (live.length < needed || this.first.bootstrap.founder(nowMs) === null) return
     const servers = live.map(({ id, zone, sip }) => ({ id, zone: zone ?? sip }))
     const empty = this.#coordinators.map(() => [])
     this.#placed = placementOf(servers, empty)
-    for (const [id, shard] of this.#placed) this.#coordinators[shard]?.takeFrom(this.first, id)
+    for (const [id, shard] of this.#placed)
+      this.#coordinators[shard]?.registry.takeFrom(this.first.registry, id)
   }
 
   #neighboursOf(shard: number): readonly Neighbour[] {
     return this.#coordinators.flatMap((coordinator, index) => {
       if (index === shard) return []
-      return coordinator.reports.flatMap(({ id, cip, cport, sip, sport, cluster, hport }) => {
-        return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster, hport }]
-      })
+      return coordinator.registry.reports.flatMap(
+        ({ id, cip, cport, sip, sport, cluster, hport }) => {
+          return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster, hport }]
+        },
+      )
     })
   }
 
@@ -307,14 +312,15 @@ export class Shards {
     this.#formAnew(nowMs)
     const coordinators = this.#coordinators
     if (this.records.length === 0) {
-      if (coordinators.every((each) => each.liveReports(nowMs).length === 0)) {
+      if (coordinators.every((each) => each.registry.liveReports(nowMs).length === 0)) {
         this.#noServerMs = nowMs
       }
       if (nowMs - this.#noServerMs < START_SPREAD_MS) return []
       if (this.count > 1) this.#spread(nowMs)
     }
     const mayForm =
-      this.#division !== null || coordinators.every((each) => each.founder(nowMs) !== null)
+      this.#division !== null ||
+      coordinators.every((each) => each.bootstrap.founder(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
   }
 
@@ -347,7 +353,7 @@ export class Shards {
   }
 
   #whyNotFormed(nowMs: number): string | null {
-    const reports = this.#coordinators.flatMap((coordinator) => coordinator.reports)
+    const reports = this.#coordinators.flatMap((coordinator) => coordinator.registry.reports)
     if (reports.some(({ cluster }) => cluster !== null)) return null
     const older = reports.filter((report) => !knowsShards(report))
     if (older.length > 0) {
@@ -359,8 +365,8 @@ export class Shards {
       const those = [...new Set(names)].join(', ')
       return `a cluster of ${this.count} shards needs this version everywhere; of an earlier one: ${those}`
     }
-    const needed = this.count * this.first.serversNeeded
-    const there = this.#coordinators.flatMap((each) => each.liveReports(nowMs)).length
+    const needed = this.count * this.first.bootstrap.serversNeeded
+    const there = this.#coordinators.flatMap((each) => each.registry.liveReports(nowMs)).length
     if (there >= needed) return null
     const have = there === 1 ? '1 server has' : `${there} servers have`
     return `${have} registered, a new cluster of ${this.count} shards needs ${needed}`
@@ -391,7 +397,7 @@ export class Shards {
         members: coordinator.status(nowMs).map(({ id }) => id),
       }
     })
-    const reports = this.#coordinators.flatMap((coordinator) => coordinator.reports)
+    const reports = this.#coordinators.flatMap((coordinator) => coordinator.registry.reports)
     const zones = new Map(reports.map(({ id, zone }) => [id, zone]))
     const members = status.members.map((member) => {
       const zone = zones.get(member.id)

@@ -4,7 +4,8 @@
  * that. Of a server there is what it would have on its disk; who leads is looked up, not elected.
  */
 import type { Address, Io, Timer } from '../../../src/io/io.ts'
-import { type Action, type ClusterRecord, Coordinator } from '../../../src/lb/coordinator.ts'
+import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
+import { type Action, Coordinator } from '../../../src/lb/coordinator.ts'
 import {
   decodeToBalancer,
   decodeToServer,

@@ -4,9 +4,9 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Address } from '../../../src/io/io.ts'
+import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import {
   type Action,
-  type ClusterRecord,
   Coordinator,
   DISCOVER_POLICIES,
   type DiscoverPolicy,

@@ -1,7 +1,7 @@
 /** Shards that are founded later than their cluster have as many copies as it has, whatever flags say. */
 import { expect, test } from 'vitest'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
-import { Shards } from '../../../src/lb/shards.ts'
+import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 
@@ -16,7 +16,7 @@ function reportOf(id: string, differs: Partial<Report> = {}): Report {
 test.each([true, false])(
   'the cluster has one copy: %s, and the flag says otherwise',
   (isSingle) => {
-    const shards = new Shards({
+    const shards = new ShardCoordinators({
       ...{ nowMs: 0, records: [{ cluster: 'c1', formedBy: null }], placed: new Map(), count: 1 },
       ...{ isSingle: !isSingle, directory: 'lb', timing: DEFAULT_COORDINATOR_TIMING },
       ...{ random: () => 0, createClusterId: () => 'c2' },

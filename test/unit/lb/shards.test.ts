@@ -1,8 +1,9 @@
 /** A load balancer of a cluster with several shards: which server joins which, and what it tells. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type ClusterRecord, DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
-import { Shards } from '../../../src/lb/shards.ts'
+import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
+import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
+import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 
@@ -20,13 +21,13 @@ function reportOf(at: number, differs: Partial<Report> = {}): Report {
 
 /** A load balancer and servers that register, in virtual time. */
 class Founding {
-  readonly shards: Shards
+  readonly shards: ShardCoordinators
   nowMs = 0
   /** Which shard each server was told to join or to form. */
   readonly told = new Map<string, number>()
 
   constructor(count: number, records: readonly ClusterRecord[] = []) {
-    this.shards = new Shards({
+    this.shards = new ShardCoordinators({
       ...{ nowMs: 0, records, placed: new Map(), count, isSingle: false, directory: '/data/lb' },
       ...{ random: () => 0, createClusterId: () => 'c1', timing: DEFAULT_COORDINATOR_TIMING },
     })
@@ -44,7 +45,7 @@ class Founding {
     this.#perform(this.shards.tick(this.nowMs))
   }
 
-  #perform(actions: ReturnType<Shards['tick']>): void {
+  #perform(actions: ReturnType<ShardCoordinators['tick']>): void {
     for (const action of actions) {
       if (action.kind === 'save') this.shards.clusterSaved(action.record)
       else if ('shard' in action.message && action.message.shard) {
