@@ -2,10 +2,12 @@
  * `store log` and `store keystore`: print what a server's files have, one line for each item or
  * write.
  */
+
 import type { Disk, Io } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { commandsIn, parseCommand } from '../../src/protocol/commands/commands.ts'
 import { withoutNumber } from '../../src/protocol/commands/session-lines.ts'
+import { isStoreVerb, verbAt } from '../../src/protocol/commands/table.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { findData, isFile } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding } from '../../src/server/inspect/finding.ts'
@@ -118,21 +120,16 @@ function numberApart(body: Buffer): Buffer[] {
 
 /** The line without `--full`; null for commands that store no value. */
 function writeLine({ index }: LogEntry, body: Buffer): string | null {
-  if (!isStore(body)) return null
+  if (!isStoreVerb(verbAt(body))) return null
   const command = parseCommand(body)
-  if (!('value' in command)) return null
   return `${index} ${printableKey(command.key)} ${printable(command.value)}`
 }
 
 function fullLine({ index, term, timeMs }: LogEntry, body: Buffer): string {
   const lineEnd = body.indexOf('\r\n')
   const line = printable(body.subarray(0, lineEnd))
-  const value = isStore(body) ? ` ${printable(body.subarray(lineEnd + 2, -2))}` : ''
+  const value = isStoreVerb(verbAt(body)) ? ` ${printable(body.subarray(lineEnd + 2, -2))}` : ''
   return `${index} ${term} ${isoTime(timeMs)} ${line}${value}`
-}
-
-function isStore(body: Buffer): boolean {
-  return /^(set|add|cas|replace|append|prepend) /.test(body.toString('latin1', 0, 8))
 }
 
 /**

@@ -27,6 +27,7 @@ import {
   type ReadMode,
   type ShardStatus,
 } from '../protocol/cluster/status.ts'
+import { COMMANDS } from '../protocol/commands/table.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { byShard, type Part } from './by-shard.ts'
 import { countText, describeAgo, limitText, sizeText } from './format.ts'
@@ -375,9 +376,9 @@ function positionOf(told: MemberStatus, known: MemberStatus | undefined): number
 // ---------------------------------------------------------------- figures
 
 export const READS = ['cmd_get']
+/** The counters whose sum is the number of writes. */
 export const WRITES = [
-  ...['cmd_set', 'cmd_touch', 'cmd_flush', 'delete_hits', 'delete_misses'],
-  ...['incr_hits', 'incr_misses', 'decr_hits', 'decr_misses'],
+  ...new Set([...COMMANDS.values()].flatMap(({ counters: c }) => c.total ?? Object.values(c))),
 ]
 
 function figuresOf({ samples, before }: Observation, id: string): Figures {

@@ -1,20 +1,15 @@
 /** The routes under `/v1/keys/`: what clients do with a key. */
+
 import { whyNotOwn } from '../auth/permissions.ts'
 import { httpDate } from '../io/http.ts'
-import {
-  canonicalLine,
-  canonicalStore,
-  fitsCommand,
-  keyWord,
-  NO_OPTIONS,
-  needsBase64,
-  type StoreVerb,
-} from '../protocol/commands/commands.ts'
+import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
+import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
+import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
 import type { WriteOutcome } from '../server/peers/peer-messages.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
-import { replyLine } from '../server/service/outcome-lines.ts'
+import { errorOf } from '../server/service/outcome-lines.ts'
 import type { Items } from '../server/service/read-view.ts'
 import type { Call, Headers } from './call.ts'
 import {
@@ -31,7 +26,6 @@ const FLAGS_HEADER = 'Raftcached-Flags'
 const TTL_S_MAX = 10_000_000_000
 const BYTES: Headers = ['Content-Type', 'application/octet-stream']
 const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
-const LINE_END = Buffer.from('\r\n')
 const KEY_PATH = `${KEYS_PATH}{key}`
 export const KEY_LIST_PATH = '/v1/keys'
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE'] as const
@@ -142,13 +136,10 @@ class Keys {
     const flags = canonicalFlags(call.header(FLAGS_HEADER.toLowerCase()) ?? '0')
     if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} is a number of 32 bits`)
     call.body(this.#store.itemSizeMax, (body) => {
-      const [word, ...mark] = keyWord(call.parameter)
-      const options = mark.map((option) => ` ${option}`).join('')
       this.#writeIf(call, (condition) => {
-        const unique = 'unique' in condition ? condition.unique : '0'
-        const verb = verbFor(condition)
-        const line = canonicalStore(verb, word, flags, exptime, body.length, unique, options)
-        return Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END])
+        const unique = 'unique' in condition ? [condition.unique] : []
+        const words = [flags, exptime, body.length, ...unique]
+        return keyCommand(verbFor(condition), call.parameter, words, body)
       })
     })
   }
@@ -170,19 +161,15 @@ class Keys {
     const verb = (['append', 'prepend'] as const).find((name) => call.query.has(name))
     if (!verb) return call.fail('invalid', WHICH_CHANGE)
     call.body(this.#store.itemSizeMax, (body) => {
-      const [word, ...mark] = keyWord(call.parameter)
-      this.#writeIf(call, (condition) => {
-        const options = [...comparing(condition), ...mark].map((option) => ` ${option}`).join('')
-        const line = canonicalStore(verb, word, '0', '0', body.length, '0', options)
-        return Buffer.concat([Buffer.from(line, 'latin1'), body, LINE_END])
-      })
+      this.#writeIf(call, (condition) =>
+        keyCommand(verb, call.parameter, [0, 0, body.length, ...comparing(condition)], body),
+      )
     })
   }
 
-  #line(call: Call, verb: string, ...operands: string[]): void {
-    const [word, ...mark] = keyWord(call.parameter)
+  #line(call: Call, verb: Verb, ...operands: string[]): void {
     this.#writeIf(call, (condition) =>
-      canonicalLine(verb, word, ...operands, ...comparing(condition), ...mark),
+      keyCommand(verb, call.parameter, [...operands, ...comparing(condition)]),
     )
   }
 
@@ -230,22 +217,16 @@ class Keys {
 
   /** @param onConflict Called instead of answering if the condition does not hold. */
   #write(call: Call, command: Buffer, condition: Condition, onConflict?: () => void): void {
-    const { stats } = this.#store
-    const kind = stats.kindOf(command)
-    stats.requestCount++
-    const done = (outcome: WriteOutcome) => {
-      const line = replyLine(outcome)
-      if (outcome.kind !== 'applied') return failWith(call, line)
-      stats.wrote(kind, line)
-      const unique = outcome.item?.casUnique ?? outcome.index
+    const fail = ({ code, message }: ReplyError) => call.fail(code, message)
+    writeKey(this.#store, call, command, fail, ({ reply: line, item, index }) => {
+      const unique = item?.casUnique ?? index
       const isConflict = line === 'EXISTS' || line === 'NOT_FOUND' || line === 'NOT_STORED'
       const answer =
         (isConflict && onConflict) || (() => answerApplied(call, line, `"${unique}"`, condition))
       const isJoin = call.request.method === 'POST'
       if (line === 'NOT_STORED' && isJoin) this.#answerNotJoined(call, answer)
       else answer()
-    }
-    this.#store.write(command, waiterOf(call.client, done))
+    })
   }
 
   /**
@@ -282,18 +263,27 @@ function answerApplied(call: Call, line: string, tag: string, condition: Conditi
         : call.fail('condition', NO_KEY)
   }
   if (/^\d+$/.test(line)) return call.reply(200, [...TEXT, 'ETag', tag], line)
-  failWith(call, line)
+  call.fail('notStored', line)
 }
 
-/** @param line An error of the text protocol. */
-function failWith(call: Call, line: string): void {
-  const why = line.replace(/^(CLIENT|SERVER)_ERROR /, '')
-  if (line.startsWith('CLIENT_ERROR')) {
-    return call.fail(why.startsWith('cannot') ? 'notNumber' : 'invalid', why)
+/** Writes a command and counts it in the statistics. */
+export function writeKey(
+  store: ClientStore,
+  call: Call,
+  command: Buffer,
+  onError: (error: ReplyError) => void,
+  onReply: (outcome: Extract<WriteOutcome, { kind: 'applied' }>) => void,
+): void {
+  const { stats } = store
+  const kind = stats.kindOf(command)
+  stats.requestCount++
+  const done = (outcome: WriteOutcome) => {
+    if (outcome.kind === 'applied') stats.wrote(kind, outcome.reply)
+    const error = errorOf(outcome)
+    if (error) onError(error)
+    else if (outcome.kind === 'applied') onReply(outcome)
   }
-  if (why.startsWith('outcome unknown')) return call.fail('unknown', why)
-  if (why.startsWith('object too large')) return call.fail('tooLarge', why)
-  call.fail(why.startsWith('out of ') ? 'noRoom' : 'notStored', why)
+  store.write(command, waiterOf(call.client, done))
 }
 
 function verbFor(condition: Condition): StoreVerb {

@@ -4,16 +4,11 @@
  * Causal metadata names the version of a value that a client has seen: its CAS unique. Reads are
  * linearizable, so no client is ever shown less than that, whatever metadata it sends.
  */
-import {
-  canonicalLine,
-  canonicalStore,
-  fitsCommand,
-  keyWord,
-} from '../../protocol/commands/commands.ts'
-import { waiterOf } from '../../server/requests/writes.ts'
+import { fitsCommand, keyCommand } from '../../protocol/commands/commands.ts'
+import type { ReplyError } from '../../protocol/memcached/replies.ts'
 import { type ClientStore, whenReadable } from '../../server/service/client-store.ts'
-import { replyLine } from '../../server/service/outcome-lines.ts'
 import type { Call } from '../call.ts'
+import { writeKey } from '../keys.ts'
 import type { Route } from '../routes.ts'
 import { answer, readFields, refuse } from './answers.ts'
 
@@ -21,7 +16,6 @@ import { answer, readFields, refuse } from './answers.ts'
 const JSON_BYTES_PER_BYTE = 6
 /** For the rest of a body: names, and causal metadata. */
 const FIELDS_BYTES_MAX = 16 * 1024
-const LINE_END = Buffer.from('\r\n')
 const METADATA = 'causal-metadata'
 
 export interface ShardedKeysOptions {
@@ -71,10 +65,7 @@ function put(call: Call, options: ShardedKeysOptions): void {
     const bytes = Buffer.from(value)
     if (bytes.toString() !== value) return refuse(call, 400, 'Value has half a character')
     if (bytes.length > itemSizeMax) return refuse(call, 400, 'Value is too long')
-    const [word, ...mark] = keyWord(call.parameter)
-    const words = ['replaced', ...mark].map((option) => ` ${option}`).join('')
-    const line = canonicalStore('set', word, '0', '0', bytes.length, '0', words)
-    const command = Buffer.concat([Buffer.from(line, 'latin1'), bytes, LINE_END])
+    const command = keyCommand('set', call.parameter, [0, 0, bytes.length, 'replaced'], bytes)
     write(call, options, command, (reply, known) => {
       const replaced = reply === 'REPLACED'
       const message = replaced ? 'Updated successfully' : 'Added successfully'
@@ -89,8 +80,7 @@ function isMetadata(value: unknown): boolean {
 }
 
 function remove(call: Call, options: ShardedKeysOptions): void {
-  const [word, ...mark] = keyWord(call.parameter)
-  write(call, options, canonicalLine('delete', word, ...mark), (reply, known) => {
+  write(call, options, keyCommand('delete', call.parameter), (reply, known) => {
     if (reply === 'NOT_FOUND') return refuse(call, 404, 'Key does not exist', { doesExist: false })
     answer(call, 200, { doesExist: true, message: 'Deleted successfully', ...known })
   })
@@ -103,17 +93,8 @@ function write(
   command: Buffer,
   done: (reply: string, known: Readonly<Record<string, string>>) => void,
 ): void {
-  const { stats } = store
-  const kind = stats.kindOf(command)
-  stats.requestCount++
-  const waiter = waiterOf(call.client, (outcome) => {
-    const line = replyLine(outcome)
-    if (outcome.kind !== 'applied' || line.includes('_ERROR ')) {
-      return refuse(call, 503, line.replace(/^\w+_ERROR /, ''))
-    }
-    stats.wrote(kind, line === 'REPLACED' ? 'STORED' : line)
-    const shard = `${shardOf(call.parameter)}`
-    done(line, { [METADATA]: `${outcome.index}`, 'shard-id': shard })
+  const fail = ({ message }: ReplyError) => refuse(call, 503, message)
+  writeKey(store, call, command, fail, ({ reply, index }) => {
+    done(reply, { [METADATA]: `${index}`, 'shard-id': `${shardOf(call.parameter)}` })
   })
-  store.write(command, waiter)
 }

@@ -7,8 +7,8 @@
  */
 
 import { EXPTIME_MAX, RELATIVE_EXPTIME_MAX } from '../numbers.ts'
-import { isStoreVerb } from './commands.ts'
 import { PlainCommand } from './plain-commands.ts'
+import { COMMANDS } from './table.ts'
 
 /** Where log time and wall clocks differ by no more than this, Unix times are used as they are. */
 export const APART_MS = 1_000
@@ -46,9 +46,9 @@ export function withTimeLeft(command: Buffer, now: Now): Buffer {
   const lineEnd = command.indexOf('\r\n')
   const words = command.toString('latin1', 0, lineEnd).split(' ')
   const [verb = ''] = words
-  const at = isStoreVerb(verb) ? 3 : verb === 'touch' ? 2 : verb === 'flush_all' ? 1 : -1
+  const operands = COMMANDS.get(verb)?.operands ?? []
   const replaced = words.map((word, place) => {
-    if (place === at) return timeLeft(word, now, verb === 'flush_all')
+    if (operands[place - 1] === 'exptime') return timeLeft(word, now, verb === 'flush_all')
     const [, name, seconds = ''] = (place > 1 && TIMES.exec(word)) || []
     return name === undefined ? word : `${name}=${timeLeft(seconds, now, false)}`
   })

@@ -1,11 +1,11 @@
 /** Finds out which shard a canonical command is for. Pure. */
+
 import { hashOf, hashOfBytes } from '../key-hash.ts'
-import { isOnceAt, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
+import { isOnceAt, isOpen, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
+import { specAt } from './table.ts'
 
 const SPACE = 32
 const LF = 10
-const LOWER_F = 102
-const LOWER_O = 111
 const BASE64 = Buffer.from(' base64\r\n')
 
 /** Where a command goes: to the shard that has this hash, to a shard by its number, or to all of them. */
@@ -23,16 +23,16 @@ const TO_ALL: CommandGoal = { shard: null }
 export function goalOf(command: Buffer): CommandGoal {
   if (isOnceAt(command, 0)) {
     const { session, end } = readOnce(command, 0)
-    return command[end] === LOWER_F ? TO_ALL : { shard: shardOfSession(session) }
+    return hasKey(command, end) ? { shard: shardOfSession(session) } : TO_ALL
   }
-  if (command[0] === LOWER_O) return { shard: shardToOpenIn(command)?.index ?? 0 }
+  if (isOpen(command)) return { shard: shardToOpenIn(command)?.index ?? 0 }
   const hash = hashOfCommand(command)
   return hash === null ? TO_ALL : { hash }
 }
 
 /** @param command Without a client's number. @returns the hash of its key; null if it has none. */
 export function hashOfCommand(command: Buffer): number | null {
-  if (command[0] === LOWER_F || command[0] === LOWER_O) return null
+  if (!hasKey(command, 0)) return null
   const start = command.indexOf(SPACE) + 1
   let end = start
   while (command[end] !== SPACE && command[end] !== LF) end++
@@ -42,4 +42,8 @@ export function hashOfCommand(command: Buffer): number | null {
   if (!isCoded) return hashOfBytes(command, start, end)
   const coded = command.toString('latin1', start, end)
   return hashOf(Buffer.from(coded, 'base64').toString('latin1'))
+}
+
+function hasKey(bytes: Buffer, start: number): boolean {
+  return specAt(bytes, start)?.operands[0] === 'key'
 }

@@ -2,15 +2,10 @@
  * Canonical commands: the form in which changes are proposed, logged, replicated and applied.
  *
  * A canonical command is memcached's own syntax with one spelling only: single spaces, plain
- * decimal numbers, no noreply, `\r\n` at the end of line and block:
+ * decimal numbers, no noreply, `\r\n` at the end of line and block. table.ts lists the verbs with
+ * their operands and options:
  *
- *     set|add|replace|append|prepend <key> <flags> <exptime> <bytes>\r\n<value>\r\n
- *     cas <key> <flags> <exptime> <bytes> <cas unique>\r\n<value>\r\n
- *     delete <key>\r\n
- *     incr|decr <key> <delta>\r\n
- *     get <key> exptime=<seconds>\r\n       get and touch
- *     touch <key> <exptime>\r\n
- *     flush_all <exptime> [<number>]\r\n  with a number where there are shards (shards.ts)
+ *     <verb> <operands> <options>\r\n[<value>\r\n]
  *
  * What only meta commands can ask for is written as options after the operands. A client that
  * "wins" is the one that is told to fetch the value anew; the others go on with the old value:
@@ -39,15 +34,11 @@
  *
  * Members of earlier versions do not know all commands and options (`protocolFor`).
  */
+
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
-import {
-  type CanonicalNumber,
-  canonicalFlags,
-  canonicalSeconds,
-  canonicalUint64,
-} from '../numbers.ts'
+import { type CanonicalNumber, canonicalUint64 } from '../numbers.ts'
 import { PlainCommand } from './plain-commands.ts'
 import {
   isOnceAt,
@@ -58,37 +49,27 @@ import {
   readOnce,
   shardToOpenIn,
 } from './session-lines.ts'
+import {
+  COMMANDS,
+  type CommandSpec,
+  hasVerb,
+  OPTIONS,
+  type Operand,
+  type OptionName,
+  type StoreVerb,
+  specAt,
+  type Verb,
+  verbAt,
+} from './table.ts'
 
 const LF = 10
+const LINE_END = Buffer.from('\r\n')
+const NO_VALUE = Buffer.alloc(0)
 
 export { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../bounds.ts'
 
 /** An entry of the log has at most this many commands. */
 export const GROUP_COMMANDS_MAX = 256
-
-const STORE_VERBS = ['set', 'add', 'replace', 'append', 'prepend', 'cas'] as const
-export type StoreVerb = (typeof STORE_VERBS)[number]
-
-/**
- * The function that brings each option's value into its canonical spelling; null for options
- * without a value.
- */
-const OPTIONS = {
-  compare: canonicalUint64,
-  unique: canonicalUint64,
-  win: null,
-  stale: null,
-  clear: null,
-  flags: canonicalFlags,
-  exptime: canonicalSeconds,
-  vivify: canonicalSeconds,
-  recache: canonicalSeconds,
-  initial: canonicalUint64,
-  keep: null,
-  replaced: null,
-  base64: null,
-} as const
-export type OptionName = keyof typeof OPTIONS
 
 /**
  * Options in the order in which they are written, with their values; 0 for those without a value.
@@ -97,77 +78,22 @@ export type Options = ReadonlyMap<OptionName, CasUnique>
 
 export const NO_OPTIONS: Options = new Map()
 
-/** The options that each command may have. */
-const OPTIONS_OF: Readonly<Record<string, readonly OptionName[]>> = {
-  set: ['unique', 'keep', 'replaced', 'base64'],
-  add: ['unique', 'base64'],
-  replace: ['unique', 'keep', 'base64'],
-  append: ['compare', 'unique', 'vivify', 'base64'],
-  prepend: ['compare', 'unique', 'vivify', 'base64'],
-  cas: ['unique', 'stale', 'keep', 'base64'],
-  delete: ['compare', 'unique', 'stale', 'clear', 'flags', 'exptime', 'base64'],
-  incr: ['compare', 'unique', 'exptime', 'vivify', 'initial', 'base64'],
-  decr: ['compare', 'unique', 'exptime', 'vivify', 'initial', 'base64'],
-  get: ['win', 'unique', 'exptime', 'vivify', 'recache', 'base64'],
-}
-
-export interface StoreCommand {
-  readonly verb: StoreVerb
+/** A parsed command. Operands that its verb does not have are 0 or empty. */
+export interface Command {
+  readonly verb: Verb
   readonly key: string
   readonly flags: number
-  /**
-   * In seconds, as memcached reads it: 0 is never, up to 30 days count from now, more is Unix time.
-   */
+  /** In seconds, as in memcached: 0 is never, up to 30 days count from now, more is Unix time. */
   readonly exptime: number
-  /** Only of a `cas`; 0 otherwise. */
   readonly casUnique: CasUnique
+  /** An unsigned 64-bit number. */
+  readonly delta: CasUnique
+  /** Lets each shard apply a `flush_all` once; 0 if shard 0 is to assign it. */
+  readonly number: number
   readonly options: Options
   /** A part of the command's buffer, not a copy. */
   readonly value: Buffer
 }
-
-export interface DeleteCommand {
-  readonly verb: 'delete'
-  readonly key: string
-  readonly options: Options
-}
-
-export interface ArithmeticCommand {
-  readonly verb: 'incr' | 'decr'
-  readonly key: string
-  /** An unsigned 64-bit number. */
-  readonly delta: CasUnique
-  readonly options: Options
-}
-
-/** A read that changes the item: its expiry, or which client is to fetch its value anew. */
-export interface GetCommand {
-  readonly verb: 'get'
-  readonly key: string
-  readonly options: Options
-}
-
-export interface TouchCommand {
-  readonly verb: 'touch'
-  readonly key: string
-  readonly exptime: number
-}
-
-export interface FlushCommand {
-  readonly verb: 'flush_all'
-  /** 0 flushes at once. */
-  readonly exptime: number
-  /** Each shard carries it out once; 0 if the first shard is to give it one. */
-  readonly number: number
-}
-
-export type Command =
-  | StoreCommand
-  | DeleteCommand
-  | ArithmeticCommand
-  | GetCommand
-  | TouchCommand
-  | FlushCommand
 
 /** @param options The text of the options, each with a space before it. */
 export function canonicalStore(
@@ -188,15 +114,25 @@ export function canonicalLine(...words: readonly string[]): Buffer {
   return Buffer.from(`${words.join(' ')}\r\n`, 'latin1')
 }
 
-export function canonicalDelete(key: string): Buffer {
-  return canonicalLine('delete', key)
+/**
+ * Builds a command for any key, in base64 if necessary.
+ * @param words The operands after the key, then the options.
+ */
+export function keyCommand(
+  verb: Verb | 'load',
+  key: string,
+  words: readonly (string | CasUnique)[] = [],
+  value?: Buffer,
+): Buffer {
+  const [word, ...mark] = keyWord(key)
+  const line = canonicalLine(verb, word, ...words.map(String), ...mark)
+  return value ? Buffer.concat([line, value, LINE_END]) : line
 }
 
 /** @param options Only options that have a value. */
 export function canonicalGet(key: string, options: Options): Buffer {
   const words = [...options].map(([name, value]) => `${name}=${value}`)
-  const [word, ...mark] = keyWord(key)
-  return canonicalLine('get', word, ...words, ...mark)
+  return keyCommand('get', key, words)
 }
 
 /**
@@ -217,9 +153,6 @@ export function needsBase64(key: string): boolean {
   return key.includes(' ') || key.includes('\n')
 }
 
-/** The number of words, without options, of the commands that the first version knows. */
-const FIRST_WORD_COUNTS: Readonly<Record<string, number>> = { set: 5, add: 5, cas: 6, delete: 2 }
-
 const plain = new PlainCommand()
 
 /**
@@ -230,13 +163,13 @@ export function protocolFor(command: Buffer): number {
   if (isOpen(command)) return shardToOpenIn(command) ? SINCE.shards : SINCE.sessions
   if (isOnceAt(command, 0)) return readOnce(command, 0).owner ? SINCE.owners : SINCE.sessions
   if (plain.readFirst(command, 0, command.length)) return FIRST_PROTOCOL
-  const lineEnd = command.indexOf('\r\n')
-  const words = command.toString('latin1', 0, lineEnd).split(' ')
-  if (words.includes('replaced', 2)) return SINCE.replaced
-  if (words.includes('keep', 2)) return SINCE.keep
-  if (words[0] === 'flush_all' && words.length === 3) return SINCE.shards
-  const isFirst = words.length === FIRST_WORD_COUNTS[words[0] ?? '']
-  return isFirst ? FIRST_PROTOCOL : SINCE.commands
+  const spec = specAt(command)
+  if (!spec) return SINCE.commands
+  const { options, number } = parseCommand(command)
+  if (options.has('replaced')) return Math.max(spec.since, SINCE.replaced)
+  if (options.has('keep')) return Math.max(spec.since, SINCE.keep)
+  if (number > 0) return SINCE.shards
+  return options.size > 0 ? Math.max(spec.since, SINCE.commands) : spec.since
 }
 
 /** Whether these bytes are exactly one canonical command that this version knows. */
@@ -250,68 +183,40 @@ export function isCanonical(bytes: Buffer): boolean {
     if (isOpen(numbered) || isOnceAt(numbered, 0)) return false
     return isOnceLine(bytes.toString('latin1', 0, lineEnd)) && isCanonical(numbered)
   }
-  const words = bytes.toString('latin1', 0, lineEnd).split(' ')
-  const [verb = '', key = '', ...rest] = words
-  if (verb === 'flush_all') {
-    const [number] = rest
-    const isNumber = number === undefined || /^[1-9]\d{0,15}$/.test(number)
-    const wordCount = number === undefined ? 2 : 3
-    return isNumber && canonicalSeconds(key) === key && isLineOnly(bytes, lineEnd, wordCount, words)
+  const [verb = '', ...words] = bytes.toString('latin1', 0, lineEnd).split(' ')
+  const spec = COMMANDS.get(verb)
+  if (!spec?.operands.every((operand, at) => isOperand(operand, words[at]))) return false
+  const options = words.slice(spec.operands.length)
+  const names = new Set(options.map((word) => splitOption(word)[0]))
+  if (names.size < options.length || !options.every((word) => isOption(spec, word))) return false
+  if (names.has('base64')) {
+    const [key = ''] = words
+    if (options.at(-1) !== 'base64' || keyWord(fromBase64(key))[0] !== key) return false
   }
-  if (key === '' || key.length > KEY_BYTES_MAX || key.includes('\n')) return false
-  if (rest.includes('base64')) {
-    if (rest.at(-1) !== 'base64' || keyWord(fromBase64(key))[0] !== key) return false
+  return commandEnd(bytes, 0, bytes.length) === bytes.length && bytes.subarray(-2).equals(LINE_END)
+}
+
+function isOperand(operand: Operand, word: string | undefined): boolean {
+  if (word === undefined) return operand === 'number'
+  switch (operand) {
+    case 'key':
+      return word !== '' && word.length <= KEY_BYTES_MAX && !word.includes('\n')
+    case 'flags':
+    case 'exptime':
+      return OPTIONS[operand](word) === word
+    case 'bytes':
+      return canonicalUint64(word) === word && Number(word) <= ITEM_SIZE_BOUNDS.max
+    case 'casUnique':
+    case 'delta':
+      return canonicalUint64(word) === word
+    case 'number':
+      return /^[1-9]\d{0,15}$/.test(word)
   }
-  const [first = ''] = rest
-  switch (verb) {
-    case 'touch':
-      return canonicalSeconds(first) === first && isLineOnly(bytes, lineEnd, 3, words)
-    case 'incr':
-    case 'decr':
-      return (
-        canonicalUint64(first) === first &&
-        bytes.length === lineEnd + 2 &&
-        areOptions(verb, rest.slice(1))
-      )
-    case 'get':
-    case 'delete':
-      return bytes.length === lineEnd + 2 && areOptions(verb, rest)
-  }
-  return isStoreVerb(verb) && isStore(verb, rest, bytes, lineEnd)
 }
 
-function isLineOnly(bytes: Buffer, lineEnd: number, wordCount: number, words: string[]): boolean {
-  return words.length === wordCount && bytes.length === lineEnd + 2
-}
-
-function isStore(
-  verb: StoreVerb,
-  [flags = '', exptime = '', length = '', ...rest]: readonly string[],
-  bytes: Buffer,
-  lineEnd: number,
-): boolean {
-  const cas = verb === 'cas' ? rest.shift() : undefined
-  const valueBytes = Number(length)
-  return (
-    canonicalFlags(flags) === flags &&
-    canonicalSeconds(exptime) === exptime &&
-    (verb !== 'cas' || (cas !== undefined && canonicalUint64(cas) === cas)) &&
-    canonicalUint64(length) === length &&
-    valueBytes <= ITEM_SIZE_BOUNDS.max &&
-    areOptions(verb, rest) &&
-    bytes.length === lineEnd + 2 + valueBytes + 2 &&
-    bytes.toString('latin1', bytes.length - 2) === '\r\n'
-  )
-}
-
-function areOptions(verb: string, words: readonly string[]): boolean {
-  const names = words.map((word) => word.split('=', 1)[0])
-  return new Set(names).size === names.length && words.every((word) => isOption(verb, word))
-}
-
-function isOption(verb: string, word: string): boolean {
+function isOption({ options }: CommandSpec, word: string): boolean {
   const [name, value] = splitOption(word)
-  if (!OPTIONS_OF[verb]?.includes(name)) return false
+  if (!options.includes(name)) return false
   const canonical = OPTIONS[name]
   if (canonical === null) return word === name
   return word === `${name}=${value}` && canonical(value) === value
@@ -334,10 +239,12 @@ export function commandEnd(bytes: Buffer, start: number, end: number): number {
   if (newline === -1) return -1
   const lineEnd = start + newline + 1
   if (isOnceAt(bytes, start)) return commandEnd(bytes, lineEnd, end)
+  // A `load` has the length of its value in the same position as a `set`.
+  const spec = hasVerb(bytes, 'load', start) ? COMMANDS.get('set') : specAt(bytes, start)
+  const lengthAt = spec?.operands.indexOf('bytes') ?? -1
+  if (lengthAt === -1) return lineEnd
   const words = bytes.toString('latin1', start, lineEnd - 2).split(' ')
-  if (!isStoreVerb(words[0] ?? '') && words[0] !== 'load') return lineEnd
-  const valueBytes = Number(words[4])
-  const valueEnd = lineEnd + valueBytes + 2
+  const valueEnd = lineEnd + Number(words[1 + lengthAt]) + 2
   return valueEnd <= end ? valueEnd : -1
 }
 
@@ -360,31 +267,25 @@ export function commandsIn(body: Buffer): Buffer[] {
  * @throws Error if it is not one. As the log's checksum was right, another version wrote it.
  */
 export function parseCommand(command: Buffer): Command {
-  const lineEnd = command.indexOf(LF) - 1
-  const words = command.toString('latin1', 0, lineEnd).split(' ')
-  const [verb = '', word = '', third = '', fourth, fifth] = words
-  const key = words.length > 2 && words.at(-1) === 'base64' ? fromBase64(word) : word
-  switch (verb) {
-    case 'delete':
-    case 'get':
-      return { verb, key, options: parseOptions(words, 2) }
-    case 'incr':
-    case 'decr':
-      return { verb, key, delta: parseNumber(third), options: parseOptions(words, 3) }
-    case 'touch':
-      return { verb, key, exptime: Number(third) }
-    case 'flush_all':
-      return { verb, exptime: Number(word), number: Number(third) }
-  }
-  if (!isStoreVerb(verb)) throw new Error(`unknown command in the log: ${JSON.stringify(verb)}`)
+  const valueStart = command.indexOf(LF) + 1
+  const words = command.toString('latin1', 0, valueStart - 2).split(' ')
+  const verb = verbAt(command)
+  const operands = COMMANDS.get(verb)?.operands
+  if (!operands) throw new Error(`unknown command in the log: ${JSON.stringify(words[0])}`)
+  const word = (operand: Operand) =>
+    operands.includes(operand) ? (words[1 + operands.indexOf(operand)] ?? '') : ''
+  const options = parseOptions(words, 1 + operands.length)
+  const valueBytes = Number(word('bytes'))
   return {
-    verb,
-    key,
-    flags: Number(third),
-    exptime: Number(fourth),
-    casUnique: verb === 'cas' ? parseNumber(words[5] ?? '') : 0,
-    options: parseOptions(words, verb === 'cas' ? 6 : 5),
-    value: command.subarray(lineEnd + 2, lineEnd + 2 + Number(fifth)),
+    verb: verb as Verb,
+    key: options.has('base64') ? fromBase64(word('key')) : word('key'),
+    flags: Number(word('flags')),
+    exptime: Number(word('exptime')),
+    casUnique: parseNumber(word('casUnique')),
+    delta: parseNumber(word('delta')),
+    number: Number(word('number')),
+    options,
+    value: valueBytes > 0 ? command.subarray(valueStart, valueStart + valueBytes) : NO_VALUE,
   }
 }
 
@@ -405,8 +306,4 @@ function fromBase64(word: string): string {
 
 function parseNumber(text: string): CasUnique {
   return parseCas(text) ?? 0
-}
-
-export function isStoreVerb(verb: string): verb is StoreVerb {
-  return (STORE_VERBS as readonly string[]).includes(verb)
 }

@@ -11,12 +11,9 @@
  */
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import type { HashRange } from '../cluster/hash-ranges.ts'
-import { keyWord } from './commands.ts'
+import { keyCommand } from './commands.ts'
 
 const LF = 10
-const LOWER_L = 108
-const LOWER_M = 109
-const LOWER_W = 119
 
 export const MOVED = Buffer.from('moved\r\n')
 /** The reply to it, which no client gets to see. */
@@ -46,39 +43,26 @@ export interface LoadedItem {
   readonly value: Buffer
 }
 
-export function isMoved(command: Buffer): boolean {
-  return command[0] === LOWER_M
-}
-
-/** Whether this is a `wipe` or a `load`: no other command begins like that. */
-export function isMovingLine(command: Buffer): boolean {
-  return command[0] === LOWER_L || command[0] === LOWER_W
-}
-
 export function wipeLine([first, last]: HashRange): Buffer {
   return Buffer.from(`wipe ${first} ${last}\r\n`)
 }
 
 export function loadLine(item: LoadedItem): Buffer {
   const { key, flags, leftMs, value, casUnique, marks, flush } = item
-  const [word, ...option] = keyWord(key)
-  const words = ['load', word, flags, leftMs, value.length, casUnique, marks, flush, ...option]
-  return Buffer.concat([Buffer.from(`${words.join(' ')}\r\n`, 'latin1'), value, LINE_END])
+  return keyCommand('load', key, [flags, leftMs, value.length, casUnique, marks, flush], value)
 }
 
-const LINE_END = Buffer.from('\r\n')
 const LINE = /^(?:wipe \d+ \d+|load \S+ \d+ \d+ \d+ \d+ \d+ \d+(?: base64)?)\r\n/
 
 /** Whether this version knows the line. */
 export function isKnownMovingLine(command: Buffer): boolean {
   if (command.equals(MOVED)) return true
   const lineEnd = command.indexOf(LF) + 1
-  return isMovingLine(command) && LINE.test(command.toString('latin1', 0, lineEnd))
+  return LINE.test(command.toString('latin1', 0, lineEnd))
 }
 
-/** @returns the range that a `wipe` names; null if the line is a `load`. */
-export function rangeToWipe(command: Buffer): HashRange | null {
-  if (command[0] !== LOWER_W) return null
+/** @param command A `wipe`. */
+export function rangeToWipe(command: Buffer): HashRange {
   const [, first, last] = command.toString('latin1').split(' ')
   return [Number(first), Number(last)]
 }

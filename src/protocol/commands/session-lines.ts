@@ -21,12 +21,10 @@
  * A session belongs to one shard, and its id ends with that shard's number. So no two shards have
  * sessions with the same id, and a number that comes to the wrong shard is never taken for another one.
  */
-import type { ShardPlace } from '../cluster/shard-map.ts'
 
-const LOWER_B = 98
-const LOWER_N = 110
-const LOWER_O = 111
-const LOWER_V = 118
+import type { ShardPlace } from '../cluster/shard-map.ts'
+import { hasVerb } from './table.ts'
+
 const ZERO = 48
 const NINE = 57
 const SPACE = 32
@@ -53,17 +51,12 @@ export interface Run {
   readonly count: number
 }
 
-/** Whether a line about a run begins here: no command begins with its first letter. */
-export function isRunAt(bytes: Buffer, start: number): boolean {
-  return bytes[start] === LOWER_B
-}
-
 export function isVoid(command: Buffer): boolean {
-  return command[0] === LOWER_V
+  return hasVerb(command, 'void')
 }
 
 export function isOpen(command: Buffer): boolean {
-  return command[0] === LOWER_O && command[1] !== LOWER_N
+  return hasVerb(command, 'open')
 }
 
 /** The last two digits of a session's id are for its shard. */
@@ -124,7 +117,7 @@ export function onceOf(line: string): Buffer | null {
 
 /** Whether a command with a client's number begins here. */
 export function isOnceAt(bytes: Buffer, start: number): boolean {
-  return bytes[start] === LOWER_O && bytes[start + 1] === LOWER_N
+  return hasVerb(bytes, 'once', start)
 }
 
 export function onceLine({ session, number, heard }: Once): string {

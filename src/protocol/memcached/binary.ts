@@ -18,11 +18,13 @@ import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
   canonicalStore,
+  fitsCommand,
   KEY_BYTES_MAX,
+  keyCommand,
   keyWord,
   type Options,
-  type StoreVerb,
 } from '../commands/commands.ts'
+import type { StoreVerb, Verb } from '../commands/table.ts'
 import {
   errorPacket,
   FLAGS_BYTES,
@@ -378,14 +380,13 @@ export class BinaryDecoder {
 
   #line(
     head: Head,
-    verb: string,
+    verb: Verb,
     operands: readonly string[],
     options: readonly string[],
   ): Request | null {
     const { packet } = head
-    const [word, ...mark] = keyWord(packet.key)
-    if (word.length > KEY_BYTES_MAX) return this.#dropKey(head)
-    const command = canonicalLine(verb, word, ...operands, ...options, ...mark)
+    if (!fitsCommand(packet.key)) return this.#dropKey(head)
+    const command = keyCommand(verb, packet.key, [...operands, ...options])
     return this.#done(head, { kind: 'write', command, noreply: false, packet })
   }
 

@@ -10,17 +10,17 @@
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
+
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import {
-  canonicalLine,
   canonicalStore,
   KEY_BYTES_MAX,
+  keyCommand,
   keyWord,
-  type OptionName,
   type Options,
   parseOptions,
-  type StoreVerb,
 } from '../commands/commands.ts'
+import type { OptionName, StoreVerb, Verb } from '../commands/table.ts'
 import {
   type CanonicalNumber,
   canonicalExptime,
@@ -34,6 +34,7 @@ const WORDS_MAX = 20
 const OPAQUE_LENGTH_MAX = 32
 
 const BAD_TOKEN = 'CLIENT_ERROR bad token in command line format'
+const LONG_OPAQUE = 'CLIENT_ERROR opaque token too long'
 const BAD_MA_FLAG = 'CLIENT_ERROR invalid or duplicate flag'
 
 export type MetaCode = 'mg' | 'ms' | 'md' | 'ma'
@@ -126,7 +127,7 @@ function parseFlags(code: MetaCode, words: readonly string[], first: number): Pa
   }
   if (isBad) return { error }
   if ((tokens.get('O')?.length ?? 0) >= OPAQUE_LENGTH_MAX) {
-    return { error: 'CLIENT_ERROR opaque token too long' }
+    return { error: LONG_OPAQUE }
   }
   const isQuiet = tokens.has('q')
   return { code, key, keyText, flags, isQuiet, valueBytes: 0, tokens }
@@ -157,12 +158,6 @@ function optionWords(
   return words
 }
 
-/** Builds the line of a canonical command that has no data block. */
-function lineOf(verb: string, key: string, operands: string[], options: string[]): Buffer {
-  const [word, ...mark] = keyWord(key)
-  return canonicalLine(verb, word, ...operands, ...options, ...mark)
-}
-
 // ---------------------------------------------------------------- mg
 
 export interface MetaGet {
@@ -188,7 +183,7 @@ export function parseMetaGet(words: readonly string[]): Parsed<MetaGet> {
   const known = tokens.get('C')
   return {
     meta,
-    command: lineOf('get', meta.key, [], options),
+    command: keyCommand('get', meta.key, options),
     options: parseOptions(options, 0),
     isUnnoticed: tokens.has('u'),
     wantsValue: tokens.has('v'),
@@ -326,18 +321,17 @@ export function parseMetaDelete(words: readonly string[]): Parsed<MetaWrite> {
   })
   const cas = tokens.get('C')
   if (cas !== undefined) options.unshift(`compare=${cas}`)
-  return { meta, command: lineOf('delete', meta.key, [], options) }
+  return { meta, command: keyCommand('delete', meta.key, options) }
 }
 
 export function parseMetaArithmetic(words: readonly string[]): Parsed<MetaWrite> {
   if (words.length < 2) return { error: FORMAT_ERROR }
   const flags = parseFlags('ma', words, 2)
   if ('error' in flags) {
-    const isOpaque = flags.error.startsWith('CLIENT_ERROR opaque')
-    return isOpaque || !areFlags(words.slice(2)) ? flags : { error: BAD_MA_FLAG }
+    return flags.error === LONG_OPAQUE || !areFlags(words.slice(2)) ? flags : { error: BAD_MA_FLAG }
   }
   const { tokens, ...meta } = flags
-  const verbs: Readonly<Record<string, string>> = { I: 'incr', '+': 'incr', D: 'decr', '-': 'decr' }
+  const verbs: Readonly<Record<string, Verb>> = { I: 'incr', '+': 'incr', D: 'decr', '-': 'decr' }
   const verb = verbs[(tokens.get('M') ?? 'I').charAt(0)]
   if (verb === undefined) return { error: 'CLIENT_ERROR invalid mode for ma M token' }
   const options = optionWords(flags, {
@@ -347,7 +341,7 @@ export function parseMetaArithmetic(words: readonly string[]): Parsed<MetaWrite>
     ...(tokens.has('N') ? { N: 'vivify', J: 'initial' } : {}),
   })
   const delta: CanonicalNumber = tokens.get('D') ?? '1'
-  return { meta, command: lineOf(verb, meta.key, [delta], options) }
+  return { meta, command: keyCommand(verb, meta.key, [delta, ...options]) }
 }
 
 // ---------------------------------------------------------------- replies to writes

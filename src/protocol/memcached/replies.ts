@@ -39,3 +39,36 @@ export interface ItemReply {
 
 /** With the reason behind it: the user has no right to this request, and it had no effect. */
 export const DENIED = 'CLIENT_ERROR access denied'
+
+/** Why a request failed. Each protocol maps the code to its own status; the message is for people. */
+export interface ReplyError {
+  readonly code:
+    | 'denied'
+    | 'notNumber'
+    | 'tooLarge'
+    | 'noRoom'
+    | 'notRead'
+    | 'notStored'
+    | 'unknown'
+  readonly message: string
+}
+
+/** The reply of the text and meta protocols, without its line end. */
+export function errorLine({ code, message }: ReplyError): string {
+  return `${code === 'denied' || code === 'notNumber' ? 'CLIENT' : 'SERVER'}_ERROR ${message}`
+}
+
+/**
+ * The error in a reply of the state machine; null if it is none. Released versions send these
+ * replies to peers and store them in snapshots as bare lines, so the code is recovered here.
+ */
+export function errorIn(line: string): ReplyError | null {
+  const isClientError = line.startsWith('CLIENT_ERROR ')
+  if (!isClientError && !line.startsWith('SERVER_ERROR ')) return null
+  const message = line.slice(line.indexOf(' ') + 1)
+  if (isClientError) return { code: 'notNumber', message }
+  return {
+    code: /^(outcome unknown|session over)/.test(message) ? 'unknown' : 'notStored',
+    message,
+  }
+}

@@ -4,14 +4,9 @@
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
 
-import {
-  canonicalDelete,
-  canonicalLine,
-  KEY_BYTES_MAX,
-  type Options,
-  parseOptions,
-} from '../commands/commands.ts'
+import { canonicalLine, KEY_BYTES_MAX, type Options, parseOptions } from '../commands/commands.ts'
 import { shardToOpenIn } from '../commands/session-lines.ts'
+import { COMMANDS, type Operand } from '../commands/table.ts'
 import { canonicalExptime, canonicalUint32, canonicalUint64 } from '../numbers.ts'
 import type { Packet } from './binary-replies.ts'
 import type { KeyLine } from './key-line.ts'
@@ -165,11 +160,6 @@ export function parseLine(words: readonly string[]): Request | null {
       return answer(`VERSION ${PROTOCOL_VERSION}`)
     case 'stats':
       return { kind: 'stats', words: words.slice(1) }
-    case 'delete':
-    case 'incr':
-    case 'decr':
-    case 'touch':
-      return parseWrite(words)
     case 'session': {
       const command = canonicalLine('open', 'client', ...words.slice(1))
       const isValid = shardToOpenIn(command) !== undefined && !words.includes('of')
@@ -200,7 +190,8 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'quit':
       return { kind: 'quit' }
   }
-  return parseOther(words)
+  const [first, operand] = COMMANDS.get(words[0] ?? '')?.operands ?? []
+  return first === 'key' ? parseWrite(words, operand) : parseOther(words)
 }
 
 /** With noreply even an error is not sent: its line becomes empty. */
@@ -246,20 +237,20 @@ function parseMetaDebug([, word, ...flags]: readonly string[]): Request {
   return key === null ? answer(FORMAT_ERROR) : { kind: 'metaDebug', key, keyText: word }
 }
 
-function parseWrite(words: readonly string[]): Request {
+/** Parses a command of the table that has a key, at most one more operand, and no value. */
+function parseWrite(words: readonly string[], operand: Operand | undefined): Request {
   const noreply = isNoreply(words)
-  const [verb = '', key, operand] = words
+  const [verb = '', key, word] = words
   // Old clients send a time after the key of a delete; it is ignored.
-  const isDelete = verb === 'delete'
-  if (key === undefined || (isDelete ? words.length > 4 : operand === undefined)) {
+  if (key === undefined || (operand ? word === undefined : words.length > 4)) {
     return answer(FORMAT_ERROR)
   }
   if (key.length > KEY_BYTES_MAX) return silently(noreply, answer(FORMAT_ERROR))
-  if (isDelete) return { kind: 'write', command: canonicalDelete(key), noreply }
-  const isTouch = verb === 'touch'
-  const number = (isTouch ? canonicalExptime : canonicalUint64)(operand ?? '')
+  if (!operand) return { kind: 'write', command: canonicalLine(verb, key), noreply }
+  const isExptime = operand === 'exptime'
+  const number = (isExptime ? canonicalExptime : canonicalUint64)(word ?? '')
   if (number !== null) return { kind: 'write', command: canonicalLine(verb, key, number), noreply }
-  const error = isTouch ? EXPTIME_ERROR : 'CLIENT_ERROR invalid numeric delta argument'
+  const error = isExptime ? EXPTIME_ERROR : 'CLIENT_ERROR invalid numeric delta argument'
   return silently(noreply, answer(error))
 }
 

@@ -12,14 +12,11 @@
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
-import {
-  canonicalStore,
-  ITEM_SIZE_MAX,
-  KEY_BYTES_MAX,
-  type StoreVerb,
-} from '../commands/commands.ts'
+
+import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../commands/commands.ts'
 import { PlainCommand } from '../commands/plain-commands.ts'
 import { isOpen, onceOf } from '../commands/session-lines.ts'
+import { isStoreVerb, type StoreVerb } from '../commands/table.ts'
 import {
   canonicalExptime,
   canonicalFlags,
@@ -392,19 +389,11 @@ export class RequestDecoder {
     const verb = words[0]
     if (verb === undefined) return answer('ERROR')
     if (this.#buffer[lineStart] === SPACE) return parseOther(words) ?? this.close()
-    switch (verb) {
-      case 'set':
-      case 'add':
-      case 'replace':
-      case 'append':
-      case 'prepend':
-      case 'cas':
-        return this.#takeStore(verb, words, lineStart, hasCr ? line.length : -1)
-      case 'ms':
-        return this.#takeMetaSet(words)
-      case 'once':
-        this.#once = onceOf(line)
-        return this.#once ? null : answer(FORMAT_ERROR)
+    if (isStoreVerb(verb)) return this.#takeStore(verb, words, lineStart, hasCr ? line.length : -1)
+    if (verb === 'ms') return this.#takeMetaSet(words)
+    if (verb === 'once') {
+      this.#once = onceOf(line)
+      return this.#once ? null : answer(FORMAT_ERROR)
     }
     const request = parseLine(words)
     return request === null || request.kind === 'quit' ? this.close() : request

@@ -1,5 +1,7 @@
 /** incr and decr on values: decimal numbers of 64 unsigned bits, as memcached keeps them. Pure. */
+
 import type { CasUnique } from '../../protocol/cas-unique.ts'
+import type { Verb } from '../../protocol/commands/table.ts'
 
 const UINT64_MAX = 2n ** 64n - 1n
 /** A number has to end within the first bytes of the value, blanks and zeros before it included. */
@@ -26,7 +28,7 @@ export function parseNumber(value: Buffer): bigint | null {
 }
 
 /** After the largest number incr goes on at 0; decr stops at 0. */
-export function addDelta(verb: 'incr' | 'decr', number: bigint, delta: CasUnique): bigint {
+export function addDelta(verb: Verb, number: bigint, delta: CasUnique): bigint {
   const by = BigInt(delta)
   if (verb === 'incr') return (number + by) & UINT64_MAX
   return number > by ? number - by : 0n

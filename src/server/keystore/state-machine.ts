@@ -15,21 +15,14 @@
 import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
-  type ArithmeticCommand,
   type Command,
   commandEnd,
-  type DeleteCommand,
-  type FlushCommand,
-  type GetCommand,
   GROUP_COMMANDS_MAX,
   ITEM_SIZE_MAX,
   type Options,
   parseCommand,
-  type StoreCommand,
 } from '../../protocol/commands/commands.ts'
 import {
-  isMoved,
-  isMovingLine,
   itemToLoad,
   MOVED_NUMBER,
   MOVED_REPLY,
@@ -40,7 +33,6 @@ import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import {
   isOnceAt,
   isOpen,
-  isRunAt,
   isVoid,
   OPEN,
   ownerIn,
@@ -51,6 +43,7 @@ import {
   shardToOpenIn,
   VOIDED,
 } from '../../protocol/commands/session-lines.ts'
+import { hasVerb, type StoreVerb, verbAt } from '../../protocol/commands/table.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
@@ -107,6 +100,9 @@ export interface Flushes {
  * since the last one. Parts that are left out are swept when their turn comes again.
  */
 const SWEEPS_MAX = 2
+
+/** Entries that Raft writes itself. They have no commands. */
+const RAFT_VERBS = ['noop', 'time', 'config']
 
 const NO_FLUSHES: Flushes = { done: 0, next: 0 }
 const EMPTY = Buffer.alloc(0)
@@ -280,7 +276,7 @@ export class StateMachine {
     let replyPlace = 0
     let count = 0
     for (let at = bodyStart; at < end; ) {
-      if (isRunAt(memory, at)) {
+      if (hasVerb(memory, 'by', at)) {
         const run = readRun(memory, at)
         at = run.end
         const begun = this.sessions.begin(run)
@@ -307,7 +303,7 @@ export class StateMachine {
       }
       if (plainCount > 0) continue
       replyPlace = this.#placeOf(entry.index, count)
-      if (count === 0 && isOwnEntry(memory.subarray(at, end))) {
+      if (count === 0 && RAFT_VERBS.includes(verbAt(memory, at))) {
         at = end
       } else {
         const commandStart = at
@@ -402,10 +398,24 @@ export class StateMachine {
   }
 
   #applyOther(command: Buffer, place: number): CommandReply {
-    if (isVoid(command)) return VOID_REPLY
-    if (isMoved(command)) return MOVED_AWAY
-    if (isMovingLine(command)) return this.#applyMoving(command)
-    if (!isOpen(command)) return this.#applyCommand(parseCommand(command), place)
+    switch (verbAt(command)) {
+      case 'void':
+        return VOID_REPLY
+      case 'moved':
+        return MOVED_AWAY
+      case 'wipe':
+        for (const key of this.#items.keysIn(rangeToWipe(command), WIPED_MAX))
+          this.#items.delete(key)
+        return OK
+      case 'load':
+        return this.#applyLoad(command)
+      case 'open':
+        return this.#applyOpen(command, place)
+    }
+    return this.#applyCommand(parseCommand(command), place)
+  }
+
+  #applyOpen(command: Buffer, place: number): CommandReply {
     if (command.length === OPEN.length) {
       return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
     }
@@ -429,20 +439,15 @@ export class StateMachine {
   }
 
   #applyNumbered(command: Buffer, place: number): CommandReply {
-    if (isMoved(command)) return { line: MOVED_NUMBER }
+    if (hasVerb(command, 'moved')) return { line: MOVED_NUMBER }
     const isPlain = this.#readPlain(command, 0, command.length) === 1
     return isPlain
       ? this.#applyPlain(this.#plains[0] as PlainCommand, place)
       : this.#applyCommand(parseCommand(command), place)
   }
 
-  /** Removes or adds items of a piece that is on its way from one shard to another. */
-  #applyMoving(command: Buffer): CommandReply {
-    const range = rangeToWipe(command)
-    if (range) {
-      for (const key of this.#items.keysIn(range, WIPED_MAX)) this.#items.delete(key)
-      return OK
-    }
+  /** Adds an item that migrates from another shard. */
+  #applyLoad(command: Buffer): CommandReply {
     const { key, flush, leftMs, flags, casUnique, marks, value } = itemToLoad(command)
     if (flush < this.#flushes.done) return NOT_STORED // it would have been flushed here
     const expiresAtMs = leftMs === 0 ? 0 : this.#timeMs + leftMs
@@ -458,17 +463,20 @@ export class StateMachine {
       case 'decr':
         return this.#applyArithmetic(command, place)
       case 'get':
-        return this.#applyGet(command, place)
-      case 'touch':
-        return this.#applyTouch(command.key, command.exptime)
+        return this.#applyGet(command.key, command.options, place)
+      case 'touch': {
+        const options: Options = new Map([['exptime', command.exptime]])
+        return this.#applyGet(command.key, options, place) === END ? NOT_FOUND : TOUCHED
+      }
       case 'flush_all':
         return this.#applyFlush(command, place)
       default:
+        command.verb satisfies StoreVerb // any other verb of the table needs a case
         return this.#applyStore(command, place)
     }
   }
 
-  #applyStore(command: StoreCommand, place: number): CommandReply {
+  #applyStore(command: Command, place: number): CommandReply {
     const { verb, key, flags, exptime, options, value } = command
     const casUnique = options.get('unique') ?? place
     const kept = options.has('keep') ? this.look(key) : undefined
@@ -492,7 +500,7 @@ export class StateMachine {
     return reply
   }
 
-  #applyCas({ key, casUnique: expected, options }: StoreCommand, item: Item): CommandReply {
+  #applyCas({ key, casUnique: expected, options }: Command, item: Item): CommandReply {
     const current = this.look(key)
     if (!current) return NOT_FOUND
     if (current.casUnique === expected) {
@@ -509,7 +517,7 @@ export class StateMachine {
   }
 
   /** Applies append and prepend. The flags and exptime given count only if a new item is made. */
-  #applyJoin({ verb, key, options, value }: StoreCommand, item: Item): CommandReply {
+  #applyJoin({ verb, key, options, value }: Command, item: Item): CommandReply {
     const current = this.look(key)
     if (!current) {
       if (!options.has('vivify')) return NOT_STORED
@@ -527,7 +535,7 @@ export class StateMachine {
     return { line: 'STORED', item: this.#replyOf(joined, expiresAtMs) }
   }
 
-  #applyDelete({ key, options }: DeleteCommand, place: number): CommandReply {
+  #applyDelete({ key, options }: Command, place: number): CommandReply {
     const current = this.look(key)
     if (!current) {
       this.#items.delete(key)
@@ -552,7 +560,7 @@ export class StateMachine {
     return DELETED
   }
 
-  #applyArithmetic(command: ArithmeticCommand, place: number): CommandReply {
+  #applyArithmetic(command: Command, place: number): CommandReply {
     const { verb, key, delta, options } = command
     const current = this.look(key)
     const casUnique = options.get('unique') ?? place
@@ -585,26 +593,18 @@ export class StateMachine {
     return { line, item: this.#replyOf(after, current.expiresAtMs) }
   }
 
-  #applyGet({ key, options }: GetCommand, place: number): CommandReply {
+  #applyGet(key: string, options: Options, place: number): CommandReply {
     const current = this.get(key)
     const { reply, after } = getItem(current, options, place, this.#timeMs)
     if (after !== undefined) this.#put(key, after, current)
     return reply ? { line: 'VALUE', item: reply } : END
   }
 
-  #applyTouch(key: string, exptime: number): CommandReply {
-    const current = this.look(key)
-    if (!current) return NOT_FOUND
-    const expiresAtMs = expiryOf(exptime, this.#timeMs)
-    if (expiresAtMs !== current.expiresAtMs) this.#put(key, { ...current, expiresAtMs }, current)
-    return TOUCHED
-  }
-
   /**
    * Replaces a pending flush. An exptime of 0 or less removes all items now. A time that is already
    * over does nothing more than to cancel the pending flush.
    */
-  #applyFlush({ exptime, number: given }: FlushCommand, place: number): CommandReply {
+  #applyFlush({ exptime, number: given }: Command, place: number): CommandReply {
     const { done, next } = this.#flushes
     const number = given || (this.#numbersFlushes ? place : 0)
     // It was here before, or a later one was.
@@ -722,12 +722,4 @@ export class StateMachine {
       this.#items.sweep(second % SLICES, timeMs)
     }
   }
-}
-
-const OWN_ENTRIES = ['noop', 'time', 'config']
-
-/** Whether an entry is one of the log's own. Its first word tells: no command begins like that. */
-function isOwnEntry(body: Buffer): boolean {
-  const word = body.toString('latin1', 0, 6)
-  return OWN_ENTRIES.some((own) => word.startsWith(own))
 }

@@ -7,8 +7,10 @@
  * runs out of space half-way may have happened. A disk is slow if the others have long had what it
  * is still writing. Each server tells the leader what it knows of its own disk, as its `Condition`.
  */
-import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
+
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen, isRunLine, withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb, specAt } from '../../protocol/commands/table.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 
@@ -175,7 +177,7 @@ export function lacksQuorum(voters: readonly VoterRoom[], rooms: readonly Room[]
 
 /** Whether this command removes items, so that later keystore files and the log are smaller. */
 export function makesRoom(command: Buffer): boolean {
-  return /^(delete|flush_all|wipe) /.test(command.toString('latin1', 0, 10))
+  return specAt(command)?.effect === 'removes' || hasVerb(command, 'wipe')
 }
 
 // ---------------------------------------------------------------- memory
@@ -201,55 +203,19 @@ export function surelyFit(commands: Buffer, count: number, roomBytes: number): b
  * larger is let through, or nobody could shrink what is there.
  */
 export function lacksMemory(command: Buffer, memory: Memory): boolean {
-  const { roomBytes } = memory
-  const parsed = parseCommand(command)
-  if (parsed.verb === 'flush_all') return false
-  const { key } = parsed
+  const { key, options, value } = parseCommand(command)
+  const effect = specAt(command)?.effect
+  if (effect === 'removes' || (effect === 'keeps' && !options.has('vivify'))) return false
   const before = memory.valueBytes(key)
-  const cost = itemBytes(key.length, valueBytesAfter(parsed, before))
-  if (cost <= roomBytes) return false
-  return before === undefined
-    ? makesItem(parsed, memory.isAnyInFlight)
-    : cost > itemBytes(key.length, before)
-}
-
-function valueBytesAfter(command: Exclude<Command, { verb: 'flush_all' }>, before = 0): number {
-  switch (command.verb) {
-    case 'append':
-    case 'prepend':
-      return before + command.value.length
-    case 'incr':
-    case 'decr':
-      return Math.max(before, NUMBER_BYTES_MAX)
-    case 'delete':
-    case 'get':
-    case 'touch':
-      return before
-    default:
-      return command.value.length
-  }
-}
-
-/**
- * Whether a command can create an item, or lengthen one whose creation is still on its way. Without
- * the latter, commands right behind the first write of a key would meet no limit.
- */
-function makesItem(
-  command: Exclude<Command, { verb: 'flush_all' }>,
-  mayBeOnItsWay: boolean,
-): boolean {
-  switch (command.verb) {
-    case 'set':
-    case 'add':
-      return true
-    case 'delete':
-    case 'touch':
-      return false
-    case 'get':
-      return command.options.has('vivify')
-    default:
-      return mayBeOnItsWay || command.options.has('vivify')
-  }
+  let after = value.length
+  if (effect === 'extends') after += before ?? 0
+  if (effect === 'counts') after = Math.max(before ?? 0, NUMBER_BYTES_MAX)
+  const cost = itemBytes(key.length, after)
+  if (cost <= memory.roomBytes) return false
+  if (before !== undefined) return cost > itemBytes(key.length, before)
+  // An earlier write in flight may create the item. Otherwise the commands right behind the first
+  // write of a key would meet no limit.
+  return effect === 'creates' || options.has('vivify') || memory.isAnyInFlight
 }
 
 // ---------------------------------------------------------------- slow disks

@@ -1,16 +1,18 @@
-/** Turns the outcome of a write into the line that the client gets. */
+/** Turns the outcome of a write into the error or the line that the client gets. */
+import { errorIn, errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 
+/** @returns null if the command was applied and has one of its usual replies. */
+export function errorOf(outcome: WriteOutcome): ReplyError | null {
+  if (outcome.kind === 'applied') return errorIn(outcome.reply)
+  const { kind, why } = outcome
+  if (kind === 'unknown') return { code: 'unknown', message: `outcome unknown: ${why}` }
+  if (kind === 'notStored' && outcome.lacks) return { code: 'noRoom', message: why }
+  return { code: 'notStored', message: `not stored: ${why}` }
+}
+
 export function replyLine(outcome: WriteOutcome): string {
-  switch (outcome.kind) {
-    case 'applied':
-      return outcome.reply
-    case 'unknown':
-      return `SERVER_ERROR outcome unknown: ${outcome.why}`
-    case 'notStored':
-      if (outcome.lacks) return `SERVER_ERROR ${outcome.why}`
-  }
-  return `SERVER_ERROR not stored: ${outcome.why}`
+  return outcome.kind === 'applied' ? outcome.reply : errorLine(errorOf(outcome) as ReplyError)
 }
 
 /** The error line for a request that made several writes; null if all were applied. */

@@ -1,7 +1,9 @@
 /** Decides what becomes of a request by the rights of its user. Pure. */
+
 import { type Right, type User, whyNotAllowed, whyNotOwn } from '../../auth/permissions.ts'
 import { NO_OPTIONS, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen, withOwner } from '../../protocol/commands/session-lines.ts'
+import { specAt } from '../../protocol/commands/table.ts'
 import { failurePacket } from '../../protocol/memcached/binary-replies.ts'
 import { DENIED } from '../../protocol/memcached/replies.ts'
 import { answer, type Request } from '../../protocol/memcached/requests.ts'
@@ -33,23 +35,17 @@ export function whyDenied(user: User, request: Request): string | null {
       return whyNot('write', [request.packet.key])
     case 'sets':
       // Of a user with a prefix they are taken one by one.
-      return whyNot('write', user.prefix === '' ? [] : [keyOf(request.commands) ?? ''])
+      return whyNot('write', user.prefix === '' ? [] : [parseCommand(request.commands).key])
     case 'write': {
       if (isOpen(request.command)) return whyNot('write')
-      const key = keyOf(request.command)
-      return key === null ? whyNot('admin') : whyNot('write', [key])
+      const { key } = parseCommand(request.command)
+      return whyNot(specAt(request.command)?.permission ?? 'admin', [key])
     }
     case 'stats':
       return whyNot(isAboutOthers(request.words) ? 'admin' : 'read')
     default:
       return whyNot('admin')
   }
-}
-
-/** null for a `flush_all`. */
-function keyOf(command: Buffer): string | null {
-  const parsed = parseCommand(command)
-  return 'key' in parsed ? parsed.key : null
 }
 
 /**

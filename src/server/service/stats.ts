@@ -5,7 +5,8 @@
  * Names are memcached's own. Reads are counted by key, and everything else by command.
  */
 
-import { isStoreVerb } from '../../protocol/commands/commands.ts'
+import { COMMANDS, isStoreVerb, verbAt } from '../../protocol/commands/table.ts'
+import { errorIn } from '../../protocol/memcached/replies.ts'
 
 const COUNTS = [
   'cmd_get',
@@ -15,17 +16,7 @@ const COUNTS = [
   'cmd_meta',
   'get_hits',
   'get_misses',
-  'delete_misses',
-  'delete_hits',
-  'incr_misses',
-  'incr_hits',
-  'decr_misses',
-  'decr_hits',
-  'cas_misses',
-  'cas_hits',
-  'cas_badval',
-  'touch_hits',
-  'touch_misses',
+  ...[...COMMANDS.values()].flatMap(({ counters }) => Object.values(counters)),
   'store_too_large',
   'store_no_memory',
   'auth_cmds',
@@ -50,8 +41,6 @@ export interface WriteKind {
 }
 
 const PLAIN_SET: WriteKind = { verb: 'set', key: '' }
-/** `set `, as four bytes read at once. */
-const SET_START = Buffer.from('set ').readUInt32LE(0)
 
 interface PrefixCounts {
   get: number
@@ -104,8 +93,8 @@ export class Stats {
 
   /** Reads from a canonical command what is needed to count it later, when its bytes are gone. */
   kindOf(command: Buffer): WriteKind {
-    if (!this.isDetailed && command.readUInt32LE(0) === SET_START) return PLAIN_SET
-    const verb = command.toString('latin1', 0, command.indexOf(' '))
+    const verb = verbAt(command)
+    if (verb === 'set' && !this.isDetailed) return PLAIN_SET
     return { verb, key: verb === 'touch' || this.isDetailed ? keyOf(command) : '' }
   }
 
@@ -115,33 +104,13 @@ export class Stats {
    */
   wrote({ verb, key }: WriteKind, line: string): void {
     const counts = this.#counts
-    switch (verb) {
-      case 'delete':
-        counts[line === 'DELETED' ? 'delete_hits' : 'delete_misses']++
-        break
-      case 'incr':
-      case 'decr':
-        if (line === 'NOT_FOUND') counts[`${verb}_misses`]++
-        else if (isNumber(line)) counts[`${verb}_hits`]++
-        break
-      case 'touch':
-        counts.cmd_touch++
-        counts[line === 'TOUCHED' ? 'touch_hits' : 'touch_misses']++
-        break
-      case 'flush_all':
-        counts.cmd_flush++
-        return
-      case 'open': // a session
-        return
-      case 'cas':
-        if (line === 'STORED') counts.cas_hits++
-        else counts[line === 'EXISTS' ? 'cas_badval' : 'cas_misses']++
-        counts.cmd_set++
-        break
-      default:
-        counts.cmd_set++
-    }
-    if (line === 'STORED') counts.total_items++
+    const counters = COMMANDS.get(verb)?.counters
+    if (!counters) return
+    const { total, hit, miss, conflict } = counters
+    const result = line === 'NOT_FOUND' ? miss : line === 'EXISTS' ? conflict : hit
+    if (total) counts[total]++
+    if (result && !errorIn(line)) counts[result]++
+    if (line === 'STORED' || line === 'REPLACED') counts.total_items++
     if (this.isDetailed) this.#wrotePrefix(verb, key)
   }
 
@@ -182,10 +151,6 @@ export class Stats {
     this.#prefixes.set(prefix, counts)
     return counts
   }
-}
-
-function isNumber(line: string): boolean {
-  return /^\d/.test(line)
 }
 
 /** The key as it is written in a canonical command that has one. */

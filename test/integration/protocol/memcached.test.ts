@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
-  canonicalDelete,
+  canonicalLine,
   canonicalStore,
   commandsIn,
   ITEM_SIZE_MAX,
@@ -956,13 +956,15 @@ describe('canonical commands', () => {
         const casUnique = verb === 'cas' ? cas : 0
         expect(parseCommand(command)).toEqual({
           ...{ verb, key, flags, exptime, casUnique, value, options: NO_OPTIONS },
+          ...{ delta: 0, number: 0 },
         })
       }),
     )
     fc.assert(
       fc.property(keyArbitrary(), (key) => {
-        expect(parseCommand(canonicalDelete(key))).toEqual({
-          ...{ verb: 'delete', key, options: NO_OPTIONS },
+        expect(parseCommand(canonicalLine('delete', key))).toEqual({
+          ...{ verb: 'delete', key, options: NO_OPTIONS, value: Buffer.alloc(0) },
+          ...{ flags: 0, exptime: 0, casUnique: 0, delta: 0, number: 0 },
         })
       }),
     )

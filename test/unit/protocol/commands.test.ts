@@ -10,11 +10,10 @@ import {
   KEY_BYTES_MAX,
   keyWord,
   needsBase64,
-  type OptionName,
   parseCommand,
   protocolFor,
-  type StoreVerb,
 } from '../../../src/protocol/commands/commands.ts'
+import type { OptionName, StoreVerb } from '../../../src/protocol/commands/table.ts'
 
 const UINT64 = fc.oneof(fc.maxSafeNat(), fc.bigInt({ min: 2n ** 53n, max: 2n ** 64n - 1n }))
 const EXPTIME = fc.oneof(fc.constant(-1), fc.integer({ min: 0, max: 99_999_999_999 }))
@@ -92,8 +91,20 @@ const MADE: fc.Arbitrary<Made> = fc.constantFrom(...Object.keys(OPTIONS)).chain(
   }),
 )
 
+/** What the operands are that a command does not have. */
+const ABSENT = {
+  key: '',
+  flags: 0,
+  exptime: 0,
+  casUnique: 0,
+  delta: 0,
+  number: 0,
+  options: new Map(),
+  value: Buffer.alloc(0),
+}
+
 /** The canonical command, and what it is read as. */
-function spell(made: Made): { bytes: Buffer; command: Command } {
+function spell(made: Made): { bytes: Buffer; command: Partial<Command> } {
   const { verb, key, flags, exptime, number, value } = made
   const [word, ...mark] = keyWord(key)
   const options = [...made.options, ...mark.map((name): [OptionName, number] => [name, 0])]
@@ -136,7 +147,7 @@ describe('canonical commands', () => {
       fc.property(MADE, (made) => {
         const { bytes, command } = spell(made)
         expect(isCanonical(bytes)).toBe(true)
-        expect(parseCommand(bytes)).toEqual(command)
+        expect(parseCommand(bytes)).toEqual({ ...ABSENT, ...command })
       }),
       { numRuns: 2_000 },
     )

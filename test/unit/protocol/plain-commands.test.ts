@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
-  canonicalDelete,
+  canonicalLine,
   canonicalStore,
   ITEM_SIZE_BOUNDS,
   isCanonical,
@@ -24,7 +24,7 @@ function read(text: string | Buffer, behind = '\r\n0 0 1\r\nx\r\n'): PlainComman
 function writtenAgain(plain: PlainCommand): Buffer {
   const { bytes, keyStart, keyEnd, flags, exptime, valueStart, valueEnd } = plain
   const key = bytes.toString('latin1', keyStart, keyEnd)
-  if (plain.isDelete) return canonicalDelete(key)
+  if (plain.isDelete) return canonicalLine('delete', key)
   const length = valueEnd - valueStart
   const line = canonicalStore('set', key, String(flags), String(exptime), length, '')
   const value = bytes.subarray(valueStart, valueEnd)
@@ -145,7 +145,7 @@ test('it takes every set and delete of a plain key, whatever the value is', () =
   const property = fc.property(key, flags, exptime, value, (key, flags, exptime, value) => {
     const line = canonicalStore('set', key, String(flags), String(exptime), value.length, '')
     const set = Buffer.concat([Buffer.from(line), value, Buffer.from('\r\n')])
-    for (const command of [set, canonicalDelete(key)]) {
+    for (const command of [set, canonicalLine('delete', key)]) {
       expect(writtenAgain(read(command) as PlainCommand)).toEqual(command)
     }
   })
