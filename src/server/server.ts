@@ -5,7 +5,6 @@
  * server under another id.
  */
 import { Gate } from '../auth/peer-transport.ts'
-import { tlsStatusOf } from '../auth/tls-mode.ts'
 import type { Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
@@ -61,7 +60,7 @@ export class Server {
       connectionsMax,
       idleTimeoutMs,
       users: options.users,
-      tls: tlsStatusOf(options.tls, io.clock).tls,
+      tls: options.tls,
       admission,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,

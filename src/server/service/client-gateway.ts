@@ -3,8 +3,9 @@
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
 import type { Gate } from '../../auth/peer-transport.ts'
+import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
-import { type Address, addressText, type Io, type SocketFile } from '../../io/io.ts'
+import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import {
@@ -12,7 +13,6 @@ import {
   type ClusterStatus,
   READ_MODES,
   type ReadMode,
-  type TlsMode,
 } from '../../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import type { Item } from '../keystore/arena.ts'
@@ -52,7 +52,7 @@ export interface ClientGatewayOptions {
   readonly idleTimeoutMs: number
   /** Absent: everybody may use this server. */
   readonly users: Users | undefined
-  readonly tls: TlsMode
+  readonly tls: ServerTls | undefined
   readonly admission: Admission
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
@@ -121,7 +121,7 @@ export class ClientGateway implements ClientStore {
   }
 
   get access(): ClientAccess {
-    return { login: this.needsAuth, tls: this.#options.tls }
+    return { login: this.needsAuth, ...tlsStatusOf(this.#options.tls, this.#options.io.clock) }
   }
 
   /** This server belongs to no shard for now: requests wait until it has joined the next one. */
@@ -404,7 +404,7 @@ export class ClientGateway implements ClientStore {
   #status(): ClusterStatus {
     if (this.node) {
       const own = this.node.status()
-      return this.shards ? statusOfAll(own, this.shards.gossip.views, this.#options.zone) : own
+      return this.shards ? statusOfAll(own, this.shards.gossip, this.#options.zone) : own
     }
     return {
       cluster: this.#options.clusterId(),

@@ -1,4 +1,4 @@
-/** Puts together what a server knows of all shards, for whoever asks it for the status. Pure. */
+/** Puts together what a server knows of all shards, for whoever asks it for the status. */
 import { isSuccessor } from '../../../protocol/cluster/cluster-id.ts'
 import {
   clusterOfGroup,
@@ -10,17 +10,14 @@ import type { ClusterStatus, MemberStatus, ShardStatus } from '../../../protocol
 import type { ShardMember, ShardView } from '../../peers/peer-messages.ts'
 import { newestPlan } from '../migration/planner.ts'
 import { progressOf } from '../migration/reshard.ts'
+import type { Gossip } from './gossip.ts'
 
 /**
  * @param own What the server knows of its own shard.
- * @param views What is known of each shard; null for one that nothing is known of.
  * @param zone The server's own.
  */
-export function statusOfAll(
-  own: ClusterStatus,
-  views: readonly (ShardView | null)[],
-  zone?: string,
-): ClusterStatus {
+export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): ClusterStatus {
+  const { views } = gossip
   const ownShard = shardOfGroup(own.cluster ?? '')
   const logged = loggedGroups(views[ownShard] ?? null)
   const shards = views.map((view, shard): ShardStatus => {
@@ -33,7 +30,8 @@ export function statusOfAll(
     }
     const leader = view?.leader ?? null
     const whyNoLeader = leader === null ? 'none is known here' : null
-    return { ...place, leader, whyNoLeader, membership: null, members }
+    const unreachableMs = gossip.unreachableMs(shard)
+    return { ...place, leader, whyNoLeader, membership: null, members, unreachableMs }
   })
   const [first] = shards
   const states = views.map((view) => view?.state ?? null)
@@ -50,7 +48,7 @@ export function statusOfAll(
     membership: first?.membership ?? null,
     members: [...own.members.map((member) => withZone(member, zone)), ...others],
     shards,
-    ...(isDone ? {} : { moving }),
+    ...(isDone ? {} : { moving, stalledMs: gossip.stalledMs() }),
   }
 }
 
