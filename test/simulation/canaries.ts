@@ -391,7 +391,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'chunk-kept',
     what: 'a write that waits for a leader keeps the memory it was read into',
-    edits: [['server/requests/writes.js', 'command: Buffer.from(command),', 'command,']],
+    edits: [['server/requests/forwarder.js', 'command: Buffer.from(command),', 'command,']],
   },
   {
     name: 'config-on-uncommitted',
@@ -409,7 +409,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'a write is answered when it is proposed',
     edits: [
       [
-        'server/requests/writes.js',
+        'server/requests/proposals.js',
         'this.#proposals.set(index, { term, writes: [write], commandCount: write.count });',
         "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
       ],
@@ -420,16 +420,16 @@ export const CANARIES: readonly Canary[] = [
     what: 'sets that came together are answered when they are proposed',
     edits: [
       [
-        'server/requests/writes.js',
-        'this.#came(waiter, nowMs);\n        this.#trackOwn(id, waiter);',
-        "this.#tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index });",
+        'server/replica/replica.js',
+        'this.#proposals.trackOwn(id, waiter);',
+        "this.#forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index });",
       ],
     ],
   },
   {
     name: 'sets-miscounted',
     what: 'sets that came together count as one where the replies of an entry are given out',
-    edits: [['server/requests/writes.js', '++commandCount < write.count', 'false']],
+    edits: [['server/requests/proposals.js', '++commandCount < write.count', 'false']],
   },
   {
     name: 'sets-uncounted',
@@ -561,7 +561,7 @@ export const CANARIES: readonly Canary[] = [
     // Since members know sessions seeds hardly ever find it: node.test.ts holds the rule.
     name: 'overtaking',
     what: 'a write overtakes one of its connection that waits to be sent again',
-    edits: [['server/requests/writes.js', 'if (waitingCount > 0)', 'if (false)']],
+    edits: [['server/requests/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
   },
   {
     // Seeds hardly ever find it: log-store.test.ts holds the rule, in many tests.

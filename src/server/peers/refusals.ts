@@ -59,3 +59,7 @@ export function whyNotOpen(command: Buffer, count: number): string | null {
 export function whyNotLeader(leaderId: ServerId | null): string {
   return leaderId ? `server ${leaderId} leads` : 'no leader is known'
 }
+
+export function whyUnconfirmed(timeoutMs: number): string {
+  return `no majority confirmed it within ${timeoutMs} ms`
+}

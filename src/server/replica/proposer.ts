@@ -26,7 +26,7 @@ import {
 import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId } from '../raft/types.ts'
-import type { ProposedRun } from '../requests/writes.ts'
+import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Parts } from './parts.ts'
 
 export class Proposer {

@@ -8,14 +8,17 @@ import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
 import type { Founding } from '../peers/balancer-link.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
-import { MOVED_OUTCOME } from '../peers/refusals.ts'
+import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft/types.ts'
 import { Batching } from '../requests/batching.ts'
+import { ForwardServer } from '../requests/forward-server.ts'
+import { Forwarder } from '../requests/forwarder.ts'
 import { Tally } from '../requests/metrics.ts'
 import type { ProposalLimits } from '../requests/proposal-limits.ts'
+import { Proposals } from '../requests/proposals.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
-import { type Waiter, Writes } from '../requests/writes.ts'
+import type { Waiter } from '../requests/writes.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { adoptSnapshot } from '../snapshots/restore.ts'
 import { Admin } from './admin.ts'
@@ -30,7 +33,7 @@ export interface Companion {
   /** Whether some would leave if they did not wait for more. */
   readonly isAnyWaiting: boolean
   send(nowMs: number): void
-  /** A write reached this group after its key had moved to another shard; see `WritesOptions.onMoved`. */
+  /** A write reached this group after its key had moved to another shard; see `ForwarderOptions.onMoved`. */
   moved(command: Buffer, waiter: Waiter, number: number): void
 }
 
@@ -61,7 +64,9 @@ export class Replica {
   readonly #parts: Parts
   readonly #proposer: Proposer
   readonly #maintenance: Maintenance
-  readonly #writes: Writes
+  readonly #forwarder: Forwarder
+  readonly #forwardServer: ForwardServer
+  readonly #proposals: Proposals
   readonly #reads: Reads
   #isPumping = false
   #isPumpDue = false
@@ -83,9 +88,10 @@ export class Replica {
       wake,
       fail: (error) => this.#fail(error),
       receive: (message) => this.receive(message),
-      proposedCount: () => this.#writes.proposedCount,
+      proposedCount: () => this.#proposals.count,
     })
     const { raft } = parts
+    const machine = (): StateMachine => parts.machine
     this.#options = options
     this.#io = io
     this.#parts = parts
@@ -96,28 +102,51 @@ export class Replica {
     this.clocks = parts.clocks
     this.admin = new Admin(parts)
     this.info = new ReplicaInfo(parts)
-    this.#proposer = new Proposer(parts)
+    const proposer = new Proposer(parts)
     this.#maintenance = new Maintenance(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({ timers: io.timers, nowMs: () => this.#nowMs, wake })
-    this.#writes = new Writes({
-      raft,
+    const forwarder = new Forwarder({
+      leadership: raft,
+      local: {
+        raft,
+        machine,
+        propose: (command, waiter, epoch) => {
+          const id = proposer.propose(command, epoch)
+          if ('refused' in id || 'kind' in id) return id
+          proposals.trackOwn(id, waiter)
+          return null
+        },
+        receive: (message) => this.#forwardServer.receive(message),
+        onFinished: (pace) => this.batching.clientAnswered(pace),
+      },
       firstId,
       clock: io.clock,
       tally: this.tally,
       requestTimeoutMs: options.requestTimeoutMs,
-      propose: (command, epoch) => this.#proposer.propose(command, epoch),
       epoch: () => this.machine.config.shard?.moves?.epoch ?? 0,
       onMoved: (command, waiter, number) => {
         if (this.companion) this.companion.moved(command, waiter, number)
         else waiter.done(MOVED_OUTCOME) // this server is stopping
       },
-      appliedRun: (session) => this.machine.sessions.runOf(session),
-      proposeRun: (run, commands, epoch) => this.#proposer.proposeRun(run, commands, epoch),
       send,
-      onFinished: (pace) => this.batching.clientAnswered(pace),
-      onAnswered: () => options.onAnswered?.(),
-      onResult: wake,
+    })
+    const proposals = new Proposals({
+      forwarder,
+      onRemoteOutcome: (write, outcome) => this.#forwardServer.settle(write, outcome),
+      onAnswered: options.onAnswered,
+    })
+    this.#proposer = proposer
+    this.#forwarder = forwarder
+    this.#proposals = proposals
+    this.#forwardServer = new ForwardServer({
+      raft,
+      machine,
+      proposer,
+      proposals,
+      forwarder,
+      send,
+      wake,
     })
     this.#reads = new Reads({
       firstId,
@@ -168,7 +197,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    this.#writes.write(command, waiter, this.batching.clientCame(waiter.client), deadlineMs)
+    this.#forwarder.write(command, waiter, this.batching.clientCame(waiter.client), deadlineMs)
   }
 
   /**
@@ -178,10 +207,11 @@ export class Replica {
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     const { client, count } = waiter
-    if (this.raft.role !== 'leader' || this.#writes.mustFollow(client)) return false
+    if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
     const id = this.#proposer.proposeSets(commands, count)
     if (id === null) return false
-    this.#writes.proposed(id, waiter, this.batching.clientCame(client))
+    this.#forwarder.accept(waiter, this.batching.clientCame(client))
+    this.#proposals.trackOwn(id, waiter)
     return true
   }
 
@@ -189,14 +219,14 @@ export class Replica {
   logMoving(lines: Buffer, count: number): boolean {
     const id = this.raft.propose({ kind: 'command', command: lines, count })
     if ('refused' in id) return false
-    this.#writes.proposedForNobody(id, count)
+    this.#proposals.track(id, { count })
     this.#wake()
     return true
   }
 
   /** Whether all local requests for this group have been answered. */
   get isIdle(): boolean {
-    return this.#writes.isIdle && this.#reads.isIdle
+    return this.#forwarder.isIdle && this.#proposals.isIdle && this.#reads.isIdle
   }
 
   barrier(reader: Reader): void {
@@ -253,11 +283,11 @@ export class Replica {
         this.#options.onRelease(message)
         break
       case 'forward':
-        this.batching.followerCame(message.from, this.#writes.hasAnyOf(message.from))
-        this.#writes.receiveForward(message)
+        this.batching.followerCame(message.from, this.#forwardServer.hasAnyOf(message.from))
+        this.#forwardServer.receive(message)
         break
       case 'forwardResp':
-        this.#writes.receiveOutcomes(message, this.machine)
+        this.#forwarder.receiveOutcomes(message)
         break
       case 'snap':
         this.#parts.tick()
@@ -294,13 +324,13 @@ export class Replica {
 
   outgoingLost(id: ServerId): void {
     this.raft.outgoingLost(id)
-    this.#writes.outgoingLost(id)
+    this.#forwarder.outgoingLost(id)
     this.#wake()
   }
 
   /** The stream never opened, so nothing sent on it has arrived: its writes may be sent again. */
   outgoingNeverOpened(id: ServerId, stream: number): void {
-    this.#writes.unheard(id, stream)
+    this.#forwarder.unheard(id, stream)
     this.#wake()
   }
 
@@ -308,7 +338,7 @@ export class Replica {
     this.#parts.tick()
     this.raft.incomingClosed(id)
     this.batching.followerLeft(id)
-    this.#writes.leaderLost(id)
+    this.#forwarder.leaderLost(id)
     this.#wake()
   }
 
@@ -320,7 +350,8 @@ export class Replica {
     this.#parts.disk.stop()
     await this.#pumping
     const why = 'this server is stopping'
-    this.#writes.finishAll(why)
+    this.#forwarder.finishAll(why)
+    this.#proposals.expire(Number.POSITIVE_INFINITY, why)
     this.#reads.failAll(why)
     const { received } = this.#parts.snapshots
     await this.#parts.snapshots.stop()
@@ -365,13 +396,13 @@ export class Replica {
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
       const nowMs = this.#nowMs
-      this.#writes.dispatchWaiting(nowMs)
+      this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)
       const mayWait = wait !== null
       const mayReadsLeave = !mayWait || this.batching.mayReadsLeave()
       const asked = mayReadsLeave ? this.#reads.ask(nowMs) : []
       if (!mayWait) {
-        this.#writes.sendForwards()
+        this.#forwarder.sendForwards()
         this.companion?.send(nowMs)
       }
       for (let ready = this.raft.takeReady(mayWait); ready; ready = this.raft.takeReady(mayWait)) {
@@ -396,8 +427,8 @@ export class Replica {
         for (const to of ready.snapshots) this.#parts.snapshots.sendTo(to)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
-      if (!mayWait) this.#writes.sendForwards()
-      this.#writes.sendResults(this.machine)
+      if (!mayWait) this.#forwarder.sendForwards()
+      this.#forwardServer.sendResults()
       this.#options.flush?.()
       this.#releaseMemory()
       this.#announceChange()
@@ -435,7 +466,7 @@ export class Replica {
 
   /** Whether something is held back only because more requests are expected. */
   get #isAnyWaiting(): boolean {
-    if (this.raft.isWaiting || this.#writes.isAnyToForward || this.#reads.mayAsk) return true
+    if (this.raft.isWaiting || this.#forwarder.isAnyToForward || this.#reads.mayAsk) return true
     return this.companion?.isAnyWaiting ?? false
   }
 
@@ -443,12 +474,13 @@ export class Replica {
     if (this.isLoadingSnapshot) return // the snapshot covers them
     for (const entry of entries) {
       this.keystore.grownBytes += entry.bytes
-      this.#writes.apply(this.machine, entry)
+      this.tally.at(this.#io.clock.monotonicMs())
+      this.#proposals.apply(this.machine, entry)
     }
     if (entries.length === 0) return
     // The log's seals name this index: unlike the core's, it never points at entries not durable here.
     this.#parts.store.commitIndex = this.machine.appliedIndex
-    this.#writes.addValues(this.machine)
+    this.#forwarder.addValues()
     this.keystore.beginIfDue()
   }
 
@@ -462,25 +494,28 @@ export class Replica {
   }
 
   #expireRequests(nowMs: number): void {
-    this.#writes.expire(nowMs)
+    const { requestTimeoutMs } = this.#options
+    this.#forwarder.expire(nowMs)
+    if (nowMs >= this.#proposals.dueMs)
+      this.#proposals.expire(nowMs, whyUnconfirmed(requestTimeoutMs))
     if (nowMs < this.#reads.dueMs) return
     const isFull = !this.#parts.disk.takesWrites
     const why = isFull
       ? 'this server is behind and out of disk space: ask another one'
-      : `no leader confirmed the read within ${this.#options.requestTimeoutMs} ms`
+      : `no leader confirmed the read within ${requestTimeoutMs} ms`
     this.tally.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(nowMs, why))
   }
 
   /** Sets the timer for the next thing that is due. */
   #arm(): void {
     if (this.#parts.isStopped) return
-    const sendAtMs = Math.min(this.#writes.retryAtMs, this.#writes.sendAtMs)
+    const sendAtMs = Math.min(this.#forwarder.retryAtMs, this.#forwarder.sendAtMs)
     this.#armFor(Math.min(this.raft.deadlineMs, this.#requestsDueMs, sendAtMs))
   }
 
   /** When the next request times out. */
   get #requestsDueMs(): number {
-    return Math.min(this.#writes.dueMs, this.#reads.dueMs)
+    return Math.min(this.#forwarder.dueMs, this.#proposals.dueMs, this.#reads.dueMs)
   }
 
   #armFor(atMs: number): void {
@@ -512,9 +547,9 @@ export class Replica {
     this.#announced = { appliedConfig, role, term, leaderId, configIndex }
     this.#maintenance.checkClocks(this.#nowMs)
     this.#reads.forgetAsked()
-    this.#writes.retrySoon()
+    this.#forwarder.retrySoon()
     this.#parts.conditions.refresh()
-    if (this.#reads.mayAsk || this.#writes.retryAtMs <= this.#nowMs) this.#wake()
+    if (this.#reads.mayAsk || this.#forwarder.retryAtMs <= this.#nowMs) this.#wake()
     if (role !== 'leader') {
       this.#parts.snapshots.stopSending()
       this.#parts.catchingUp.stop()
@@ -576,8 +611,8 @@ export class Replica {
     this.keystore.replaced(last.index, received.bytes)
     this.#writtenIndex = last.index
     this.#parts.store.commitIndex = last.index
-    this.#writes.addValues(this.machine)
-    this.#writes.giveUpTo(last.index, this.machine)
+    this.#forwarder.snapshotInstalled(this.machine)
+    this.#proposals.giveUpTo(last.index)
     this.#options.logger.info({}, `installed a snapshot as of entry ${last.index}`)
     this.#parts.snapshots.installed() // no keystore file may be started before this
   }

@@ -23,6 +23,7 @@ export const RUN_COMMANDS_MAX = 256
 const RUN_BYTES_MAX = 16 * 1024
 /** What one message has at most. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
+const MESSAGE_ITEMS_MAX = 1_000
 /** What was refused is sent again after this time. */
 const RETRY_MS = 20
 /** And then so much at first, and twice as much with each run that is taken. */
@@ -437,4 +438,20 @@ function outcomeFor({ isGet }: Outgoing, outcome: Applied): WriteOutcome {
   const isValueLost = isGet && item && item.valueBytes > 0 && !item.value
   const why = 'what it read is not kept any more'
   return isValueLost ? { kind: 'unknown', why } : outcome
+}
+
+/** Splits a list into parts that each fit one message and have at least one item. */
+export function* inFrames<T>(items: readonly T[], bytesOf: (item: T) => number): Generator<T[]> {
+  let part: T[] = []
+  let bytes = 0
+  for (const item of items) {
+    bytes += bytesOf(item)
+    if (part.length > 0 && (part.length >= MESSAGE_ITEMS_MAX || bytes > MESSAGE_BYTES_MAX)) {
+      yield part
+      part = []
+      bytes = bytesOf(item)
+    }
+    part.push(item)
+  }
+  if (part.length > 0) yield part
 }

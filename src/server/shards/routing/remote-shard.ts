@@ -7,54 +7,35 @@
  * bounds of its own here, so a shard that does not answer holds up no requests for others.
  */
 import type { Io, Timer } from '../../../io/io.ts'
-import { PROTOCOL } from '../../../protocol/cluster/versions.ts'
-import type { ForwardResp, PeerMessage, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
-import { EMPTY_CONFIG } from '../../raft/config.ts'
+import type { ForwardResp, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
-import type { Tally } from '../../requests/metrics.ts'
-import { type Waiter, Writes } from '../../requests/writes.ts'
+import { Forwarder, type ForwarderOptions } from '../../requests/forwarder.ts'
+import type { Waiter } from '../../requests/writes.ts'
 import { type FoundItems, RemoteReads } from './remote-reads.ts'
 
 /** How often members are asked who leads, while somebody waits to know. */
 const ASK_MS = 50
 
-export interface RemoteShardOptions {
+export interface RemoteShardOptions
+  extends Pick<ForwarderOptions, 'tally' | 'requestTimeoutMs' | 'epoch' | 'onMoved' | 'send'> {
   readonly io: Io
   readonly shard: number
   readonly self: ServerId
-  readonly tally: Tally
-  readonly requestTimeoutMs: number
-  /** That of its ranges, as far as is known. */
-  readonly epoch: () => number
-  /** See `WritesOptions`. */
-  readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
   /** What is known of the shard. */
   readonly view: () => ShardView | null
-  readonly send: (message: PeerMessage) => number | null
   /** Writes all messages to the network that were sent since the last call. */
   readonly flush: () => void
   /** Asks the shard's members who leads. */
   readonly askWhoLeads: () => void
-  readonly onAnswered: () => void
   /** Nothing more can be answered for now. */
   readonly onSettled: () => void
 }
 
-/** Nothing of another shard is ever applied here. */
-const NOTHING_APPLIED = { appliedPlace: 0 }
-
 export class RemoteShard {
   readonly #options: RemoteShardOptions
-  readonly #writes: Writes
+  readonly #writes: Forwarder
   readonly #reads: RemoteReads
-  /** As `Writes` has to know it of its own group. */
-  readonly #leadership: {
-    readonly id: ServerId
-    readonly role: 'follower'
-    readonly config: typeof EMPTY_CONFIG
-    term: number
-    leaderId: ServerId | null
-  }
+  readonly #leadership: { readonly id: ServerId; term: number; leaderId: ServerId | null }
   /** Counts members that were asked in place of a leader. */
   #turn = 0
   #isTurnDue = false
@@ -64,29 +45,12 @@ export class RemoteShard {
   #isStopped = false
 
   constructor(options: RemoteShardOptions) {
-    const { io, self, tally, requestTimeoutMs, send } = options
+    const { io, self, send } = options
     this.#options = options
-    const config = { ...EMPTY_CONFIG, protocol: PROTOCOL }
-    this.#leadership = { id: self, role: 'follower', config, term: 0, leaderId: null }
+    const leadership = { id: self, term: 0, leaderId: null }
     const firstId = Math.floor(io.random.float() * 2 ** 52)
-    const neverHere = () => ({ refused: 'notLeader' }) as const
-    this.#writes = new Writes({
-      raft: this.#leadership,
-      isElsewhere: true,
-      firstId,
-      clock: io.clock,
-      tally,
-      requestTimeoutMs,
-      propose: neverHere,
-      appliedRun: () => 0,
-      proposeRun: () => ({ id: neverHere(), refusals: [] }),
-      send,
-      epoch: options.epoch,
-      onMoved: options.onMoved,
-      onFinished: () => {},
-      onAnswered: options.onAnswered,
-      onResult: () => {},
-    })
+    this.#leadership = leadership
+    this.#writes = new Forwarder({ ...options, leadership, firstId, clock: io.clock })
     this.#reads = new RemoteReads({
       firstId,
       send: (to, id, keys) => send({ type: 'reads', from: self, to, id, keys }) !== null,
@@ -130,7 +94,7 @@ export class RemoteShard {
     if (message.type === 'readsResp') {
       if (!this.#reads.answered(message, this.#nowMs)) this.#wake()
     } else {
-      this.#writes.receiveOutcomes(message, NOTHING_APPLIED)
+      this.#writes.receiveOutcomes(message)
       // This server's own shard may be so quiet that nothing else would send what is due by now.
       if (this.#writes.isAnyToForward) this.#wake()
       else this.#arm()

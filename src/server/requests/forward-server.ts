@@ -1,0 +1,191 @@
+import { isCanonical } from '../../protocol/commands/commands.ts'
+import { type Run, VOIDED } from '../../protocol/commands/session-lines.ts'
+import { SESSIONS_MAX } from '../keystore/sessions.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
+import { broughtValue } from '../peers/peer-lines.ts'
+import type { Forward, PeerMessage, SenderSession, WriteOutcome } from '../peers/peer-messages.ts'
+import { refusalText } from '../peers/refusals.ts'
+import type { Raft, Refusal } from '../raft/raft.ts'
+import type { EntryId, ServerId } from '../raft/types.ts'
+import type { Forwarder } from './forwarder.ts'
+import { inFrames, RUN_COMMANDS_MAX } from './outbox.ts'
+import type { Proposals, RemoteWrite } from './proposals.ts'
+
+const NOT_LEADER = 'the leader asked does not lead any more'
+
+/** The commands of a run, as one entry of the log is to have them. */
+export interface ProposedRun {
+  readonly id: EntryId | Refusal
+  /** For each command: null, or why it was left out. */
+  readonly refusals: readonly (WriteOutcome | null)[]
+}
+
+export interface ForwardServerOptions {
+  readonly raft: Raft<LogEntry>
+  readonly machine: () => StateMachine
+  readonly proposer: {
+    propose(command: Buffer): EntryId | Refusal | WriteOutcome
+    proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun
+  }
+  readonly proposals: Proposals
+  /** Receives the outcomes of writes that this server forwarded before it became the leader. */
+  readonly forwarder: Forwarder
+  readonly send: (message: PeerMessage) => void
+  /** Schedules a call of `sendResults`. */
+  readonly wake: () => void
+}
+
+export class ForwardServer {
+  readonly #options: ForwardServerOptions
+  /** How many writes of other servers are proposed here and not answered. */
+  readonly #remoteCounts = new Map<ServerId, number>()
+  /** Of each session, the newest run that was proposed here in this term. */
+  readonly #lastRuns = new Map<number, number>()
+  #lastRunsTerm = 0
+  /** Answers for other servers, by the session that they are about; 0 for none. */
+  readonly #results = new Map<ServerId, Map<number, { id: number; outcome: WriteOutcome }[]>>()
+
+  constructor(options: ForwardServerOptions) {
+    this.#options = options
+  }
+
+  receive(message: Forward): void {
+    const { from, term, session, requests } = message
+    // Within one term all writes are taken in order or, from some point on, none.
+    const { raft } = this.#options
+    const isLeader = raft.role === 'leader' && raft.term === term
+    if (session) return this.#receiveRuns(message, session, isLeader)
+    for (const { id, command } of requests) {
+      if (!isLeader) this.#answer(from, id, { kind: 'refused', why: NOT_LEADER })
+      else if (!isCanonical(command)) {
+        this.#answer(from, id, { kind: 'notStored', why: 'not a command' })
+      } else {
+        const entry = this.#options.proposer.propose(command)
+        if ('kind' in entry) this.#answer(from, id, entry)
+        else if ('refused' in entry) {
+          const why = refusalText(entry.refused)
+          const kind = entry.refused === 'handingOver' ? 'refused' : 'notStored'
+          this.#answer(from, id, { kind, why })
+        } else {
+          const write = { from, id, count: 1, session: 0, needsValue: false } as const
+          this.#trackRemote(entry, { ...write, refusal: null })
+        }
+      }
+    }
+  }
+
+  #trackRemote(id: EntryId, write: RemoteWrite): void {
+    this.#options.proposals.track(id, write)
+    this.#remoteCounts.set(write.from, (this.#remoteCounts.get(write.from) ?? 0) + 1)
+  }
+
+  /** Proposes batches unchanged. After a refusal, later batches are refused too: they would leave a gap. */
+  #receiveRuns({ from, requests }: Forward, session: SenderSession, isLeader: boolean): void {
+    const { id: sessionId, heard, isAgain, needsValues, epoch } = session
+    const refuse = (why: string, refused: Forward['requests']) => {
+      for (const { id } of refused) this.#answer(from, id, { kind: 'refused', why }, sessionId)
+    }
+    if (!isLeader) return refuse(NOT_LEADER, requests)
+    if (requests.length === 0) {
+      this.#options.proposer.proposeRun(
+        { session: sessionId, run: heard, heard, count: 0 },
+        [],
+        epoch,
+      )
+      return
+    }
+    for (let start = 0; start < requests.length; ) {
+      const run = runOf(requests[start]?.id ?? 0)
+      let end = start
+      while (end < requests.length && runOf(requests[end]?.id ?? 0) === run) end++
+      const lastRun = this.#lastRunOf(sessionId)
+      if (lastRun !== null && run > lastRun + 1) {
+        return refuse('a write before it was refused', requests.slice(start))
+      }
+      const commands = requests.slice(start, end).map(({ command }) => command)
+      const line = { session: sessionId, run, heard, count: commands.length }
+      const { id: entry, refusals } = this.#options.proposer.proposeRun(line, commands, epoch)
+      if ('refused' in entry) return refuse(refusalText(entry.refused), requests.slice(start))
+      this.#lastRuns.set(sessionId, Math.max(run, lastRun ?? 0))
+      for (const [at, refusal] of refusals.entries()) {
+        const id = requests[start + at]?.id ?? 0
+        const write = { from, id, count: 1, session: sessionId, needsValue: needsValues } as const
+        this.#trackRemote(entry, { ...write, refusal: isAgain ? refusal : null })
+        // No other leader received it, so the refusal is final.
+        if (refusal && !isAgain) this.#answer(from, id, refusal, sessionId)
+      }
+      start = end
+    }
+  }
+
+  /** Returns the session's newest batch in the log; null if this leader has proposed none of its batches. */
+  #lastRunOf(session: number): number | null {
+    const { term } = this.#options.raft
+    const isFull = this.#lastRuns.size > SESSIONS_MAX.servers
+    if (this.#lastRunsTerm !== term || isFull) this.#lastRuns.clear()
+    this.#lastRunsTerm = term
+    const lastRun = this.#lastRuns.get(session)
+    return lastRun === undefined
+      ? null
+      : Math.max(lastRun, this.#options.machine().sessions.runOf(session))
+  }
+
+  /** Whether any write of that server is proposed here and not answered. */
+  hasAnyOf(id: ServerId): boolean {
+    return this.#remoteCounts.has(id)
+  }
+  settle(write: RemoteWrite, outcome: WriteOutcome): void {
+    const left = (this.#remoteCounts.get(write.from) ?? 1) - 1
+    if (left === 0) this.#remoteCounts.delete(write.from)
+    else this.#remoteCounts.set(write.from, left)
+    const { from, id, session, refusal } = write
+    const isVoid = outcome.kind === 'applied' && outcome.reply === VOIDED
+    // First the reason, and then what the sender can rely on, even if other leaders received this write.
+    if (refusal && isVoid) this.#answer(from, id, refusal, session)
+    this.#answer(from, id, outcomeFor(write, outcome), session)
+  }
+
+  #answer(to: ServerId, id: number, outcome: WriteOutcome, session = 0): void {
+    let bySession = this.#results.get(to)
+    if (!bySession) {
+      bySession = new Map()
+      this.#results.set(to, bySession)
+    }
+    const results = bySession.get(session)
+    if (results) results.push({ id, outcome })
+    else bySession.set(session, [{ id, outcome }])
+    this.#options.wake()
+  }
+
+  sendResults(): void {
+    if (this.#results.size === 0) return
+    const { id: from } = this.#options.raft
+    const answers = [...this.#results]
+    this.#results.clear()
+    for (const [to, bySession] of answers) {
+      for (const [session, all] of bySession) {
+        for (const results of inFrames(all, ({ outcome }) => broughtValue(outcome)?.length ?? 0)) {
+          const about = session === 0 ? {} : { session }
+          if (to === from) this.#options.forwarder.receiveOutcomes({ ...about, results })
+          else this.#options.send({ type: 'forwardResp', from, to, ...about, results })
+        }
+      }
+    }
+  }
+}
+
+/** Returns the outcome to send to the server that forwarded the write. */
+function outcomeFor({ session, needsValue }: RemoteWrite, outcome: WriteOutcome): WriteOutcome {
+  if (outcome.kind === 'applied') {
+    if (needsValue || !outcome.item) return outcome
+    return { ...outcome, item: { ...outcome.item, value: undefined } }
+  }
+  if (session === 0) return outcome
+  // Whatever became of this entry, the same run may be in another one.
+  return { kind: 'unknown', why: 'leadership changed before it was confirmed' }
+}
+
+function runOf(id: number): number {
+  return Math.floor(id / RUN_COMMANDS_MAX)
+}

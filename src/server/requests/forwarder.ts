@@ -1,0 +1,399 @@
+/**
+ * Gets each write to the leader of its group, which may be this server, and reports one outcome for it.
+ *
+ * A write waits while no leader is known. It takes effect once, however many leaders receive it
+ * (outbox.ts), and it never overtakes another write of its connection.
+ */
+import type { Clock } from '../../io/io.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { goalOf } from '../../protocol/commands/command-shard.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import type { ItemReply } from '../../protocol/memcached/replies.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
+import { makesRoom } from '../limits/capacity-rules.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { Forward, ForwardResp, PeerMessage, WriteOutcome } from '../peers/peer-messages.ts'
+import { MOVED_OUTCOME, refusalText, whyUnconfirmed } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
+import { IndexRing } from '../raft/index-ring.ts'
+import type { Raft, Refusal } from '../raft/raft.ts'
+import type { ServerId } from '../raft/types.ts'
+import type { ClientPace } from './batch-delay.ts'
+import { LegacyForwarder } from './legacy-forwarder.ts'
+import type { Tally } from './metrics.ts'
+import { type Leadership, Outbox } from './outbox.ts'
+import type { ClientState, Waiter, Write } from './writes.ts'
+
+/** Refused writes are sent again after this time. */
+const RETRY_MS = 20
+/** How many writes may wait for a leader, and their bytes. More are refused. */
+const WAITING_MAX = 65_536
+const WAITING_BYTES_MAX = 64 * 1024 * 1024
+/** How long a lack of disk space is assumed to last. */
+const DISK_LACK_MS = 1_000
+/** `get` is the only command that begins with this letter. */
+const LOWER_G = 103
+const NO_BYTES = Buffer.alloc(0)
+
+/** The replica on this server, when the writes are for its own group. */
+export interface LocalGroup {
+  readonly raft: Raft<LogEntry>
+  readonly machine: () => StateMachine
+  /** Returns null if the write was proposed; otherwise a temporary refusal or its final outcome. */
+  readonly propose: (
+    command: Buffer,
+    waiter: Waiter,
+    epoch?: number,
+  ) => Refusal | WriteOutcome | null
+  /** Accepts writes that were forwarded before this server became the leader. */
+  readonly receive: (message: Forward) => void
+  readonly onFinished: (pace: ClientPace) => void
+}
+
+export interface ForwarderOptions {
+  readonly leadership: Leadership
+  /** Absent for another shard: then all writes are forwarded, and nothing is applied here. */
+  readonly local?: LocalGroup
+  readonly clock: Clock
+  readonly tally: Tally
+  readonly requestTimeoutMs: number
+  /** Random, so that a late answer to an earlier process of this server does not match. */
+  readonly firstId: number
+  /** Returns the latest known version of the group's hash ranges. */
+  readonly epoch: () => number
+  /** Receives a write whose key has moved to another shard, with its position in the order of arrival. */
+  readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
+  /** @returns the stream on which the message leaves; null if it certainly does not leave. */
+  readonly send: (message: PeerMessage) => number | null
+}
+
+export class Forwarder {
+  readonly #options: ForwarderOptions
+  readonly #leadership: Leadership
+  readonly #local: LocalGroup | undefined
+  readonly #outbox: Outbox<Write>
+  readonly #legacy: LegacyForwarder | undefined
+  #count = 0
+  /** All writes that were not proposed here and have no outcome yet, by their number. */
+  readonly #writes = new IndexRing<Write>()
+  /** Writes that wait to be proposed or forwarded. */
+  #waiting: Write[] = []
+  #waitingBytes = 0
+  #retryAtMs = 0
+  /** The leader has refused a write for lack of disk space, and so this server does for a while. */
+  #diskLack: { readonly outcome: WriteOutcome; readonly untilMs: number } | null = null
+
+  constructor(options: ForwarderOptions) {
+    const { leadership, local, send } = options
+    this.#options = options
+    this.#leadership = leadership
+    this.#local = local
+    let id = options.firstId
+    const nextId = (): number => id++
+    const wait = (write: Write, why: string): void => this.#wait(write, why)
+    const finish = (write: Write, outcome: WriteOutcome): void => this.#finish(write, outcome)
+    this.#legacy = local && new LegacyForwarder({ ...local, nextId, send, wait, finish })
+    this.#outbox = new Outbox<Write>({
+      raft: leadership,
+      bringsValues: !local,
+      nextId,
+      send: (message) => {
+        if (!local || message.to !== leadership.id) return send(message) !== null
+        local.receive(message)
+        return true
+      },
+      finish,
+    })
+  }
+
+  /** @param command A canonical command; valid only during the call. */
+  write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
+    this.accept(waiter, nowMs, deadlineMs)
+    if (!this.#isLeader() || this.mustFollow(waiter.client)) {
+      return this.#dispatch(this.#keep(command, waiter))
+    }
+    const why = this.#propose(command, waiter, this.#count)
+    if (why !== null) this.#wait(this.#keep(command, waiter), why)
+  }
+
+  /** Whether a new write must wait for earlier writes of its connection that may be sent again. */
+  mustFollow(client: ClientState): boolean {
+    const { waitingCount, forwardedCount, numberedCount } = client
+    if (waitingCount > 0) return true
+    if (forwardedCount > 0 && (this.#hasSessions() || this.#legacy?.mustWait(client))) return true
+    // During an upgrade, the next leader's configuration may not allow sessions.
+    return numberedCount > 0 && (this.#isLeader() || !this.#hasSessions())
+  }
+
+  #isLeader(): boolean {
+    return this.#local?.raft.role === 'leader'
+  }
+
+  #hasSessions(): boolean {
+    return !this.#local || configProtocol(this.#local.raft.config) >= SINCE.sessions
+  }
+
+  /** Sets the deadline and the arrival time of a new write. */
+  accept(waiter: Waiter, nowMs: number, deadlineMs?: number): void {
+    // Rounded up, because V8 needs an object for a number that is not whole.
+    waiter.deadlineMs = deadlineMs ?? Math.ceil(nowMs) + this.#options.requestTimeoutMs
+    waiter.arrivedUs = this.#options.tally.at(nowMs)
+  }
+
+  #keep(command: Buffer, waiter: Waiter): Write {
+    const write: Write = {
+      number: this.#count++,
+      epoch: this.#options.epoch(),
+      id: 0,
+      command: Buffer.from(command),
+      waiter,
+      waitsFor: null,
+      isForwarded: false,
+      isNumbered: false,
+      openCount: 0,
+      whyNotTaken: 'no leader is known',
+      sentTo: null,
+      stream: 0,
+      isGet: command[0] === LOWER_G,
+      isDone: false,
+    }
+    this.#writes.set(write.number, write)
+    return write
+  }
+
+  #dispatch(write: Write): void {
+    const { leaderId } = this.#leadership
+    const { command, waiter } = write
+    const { client } = waiter
+    if (this.mustFollow(client)) {
+      this.#wait(write, 'writes before it on its connection wait for a leader')
+    } else if (this.#isLeader()) {
+      const why = this.#propose(command, waiter, write.number, write.epoch)
+      if (why === null) this.#release(write)
+      else this.#wait(write, why)
+    } else if (leaderId === null) {
+      this.#wait(write, 'no leader is known')
+    } else if (this.#diskLack && !makesRoom(withoutNumber(command)) && this.#isDiskLacking) {
+      this.#finish(write, this.#diskLack.outcome)
+    } else if (this.#hasSessions() && this.#outbox.isFull) {
+      this.#wait(write, 'the leader does not answer')
+    } else if (this.#hasSessions()) {
+      client.numberedCount++
+      write.isNumbered = true
+      this.#outbox.add(write)
+    } else this.#legacy?.add(write, leaderId)
+  }
+
+  /** Even a refused write uses some bytes of the leader's log. */
+  get #isDiskLacking(): boolean {
+    const isStillSo = this.#options.clock.monotonicMs() < (this.#diskLack?.untilMs ?? 0)
+    if (!isStillSo) this.#diskLack = null
+    return isStillSo
+  }
+
+  /** @returns why it can't be proposed now; null if it was, or has its outcome already. */
+  #propose(command: Buffer, waiter: Waiter, number: number, epoch?: number): string | null {
+    const result = this.#local?.propose(command, waiter, epoch)
+    if (result && 'refused' in result) return refusalText(result.refused)
+    if (result) this.#end(command, waiter, number, result)
+    return null
+  }
+
+  #finish(write: Write, outcome: WriteOutcome): void {
+    if (write.isDone) return
+    if (outcome.kind === 'notStored' && outcome.lacks === 'disk' && write.isNumbered) {
+      this.#diskLack = { outcome, untilMs: this.#options.clock.monotonicMs() + DISK_LACK_MS }
+    }
+    const { command, waiter, number } = write
+    this.#release(write)
+    this.#end(command, waiter, number, outcome)
+  }
+
+  /** Reports the outcome, unless the key has moved to another shard. */
+  #end(command: Buffer, waiter: Waiter, number: number, outcome: WriteOutcome): void {
+    if (outcome.kind !== 'notStored' || !outcome.hasMoved) return this.tell(waiter, outcome)
+    this.#local?.onFinished(waiter.client)
+    this.#options.onMoved(command, waiter, number)
+  }
+
+  tell(waiter: Waiter, outcome: WriteOutcome): void {
+    this.#options.tally.wrote(waiter.arrivedUs, waiter.count, outcome, this.#knowsLeader)
+    this.#local?.onFinished(waiter.client)
+    waiter.done(outcome)
+  }
+
+  /** Forgets a write that was proposed here after all, or has its outcome. */
+  #release(write: Write): void {
+    write.isDone = true
+    this.#writes.delete(write.number)
+    this.#leaveLane(write)
+    write.command = NO_BYTES // the outbox may keep the write for longer
+  }
+
+  /** The write no longer waits, and no leader's answer to it is expected. */
+  #leaveLane(write: Write): void {
+    const { client } = write.waiter
+    if (write.waitsFor !== null) {
+      client.waitingCount--
+      this.#waitingBytes -= write.command.length
+    }
+    this.#legacy?.remove(write)
+    if (write.isNumbered) client.numberedCount--
+    write.waitsFor = null
+    write.isNumbered = false
+  }
+
+  get isIdle(): boolean {
+    return this.#writes.count === 0
+  }
+
+  // ---------------------------------------------------------------- time
+
+  /** When the next write times out. */
+  get dueMs(): number {
+    return this.#oldest?.waiter.deadlineMs ?? Number.POSITIVE_INFINITY
+  }
+
+  get #oldest(): Write | undefined {
+    return this.#writes.get(this.#writes.first)
+  }
+
+  expire(nowMs: number): void {
+    this.#options.tally.at(nowMs)
+    if (nowMs < this.dueMs) return
+    const { requestTimeoutMs } = this.#options
+    for (
+      let write = this.#oldest;
+      write && write.waiter.deadlineMs <= nowMs;
+      write = this.#oldest
+    ) {
+      if (isUnsent(write)) {
+        const why = `${write.waitsFor ?? write.whyNotTaken}, waited ${requestTimeoutMs} ms`
+        this.#finish(write, { kind: 'notStored', why })
+      } else this.#finish(write, { kind: 'unknown', why: whyUnconfirmed(requestTimeoutMs) })
+    }
+    this.#waiting = this.#waiting.filter(({ isDone }) => !isDone)
+  }
+
+  /** The group owns no keys any more: returns the writes that no leader can have to `onMoved`. */
+  giveBack(): void {
+    for (const write of [...this.#writes]) {
+      if (isUnsent(write) && 'hash' in goalOf(write.command)) this.#finish(write, MOVED_OUTCOME)
+    }
+  }
+
+  finishAll(why: string): void {
+    for (let write = this.#oldest; write; write = this.#oldest) {
+      this.#finish(write, { kind: isUnsent(write) ? 'notStored' : 'unknown', why })
+    }
+  }
+
+  // ---------------------------------------------------------------- waiting for a leader
+
+  /** When waiting writes may be sent again; Infinity if none waits, or nobody leads. */
+  get retryAtMs(): number {
+    const mayRetry = this.#waiting.length > 0 && this.#knowsLeader
+    return mayRetry ? this.#retryAtMs : Number.POSITIVE_INFINITY
+  }
+
+  /** When the outbox has something to send without further input. */
+  get sendAtMs(): number {
+    const { dueMs } = this.#outbox
+    return dueMs > this.#options.clock.monotonicMs() ? dueMs : Number.POSITIVE_INFINITY
+  }
+
+  /** To be called when the leader may have changed: a new one may take what the old one refused. */
+  retrySoon(): void {
+    this.#retryAtMs = 0
+  }
+
+  dispatchWaiting(nowMs: number): void {
+    if (nowMs < this.retryAtMs) return
+    const waiting = this.#waiting.filter(({ isDone }) => !isDone)
+    this.#waiting = []
+    for (const write of waiting) this.#leaveLane(write)
+    for (const write of waiting.sort((a, b) => a.number - b.number)) this.#dispatch(write)
+  }
+
+  #wait(write: Write, why: string): void {
+    this.#leaveLane(write)
+    if (this.#waiting.length >= WAITING_MAX || this.#waitingBytes >= WAITING_BYTES_MAX) {
+      this.#finish(write, { kind: 'notStored', why: `${why}, and too many requests wait` })
+      return
+    }
+    write.waitsFor = why
+    write.waiter.client.waitingCount++
+    this.#waitingBytes += write.command.length
+    // The first write to wait sets the time. Those that join it do not put it off.
+    if (this.#waiting.length === 0 && this.#knowsLeader) {
+      const nowMs = this.#options.clock.monotonicMs()
+      this.#retryAtMs = Math.max(this.#retryAtMs, nowMs + RETRY_MS)
+    }
+    this.#waiting.push(write)
+  }
+
+  get #knowsLeader(): boolean {
+    return this.#leadership.leaderId !== null
+  }
+
+  // ---------------------------------------------------------------- with another leader
+
+  get isAnyToForward(): boolean {
+    return this.#legacy?.isAnyToSend || this.#outbox.isDue(this.#options.clock.monotonicMs())
+  }
+
+  sendForwards(): void {
+    this.#outbox.send(this.#options.clock.monotonicMs())
+    this.#legacy?.send()
+  }
+
+  /** Nothing that was sent on this stream arrived, so its writes may be sent again. */
+  unheard(id: ServerId, stream: number): void {
+    this.#outbox.lost(id)
+    this.#legacy?.unheard(id, stream)
+  }
+
+  /** What was sent to the leader may not have arrived. */
+  outgoingLost(id: ServerId): void {
+    this.#outbox.lost(id)
+  }
+
+  /** The stream on which the leader sends outcomes has closed. */
+  leaderLost(id: ServerId): void {
+    this.#outbox.lost(id)
+    this.#legacy?.leaderLost(id)
+  }
+
+  /** Takes the leader's answers to forwarded writes. */
+  receiveOutcomes({ session, results }: Pick<ForwardResp, 'session' | 'results'>): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    this.#options.tally.at(nowMs)
+    for (const { id, outcome } of results) {
+      if (session) this.#outbox.answered(session, id, outcome, nowMs)
+      else if (!this.#outbox.opened(id, outcome, nowMs)) this.#legacy?.answered(id, outcome)
+    }
+  }
+
+  /** A command has been applied here. */
+  applied({ run }: StateMachine, reply: string, item: ItemReply | undefined, index: number): void {
+    if (item?.value) this.#legacy?.applied(index, item.value)
+    if (run === null || run.session !== this.#outbox.session) return
+    this.#outbox.applied(run.run, run.done, { kind: 'applied', reply, item, index })
+  }
+
+  /** Answers the forwarded gets that were waiting for entries to be applied here. */
+  addValues(): void {
+    this.#legacy?.addValues()
+  }
+
+  /** A snapshot has replaced entries that may have held forwarded writes. */
+  snapshotInstalled({ sessions }: StateMachine): void {
+    this.addValues()
+    this.#outbox.adopt(sessions)
+  }
+}
+
+/** Whether it is certain that no leader has accepted the write. */
+function isUnsent({ waitsFor, isNumbered, openCount }: Write): boolean {
+  return waitsFor !== null || (isNumbered && openCount === 0)
+}

@@ -1,0 +1,166 @@
+import type { StateMachine } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { PeerMessage, WriteOutcome } from '../peers/peer-messages.ts'
+import { refusalText } from '../peers/refusals.ts'
+import { voterCount } from '../raft/config.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { ServerId } from '../raft/types.ts'
+import { GetValues } from './get-values.ts'
+import { inFrames } from './outbox.ts'
+import type { ClientState, Write } from './writes.ts'
+
+/** How many bytes of values are kept for gets that are with the leader. */
+const GET_VALUES_BYTES_MAX = 64 * 1024 * 1024
+const TOO_FEW_VOTERS = refusalText('tooFewVoters')
+
+/** The leader's answer to a forwarded get. The value is still missing. */
+interface Valueless {
+  readonly write: Write
+  readonly outcome: Extract<WriteOutcome, { kind: 'applied' }>
+}
+
+export interface LegacyForwarderOptions {
+  readonly raft: Raft<LogEntry>
+  readonly machine: () => StateMachine
+  readonly nextId: () => number
+  readonly send: (message: PeerMessage) => number | null
+  /** Queues the write for another attempt. */
+  readonly wait: (write: Write, why: string) => void
+  readonly finish: (write: Write, outcome: WriteOutcome) => void
+}
+
+export class LegacyForwarder {
+  readonly #options: LegacyForwarderOptions
+  /** Writes that are not sent yet, by leader. */
+  readonly #forwards = new Map<ServerId, Write[]>()
+  /** Writes that the leader has, or will have with the next message, by their id. */
+  readonly #forwarded = new Map<number, Write>()
+  /** Whether a leader's answer to a forwarded write has shown that it has enough voters. */
+  #hasSeenEnoughVoters = false
+  /** How many gets are with the leader, and the values of all gets that are applied meanwhile. */
+  #forwardedGetCount = 0
+  readonly #values = new GetValues(GET_VALUES_BYTES_MAX)
+  /** Answers to forwarded gets that are not applied here yet. */
+  #valueless: Valueless[] = []
+
+  constructor(options: LegacyForwarderOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Whether a connection must wait for the writes it has forwarded: after a change of leader, and while
+   * the leader may still lack its second voter. A refused write could otherwise be overtaken.
+   */
+  mustWait(client: ClientState): boolean {
+    const { term, config } = this.#options.raft
+    return client.term !== term || (!this.#hasSeenEnoughVoters && voterCount(config) < 2)
+  }
+
+  add(write: Write, leaderId: ServerId): void {
+    const { client } = write.waiter
+    client.forwardedCount++
+    client.term = this.#options.raft.term
+    write.isForwarded = true
+    write.id = this.#options.nextId()
+    this.#forwarded.set(write.id, write)
+    if (write.isGet) this.#forwardedGetCount++
+    const queue = this.#forwards.get(leaderId)
+    if (queue) queue.push(write)
+    else this.#forwards.set(leaderId, [write])
+  }
+
+  remove(write: Write): void {
+    if (!write.isForwarded) return
+    this.#forwarded.delete(write.id)
+    write.waiter.client.forwardedCount--
+    if (write.isGet && --this.#forwardedGetCount === 0) this.#values.clear()
+    write.isForwarded = false
+    write.sentTo = null
+  }
+
+  get isAnyToSend(): boolean {
+    return this.#forwards.size > 0
+  }
+
+  send(): void {
+    if (this.#forwards.size === 0) return
+    const { id: from, term } = this.#options.raft
+    for (const [to, writes] of this.#forwards) {
+      const pending = writes.filter(({ isDone }) => !isDone)
+      // If a write can't be sent, none of those behind it may be, or they would overtake it.
+      let isStuck = false
+      for (const requests of inFrames(pending, ({ command }) => command.length)) {
+        isStuck ||= requests.some(({ waiter }) => waiter.client.term !== term)
+        const stream: number | null = isStuck
+          ? null
+          : this.#options.send({ type: 'forward', from, to, term, requests })
+        isStuck = stream === null
+        for (const write of requests) {
+          if (stream === null) this.#options.wait(write, `server ${to} can't be reached`)
+          else {
+            write.sentTo = to
+            write.stream = stream
+          }
+        }
+      }
+    }
+    this.#forwards.clear()
+  }
+
+  /** Nothing that was sent on this stream arrived, so its writes may be sent again. */
+  unheard(id: ServerId, stream: number): void {
+    for (const write of this.#sentTo(id)) {
+      if (write.stream === stream) this.#options.wait(write, `server ${id} can't be reached`)
+    }
+  }
+
+  /** The connection on which the leader would have sent outcomes is lost: they stay unknown. */
+  leaderLost(id: ServerId): void {
+    const why = `the connection to the leader, server ${id}, was lost`
+    for (const write of this.#sentTo(id)) this.#options.finish(write, { kind: 'unknown', why })
+  }
+
+  #sentTo(id: ServerId): Write[] {
+    return [...this.#forwarded.values()].filter((write) => write.sentTo === id)
+  }
+
+  answered(id: number, outcome: WriteOutcome): void {
+    const write = this.#forwarded.get(id)
+    if (!write || write.sentTo === null) return
+    if (outcome.kind === 'refused') return this.#options.wait(write, outcome.why)
+    if (outcome.kind !== 'notStored' || outcome.why !== TOO_FEW_VOTERS) {
+      this.#hasSeenEnoughVoters = true
+    } else if (write.waiter.client.forwardedCount === 1)
+      return this.#options.wait(write, outcome.why)
+    // Outcomes come in the order of the log, so no get before this one needs its value any more.
+    if (outcome.kind === 'applied') this.#values.forgetBefore(outcome.index)
+    if (outcome.kind !== 'applied' || !outcome.item || !write.isGet) {
+      return this.#options.finish(write, outcome)
+    }
+    write.sentTo = null // from now on the outcome is known, even if the leader is lost
+    this.#valueless.push({ write, outcome })
+    this.addValues()
+  }
+
+  /** Keeps the value that an applied command has read, while a forwarded get may need it. */
+  applied(index: number, value: Buffer): void {
+    if (this.#forwardedGetCount > 0) this.#values.add(index, value)
+  }
+
+  /** Answers the forwarded gets that have been applied here. */
+  addValues(): void {
+    if (this.#valueless.length === 0) return
+    const { appliedPlace } = this.#options.machine()
+    const due = this.#valueless.filter(({ outcome }) => outcome.index <= appliedPlace)
+    this.#valueless = this.#valueless.filter(({ outcome }) => outcome.index > appliedPlace)
+    for (const { write, outcome } of due) {
+      const value = this.#values.get(outcome.index)
+      const { item } = outcome
+      if (item && value) this.#options.finish(write, { ...outcome, item: { ...item, value } })
+      else {
+        const why = 'what it read came here with a snapshot, or is not kept any more'
+        this.#options.finish(write, { kind: 'unknown', why })
+      }
+    }
+  }
+}

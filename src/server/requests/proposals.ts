@@ -1,0 +1,139 @@
+import type { StateMachine } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { WriteOutcome } from '../peers/peer-messages.ts'
+import { IndexRing } from '../raft/index-ring.ts'
+import type { EntryId, ServerId } from '../raft/types.ts'
+import type { Forwarder } from './forwarder.ts'
+import type { Waiter } from './writes.ts'
+
+/** A write that another server forwarded and that is proposed here. */
+export interface RemoteWrite {
+  readonly from: ServerId
+  readonly id: number
+  readonly count: 1
+  /** The session that its run belongs to; 0 if it is in none. */
+  readonly session: number
+  readonly needsValue: boolean
+  /** Why something else stands in its place in the log, if that is not answered yet. */
+  readonly refusal: WriteOutcome | null
+}
+
+/** Commands that no client waits for: a write that has timed out, or part of a migration. */
+interface Unawaited {
+  readonly count: number
+}
+
+/** The writes whose commands are in an entry, in order. */
+interface Proposed {
+  readonly term: number
+  readonly writes: (Waiter | RemoteWrite | Unawaited)[]
+  /** How many commands these are. */
+  commandCount: number
+}
+
+export interface ProposalsOptions {
+  readonly forwarder: Forwarder
+  readonly onRemoteOutcome: (write: RemoteWrite, outcome: WriteOutcome) => void
+  /** Called after each answered request; more may follow. */
+  readonly onAnswered: (() => void) | undefined
+}
+
+export class Proposals {
+  /** How many commands are proposed and not applied yet. */
+  count = 0
+  /** No proposal times out before this. */
+  dueMs = Number.POSITIVE_INFINITY
+  readonly #options: ProposalsOptions
+  /** By the index of the entry. */
+  readonly #proposals = new IndexRing<Proposed>()
+
+  constructor(options: ProposalsOptions) {
+    this.#options = options
+  }
+
+  get isIdle(): boolean {
+    return this.#proposals.count === 0
+  }
+
+  trackOwn(id: EntryId, waiter: Waiter): void {
+    if (waiter.deadlineMs < this.dueMs) this.dueMs = waiter.deadlineMs
+    this.track(id, waiter)
+  }
+
+  track({ index, term }: EntryId, write: Proposed['writes'][number]): void {
+    this.count += write.count
+    const before = this.#proposals.get(index)
+    if (before?.term === term) {
+      before.writes.push(write)
+      before.commandCount += write.count
+      return
+    }
+    // This server may have proposed another entry at this index when it led in an earlier term.
+    // That one may still be in another server's log, so its outcome is not known.
+    this.#giveUp(index)
+    this.#proposals.set(index, { term, writes: [write], commandCount: write.count })
+  }
+
+  /** Times out the writes of local clients. Forwarded writes time out on the server that sent them. */
+  expire(nowMs: number, why: string): void {
+    this.dueMs = Number.POSITIVE_INFINITY
+    for (const { writes } of this.#proposals) {
+      for (const [at, write] of writes.entries()) {
+        if (!('done' in write)) continue
+        if (write.deadlineMs > nowMs) {
+          this.dueMs = Math.min(this.dueMs, write.deadlineMs)
+          continue
+        }
+        writes[at] = { count: write.count }
+        this.#options.forwarder.tell(write, { kind: 'unknown', why })
+      }
+    }
+  }
+
+  /** Applies an entry, and reports the outcome of each write in it. */
+  apply(machine: StateMachine, entry: LogEntry): void {
+    const { forwarder, onAnswered } = this.#options
+    const proposed = this.#takeProposed(entry.index)
+    const isOurs = proposed?.term === entry.term
+    let writeCount = 0
+    let commandCount = 0
+    machine.apply(entry, ({ line, item }, index) => {
+      forwarder.applied(machine, line, item, index)
+      const write = isOurs ? proposed.writes[writeCount] : undefined
+      if (!write || ++commandCount < write.count) return
+      writeCount++
+      commandCount = 0
+      this.#settle(write, { kind: 'applied', reply: line, item, index })
+      onAnswered?.()
+    })
+    if (isOurs || !proposed) return
+    const why = `another leader took over before it was replicated (term ${entry.term})`
+    for (const write of proposed.writes) this.#settle(write, { kind: 'notStored', why })
+  }
+
+  /** A snapshot has replaced the entries up to `lastIndex`: their outcomes are not known. */
+  giveUpTo(lastIndex: number): void {
+    while (this.#proposals.count > 0 && this.#proposals.first <= lastIndex) {
+      this.#giveUp(this.#proposals.first)
+    }
+  }
+
+  #giveUp(index: number): void {
+    const why = 'leadership changed before it was confirmed'
+    const writes = this.#takeProposed(index)?.writes ?? []
+    for (const write of writes) this.#settle(write, { kind: 'unknown', why })
+  }
+
+  #takeProposed(index: number): Proposed | undefined {
+    const proposed = this.#proposals.get(index)
+    if (!proposed) return undefined
+    this.#proposals.delete(index)
+    this.count -= proposed.commandCount
+    return proposed
+  }
+
+  #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome): void {
+    if ('done' in write) this.#options.forwarder.tell(write, outcome)
+    else if ('from' in write) this.#options.onRemoteOutcome(write, outcome)
+  }
+}
