@@ -132,3 +132,15 @@ test('a cluster that is restarted as a whole without users serves, also with one
   await cluster.pass(4_000)
   expect(await say(cluster, three[0], 'get card\r\n')).toBe(ITEM)
 })
+
+test('servers without users serve once the last member with users has been removed', async () => {
+  const { cluster, three } = await start(GUARDED)
+  for (const server of three.slice(0, 2)) {
+    restart(server)
+    await cluster.pass(3_000)
+  }
+  three[2].overrides = {}
+  three[2].swapDisk(10)
+  await cluster.pass(40_000)
+  for (const server of three) expect(await say(cluster, server, 'get card\r\n')).toBe(ITEM)
+})

@@ -51,6 +51,8 @@ export class Admission {
   onChange = () => {}
   readonly #options: Options
   readonly #heard = new Map<ServerId, Admits>()
+  /** The servers in `#heard` that were members at the last update. */
+  #heardMembers: readonly ServerId[] = []
   #isServing: boolean
   #isMarked: boolean
   /** Whether it was a member of a cluster without a login before this start. */
@@ -108,6 +110,7 @@ export class Admission {
 
   join(membership: Membership): void {
     this.#membership = membership
+    this.#heardMembers = []
     this.#timer?.cancel()
     this.#tick()
   }
@@ -126,6 +129,9 @@ export class Admission {
     const members = node.raft.config.members.map(({ id }) => id)
     const all = [...members, ...(shards()?.addresses().keys() ?? [])]
     const others = all.filter((id) => id !== node.raft.id)
+    // A removed member counts no more. Other senders still do: this server's log may not name them yet.
+    for (const id of this.#heardMembers) if (!others.includes(id)) this.#heard.delete(id)
+    this.#heardMembers = others.filter((id) => this.#heard.has(id))
     const unheard = others.filter((id) => !this.#heard.has(id))
     const mayServe =
       this.#hasHeard('anybody') ||
@@ -163,10 +169,15 @@ export class Admission {
     if (!this.#hasLoggedRefusal) this.#options.logger.error({}, REFUSED)
     this.#hasLoggedRefusal = true
     this.#setMarker(true)
-    // Load balancers send clients to the leader.
-    if (raft.role === 'leader' && this.#ticks % TRANSFER_TICKS === 0) {
-      node.admin.relieve(raft.id, 'this server serves no client')
-    }
+    if (raft.role !== 'leader' || this.#ticks % TRANSFER_TICKS !== 0) return
+    // Load balancers send clients to the leader. But servers that all refuse clients must not take
+    // turns: no leader would last long enough to remove a dead member.
+    const nowMs = this.#options.io.clock.monotonicMs()
+    const hasSuccessor = raft.config.members.some(({ id, voter }) => {
+      const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)
+      return voter && isLive && this.#heard.get(id) === 'users'
+    })
+    if (hasSuccessor) node.admin.relieve(raft.id, 'this server serves no client')
   }
 
   #hasHeard(admits: Admits): boolean {
