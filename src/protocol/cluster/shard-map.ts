@@ -54,7 +54,7 @@ export interface Moves {
    * from the others which ones they have.
    */
   readonly isUnsure?: boolean | undefined
-  /** The recovered groups of other shards that it has heard of, and its highest place at the last such news. */
+  /** The recovered groups of other shards that it knows of, and the highest place of these or itself at that time. */
   readonly heard?: { readonly groups: readonly string[]; readonly place: number }
 }
 

@@ -5,7 +5,7 @@
  * so the clients have a model of their own (known-keys.ts).
  *
  * The wall clocks of any two machines, and so the log times of the shards, are hours apart. In some runs
- * they are also years behind; in the others a machine's clock is corrected before a shard is recovered on it.
+ * they are also years behind; in some others a machine's clock is corrected before a shard is recovered on it.
  */
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
@@ -56,7 +56,7 @@ export class MovingRun {
   readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
   /** The correct time, by the load balancer's clock. */
   readonly #wallMs: () => number
-  readonly #areClocksUnset: boolean
+  readonly #clocks: 'unset' | 'corrected' | 'apart'
   #recoveryCount = 0
   #troubledUntilMs = 0
   #hasFaults = false
@@ -82,9 +82,9 @@ export class MovingRun {
       return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
     })
     this.#wallMs = () => balancer.host.wallMs
-    this.#areClocksUnset = world.chance(0.5)
+    this.#clocks = world.pick(['unset', 'unset', 'corrected', 'apart'] as const)
     for (const [at, { host }] of this.#servers.entries()) {
-      host.setWallClock(at * HOUR_MS - (this.#areClocksUnset ? DECADE_MS : 0))
+      host.setWallClock(at * HOUR_MS - (this.#clocks === 'unset' ? DECADE_MS : 0))
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
       // It hears late who has which keys.
       if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
@@ -203,7 +203,8 @@ export class MovingRun {
     const look = () => {
       const { shard } = machine.config
       // A restore at this moment would continue from the clock.
-      if (machine.appliedPlace > clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX) {
+      const placeMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
+      if (this.#clocks !== 'apart' && machine.appliedPlace > placeMax) {
         fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedPlace}`)
       }
       if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
@@ -368,7 +369,7 @@ export class MovingRun {
     for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
     const { host } = survivor
     if (older) host.disk = older.disk
-    if (!this.#areClocksUnset) host.setWallClock(this.#wallMs() - host.wallMs)
+    if (this.#clocks === 'corrected') host.setWallClock(this.#wallMs() - host.wallMs)
     const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
     const lost = { group, count, isSingle: false }
     const recovering = older

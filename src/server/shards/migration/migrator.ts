@@ -164,6 +164,7 @@ export class Mover {
       surplus: this.#options.surplus(),
       ended: this.#options.ended(),
       place,
+      wallMs: io.clock.wallMs(),
       itemCount: items.count,
       itemBytes: items.bytes,
       pieceSize: this.pace.size,

@@ -46,6 +46,8 @@ export interface KnownShard {
   readonly leader: string | null
   readonly members: readonly { readonly voter: boolean }[]
   readonly state: ShardState | null
+  /** The log index of that state. */
+  readonly stateIndex: number
   /** The number of the newest `flush_all` that it has carried out. */
   readonly flush: number
 }
@@ -65,6 +67,7 @@ export interface MovingSituation {
   readonly itemBytes: number
   /** The highest place that any command of this shard can have had. */
   readonly place: number
+  readonly wallMs: number
   readonly pieceSize: PieceSize
   /** Whether the items of a range are no more than that. */
   readonly fits: (range: HashRange, size: PieceSize) => boolean

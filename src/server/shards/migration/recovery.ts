@@ -25,7 +25,7 @@ import {
   type ShardState,
 } from '../../../protocol/cluster/shard-map.ts'
 import { GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
-import { CLOCKLESS_INDEX_MAX, INDEX_GAP } from '../../../protocol/index-gap.ts'
+import { CLOCKLESS_INDEX_MAX, clockIndex, INDEX_GAP } from '../../../protocol/index-gap.ts'
 
 /** Left out of the numbers of plans: load balancers may know some that no log has any more. */
 const PLAN_GAP = 1_000_000
@@ -33,6 +33,8 @@ const PLAN_GAP = 1_000_000
 interface Told {
   readonly group: string
   readonly state: ShardState | null
+  readonly stateIndex: number
+  readonly flush: number
 }
 
 interface Situation {
@@ -41,6 +43,7 @@ interface Situation {
   readonly others: readonly (Told | null)[]
   /** The highest place that any command of this shard can have had. */
   readonly place: number
+  readonly wallMs: number
 }
 
 /** What is known of the others, without what a group said before its recovery. */
@@ -63,7 +66,10 @@ export function withRecoveryHeard({ own, group, others, place }: Situation): Mov
   if (!news) return null
   const rest = groupsOf(own, group).filter((each) => each !== originOf(news.group))
   const groups = [...before.filter((each) => rest.includes(originOf(each))), news.group]
-  return { ...movesOf(own), heard: { groups, place } }
+  // Where the recovered log starts is kept for its next recovery, whose clock may be behind.
+  const start = news.stateIndex * GROUP_COMMANDS_MAX + (news.state?.moves?.firstPlace ?? 0)
+  const highest = Math.max(place, start, own.moves?.heard?.place ?? 0)
+  return { ...movesOf(own), heard: { groups, place: highest } }
 }
 
 /** Whether another shard may still have to find out which keys it has. */
@@ -77,7 +83,7 @@ export function isAnyUnsure({ own, group, others }: Situation): boolean {
 
 /** What a recovered shard has; null as long as it has to wait for others. */
 export function sureAgain(situation: Situation): Moves | null {
-  const { own, group, place } = situation
+  const { own, group, others, place, wallMs } = situation
   const answers = answersTo(situation)
   if (!answers) return null
   const moves = movesOf(own)
@@ -107,8 +113,11 @@ export function sureAgain(situation: Situation): Moves | null {
   // The lost data may have continued from the CAS uniques of any shard, and from the gaps of earlier
   // recoveries. A log that was recovered with a correct clock is above all of these already, and a
   // gap would take it past the clock, where a later restore would issue its uniques again.
-  const theirs = Math.max(0, ...all.map(({ heard }) => heard?.place ?? 0))
-  const isClockless = theirs < CLOCKLESS_INDEX_MAX * GROUP_COMMANDS_MAX
+  // The numbers of flushes count too: other shards would skip a flush_all with a lower one.
+  const flushes = others.map((other) => other?.flush ?? 0)
+  const theirs = Math.max(0, ...flushes, ...all.map(({ heard }) => heard?.place ?? 0))
+  const index = theirs / GROUP_COMMANDS_MAX
+  const isClockless = index < CLOCKLESS_INDEX_MAX || index > clockIndex(wallMs)
   const highest = theirs + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
   return {
     ...moves,

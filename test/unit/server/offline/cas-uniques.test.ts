@@ -13,12 +13,13 @@ import { recover } from '../../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
 import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { sureAgain } from '../../../../src/server/shards/migration/recovery.ts'
+import { sureAgain, withRecoveryHeard } from '../../../../src/server/shards/migration/recovery.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 
 const START_MS = Date.UTC(2027, 0, 1)
 const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
 /** What a minute uses up at 10,000 log entries a second. */
 const MINUTE_UNIQUES = 60 * 10_000 * GROUP_COMMANDS_MAX
 const DATA = 'data'
@@ -120,18 +121,59 @@ test('uniques that came with a migration are not added to the clock', async () =
   expect(await restored(START_MS + 2 * MINUTE_MS)).toBeGreaterThan(issued)
 })
 
-test('a recovered shard that adopts the uniques of another one stays behind the clock', async () => {
-  const group = 'c-1.1-a'
-  const place = await recoveredLost(START_MS)
-  const heard = { groups: [group], place: await recoveredLost(START_MS + MINUTE_MS) }
-  const stateOf = (index: number, moves: object): ShardState => {
-    return { index, count: 2, moves: { ...movesOf({ index, count: 2 }), ...moves } }
+function stateOf(index: number, moves: object): ShardState {
+  return { index, count: 2, moves: { ...movesOf({ index, count: 2 }), ...moves } }
+}
+
+/** Shard 1, which survives while shard 0 is lost and recovered. */
+class Survivor {
+  state = stateOf(1, {})
+  place = 1_000
+  flush = 0
+  #epoch = 0
+
+  /** @returns the CAS unique above which shard 0 continues. */
+  async recoverOther(wallMs: number, startedMs = wallMs + 1_000): Promise<number> {
+    const group = `c.${++this.#epoch}-a`
+    const place = await recoveredLost(wallMs)
+    const own = stateOf(0, { isUnsure: true })
+    const stateIndex = Math.floor(place / GROUP_COMMANDS_MAX)
+    const heard = withRecoveryHeard({
+      ...{ own: this.state, group: 'c-1', place: this.place, wallMs: START_MS },
+      others: [{ group, state: own, stateIndex, flush: 0 }, null],
+    })
+    this.state = stateOf(1, heard ?? {})
+    const others = [null, { group: 'c-1', state: this.state, stateIndex: 1, flush: this.flush }]
+    const moves = sureAgain({ own, group, others, place, wallMs: startedMs })
+    return place + (moves?.firstPlace ?? Number.NaN)
   }
-  const others = [{ group: 'c', state: stateOf(0, { heard }) }, null]
-  const moves = sureAgain({ own: stateOf(1, { isUnsure: true }), group, others, place })
-  const unique = place + (moves?.firstPlace ?? 0)
-  expect(unique).toBeGreaterThanOrEqual(heard.place)
+}
+
+test('a recovered shard that adopts the uniques of another one stays behind the clock', async () => {
+  const survivor = new Survivor()
+  survivor.place = await recoveredLost(START_MS + MINUTE_MS)
+  const unique = await survivor.recoverOther(START_MS, START_MS + MINUTE_MS + 1_000)
+  expect(unique).toBeGreaterThanOrEqual(survivor.place)
   expect(await restored(START_MS + 2 * MINUTE_MS)).toBeGreaterThan(unique + MINUTE_UNIQUES)
+})
+
+test('with a slow clock, a lost shard skips the uniques that followed those of another shard', async () => {
+  const survivor = new Survivor()
+  survivor.place = await restored(START_MS)
+  const unique = await survivor.recoverOther(START_MS - HOUR_MS)
+  expect(unique).toBeGreaterThan(survivor.place + MINUTE_UNIQUES)
+})
+
+test('with a slow clock, a shard that is lost again continues above its last recovery', async () => {
+  const survivor = new Survivor()
+  const issued = (await survivor.recoverOther(START_MS)) + MINUTE_UNIQUES
+  expect(await survivor.recoverOther(START_MS - HOUR_MS)).toBeGreaterThan(issued)
+})
+
+test('with a slow clock, shard 0 does not reuse the number of a flush_all', async () => {
+  const survivor = new Survivor()
+  survivor.flush = (await survivor.recoverOther(START_MS)) + 10 * MINUTE_UNIQUES
+  expect(await survivor.recoverOther(START_MS + MINUTE_MS)).toBeGreaterThan(survivor.flush)
 })
 
 test('with a clock that is behind the data, a fixed number of uniques is skipped', async () => {

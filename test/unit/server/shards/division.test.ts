@@ -10,7 +10,14 @@ const LAST = 2 ** 32 - 1
 function shard(index: number, plan: Plan, range: HashRange): KnownShard {
   const place = { index, count: 2 }
   const state = { ...place, moves: { ...movesOf(place), ranges: [range], plan } }
-  return { group: plan.groups[index] ?? '', leader: 'a', members: [], state, flush: 0 }
+  return {
+    group: plan.groups[index] ?? '',
+    leader: 'a',
+    members: [],
+    state,
+    stateIndex: 1,
+    flush: 0,
+  }
 }
 
 test.each([false, true])('resharding is not done while keys have no owner (held: %s)', (isHeld) => {

@@ -38,7 +38,14 @@ class Shards {
 
   viewOf(state: ShardState): KnownShard {
     const members = [{ voter: true }, { voter: true }]
-    return { group: this.groups[state.index] as string, leader: 'x', members, state, flush: 0 }
+    return {
+      group: this.groups[state.index] as string,
+      leader: 'x',
+      members,
+      state,
+      stateIndex: 1,
+      flush: 0,
+    }
   }
 
   step(
@@ -57,7 +64,7 @@ class Shards {
         itemCount: widthOf(rangesOf(own)) / 400_000,
         itemBytes: 0,
       },
-      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ place: 0, wallMs: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
       ...{ votersMin: 2, mayGive: () => true },
     })
     if (!step) return false

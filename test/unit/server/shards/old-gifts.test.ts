@@ -31,11 +31,18 @@ class Pair {
     const own = this.states[index] as ShardState
     const others = this.states.map((state) => {
       if (state.index === index) return null
-      return { group: groupIdOf('c', state.index), leader: 'x', members: VOTERS, state, flush: 0 }
+      return {
+        group: groupIdOf('c', state.index),
+        leader: 'x',
+        members: VOTERS,
+        state,
+        stateIndex: 1,
+        flush: 0,
+      }
     })
     const step = nextStep({
       ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
-      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ place: 0, wallMs: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
       ...{ votersMin: 2, itemBytes: 0, mayGive: () => true },
     })
     if (!step) return
@@ -73,8 +80,8 @@ test('a gift that is older than the last one is not taken again', () => {
   const state = { ...theirs, moves: { ...movesOf(theirs), epoch: 5, gift } }
   const step = nextStep({
     ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
-    others: [{ group: 'c', leader: null, members: VOTERS, state, flush: 0 }, null],
-    ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+    others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
+    ...{ place: 0, wallMs: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
     ...{ votersMin: 2, mayGive: () => true },
   })
   expect(step).toBe(null)
@@ -99,8 +106,10 @@ test('a group that was founded for an earlier plan ends, once it knows the prese
     const state = { index: 1, count: 1, moves }
     const step = nextStep({
       ...{ own, group: 'c', settings: {}, itemCount: 0, itemBytes: 0, others: [null] },
-      surplus: [{ group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, flush: 0 }],
-      ...{ place: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      surplus: [
+        { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
+      ],
+      ...{ place: 0, wallMs: 0, pieceSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
       ...{ votersMin: 2, mayGive: () => true },
     })
     return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
