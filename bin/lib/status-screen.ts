@@ -6,16 +6,16 @@
  * the terminal. docs/STATUS.md shows screens.
  */
 
+import { byVersion } from '../../src/admin/differences.ts'
 import { countText, describeSpan, limitText, sizeText, uptimeText } from '../../src/admin/format.ts'
+import { isDiskLow } from '../../src/admin/gauges.ts'
 import {
-  byVersion,
-  LAG_SHOWN,
+  addressOf,
+  isLagging,
   type MemberOverview,
-  type Overview,
-  overviewOf,
-  type ShardOverview,
   votesOf,
-} from '../../src/admin/overview.ts'
+} from '../../src/admin/observed-shard.ts'
+import { type Overview, overviewOf, type ShardOverview } from '../../src/admin/overview.ts'
 import { describeGates } from '../../src/admin/peer-security.ts'
 import { describeVotes, roleOf } from '../../src/admin/roles.ts'
 import { addressText } from '../../src/io/io.ts'
@@ -56,9 +56,9 @@ export function drawScreen(overview: Overview, given: Look = PLAIN): string {
   const { members, problems, differences } = overview
   const parts = [
     headline(overview, look),
-    problems.flatMap(({ text, kind, shard }) => {
+    problems.flatMap(({ text, kind, severity, shard }) => {
       if (kind === 'noLeader' && shard === undefined) return [] // it is in the headline
-      const style = kind === 'figures' ? 'yellow' : 'red'
+      const style = severity === 'critical' || kind === 'silent' ? 'red' : 'yellow'
       return wrapped(text, look.columns, '! ').map((line) => look.paint(style, line))
     }),
     differences.flatMap(({ text }) =>
@@ -77,7 +77,7 @@ function headline(overview: Overview, look: Look): string[] {
   if (shards) return headlineOfShards(cluster, shards, look)
   const { columns, paint } = look
   const member = members.find(({ id }) => id === leader)
-  const where = member ? `, ${clientsOf(member)}` : ''
+  const where = member ? `, ${addressOf(member)}` : ''
   const who =
     leader === null
       ? `no leader: ${whyNoLeader ?? 'nobody says why'}`
@@ -137,7 +137,7 @@ function describeBalancer({ host, port, failure }: Overview['balancers'][number]
 const MEMBER_COLUMNS: readonly Column[] = [
   { title: 'server', cell: ({ id }) => id },
   { title: 'role', cell: roleCell },
-  { title: 'clients', isShortened: true, cell: clientsOf },
+  { title: 'clients', isShortened: true, cell: addressOf },
   { title: 'position', isNumber: true, cell: ({ lastIndex }) => known(lastIndex, String) },
   { title: 'behind', isNumber: true, cell: behind },
   { title: 'heard', isNumber: true, cell: (member) => known(member.lastHeardMsAgo, describeSpan) },
@@ -163,22 +163,17 @@ function roleCell(member: MemberOverview): Cell {
   return { text, style: ROLE_STYLES[text] }
 }
 
-function behind({ lag }: MemberOverview): Cell {
+function behind(member: MemberOverview): Cell {
   return {
-    text: known(lag, countText),
-    style: lag !== null && lag >= LAG_SHOWN ? 'yellow' : undefined,
+    text: known(member.lag, countText),
+    style: isLagging(member) ? 'yellow' : undefined,
   }
 }
 
 /** What a learner is doing. Everything else in a note is shown above, as a problem. */
-function doing({ voter, note }: MemberOverview): string {
-  if (voter || note === null) return ''
-  if (/^learner, .* behind/.test(note)) return 'catching up'
-  return /^learner, (stands by)/.exec(note)?.[1] ?? ''
-}
-
-function clientsOf({ cip, cport }: MemberOverview): string {
-  return addressText({ host: cip, port: cport })
+function doing({ voter, conditions }: MemberOverview): string {
+  const has = (wanted: string) => !voter && conditions?.some(({ code }) => code === wanted)
+  return has('catchingUp') ? 'catching up' : has('standby') ? 'stands by' : ''
 }
 
 // ---------------------------------------------------------------- figures
@@ -210,9 +205,11 @@ function figures(overview: Overview, look: Look): string[] {
   return table(FIGURE_COLUMNS, rows, look)
 }
 
-function diskFree({ diskFreeBytes: free, diskKeptBytes: kept }: MemberOverview): Cell {
-  const isLow = free !== null && kept !== null && free < 2 * kept
-  return { text: known(free, sizeText), style: isLow ? 'red' : undefined }
+function diskFree(member: MemberOverview): Cell {
+  return {
+    text: known(member.diskFreeBytes, sizeText),
+    style: isDiskLow(member) ? 'red' : undefined,
+  }
 }
 
 // ---------------------------------------------------------------- lines

@@ -2,6 +2,7 @@
 
 import { askBalancers, type Whom } from '../client/balancer-client.ts'
 import { type Address, addressText, type Io, isEveryAddress } from '../io/io.ts'
+import { areConditions } from '../protocol/cluster/conditions.ts'
 import {
   type Check,
   hasShape,
@@ -47,6 +48,8 @@ const isMember = shaped({
   voter: isBoolean,
   alive: (value) => value === null || isBoolean(value),
   note: isTextOrNull,
+  conditions: areConditions,
+  lagBytes: optional(isCount),
   term: isNumberOrNull,
   lastIndex: isNumberOrNull,
   commitIndex: isNumberOrNull,
@@ -82,6 +85,8 @@ const STATUS_SHAPE = {
   membership: isTextOrNull,
   reads: optional(isTextOrNull),
   members: listOf(isMember, MEMBERS_MAX),
+  server: optional(isName),
+  conditions: areConditions,
   gate: optional(isGate),
   access: optional(isClientAccess),
   shards: optional(listOf(isShard, SHARDS_MAX)),

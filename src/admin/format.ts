@@ -54,3 +54,11 @@ export function describeRanges(ranges: readonly HashRange[]): string {
   const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
   return `hashes ${texts.join(' and ')} (${share} %)`
 }
+
+export function describeLag(entries: number, bytes: number | null): string {
+  return `${countText(entries)} entries${bytes === null ? '' : ` (${sizeText(bytes)})`}`
+}
+
+export function listed(names: readonly (string | number)[]): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+}

@@ -2,46 +2,51 @@
 import type { Gauge } from '../page/snapshot.ts'
 import { ITEM_SIZE_MAX } from '../protocol/bounds.ts'
 import { countText, sizeText } from './format.ts'
+import type { MemberStats } from './member-stats.ts'
 import type { Sample } from './observation.ts'
-import type { Figures, MemberOverview } from './overview.ts'
+import type { MemberOverview } from './observed-shard.ts'
 
 const NEAR = 0.9
 
-export function memoryOf({ itemBytes, memoryLimitBytes }: Figures): Gauge | null {
+export function memoryOf({ itemBytes, memoryLimitBytes }: MemberStats): Gauge | null {
   return gaugeOf(itemBytes, memoryLimitBytes, sizeText)
 }
 
 /** Items never quite reach the limit: the write that would pass it is refused. */
-export function isMemoryFull(figures: Figures): boolean {
-  const leftBytes = (figures.memoryLimitBytes ?? 0) - (figures.itemBytes ?? 0)
-  return memoryOf(figures)?.isNear === true && leftBytes < ITEM_SIZE_MAX
+export function isMemoryFull(stats: MemberStats): boolean {
+  const leftBytes = (stats.memoryLimitBytes ?? 0) - (stats.itemBytes ?? 0)
+  return memoryOf(stats)?.isNear === true && leftBytes < ITEM_SIZE_MAX
 }
 
-export function connectionsOf({ connections }: Figures, sample: Sample | undefined): Gauge | null {
+export function connectionsOf(
+  { connections }: MemberStats,
+  sample: Sample | undefined,
+): Gauge | null {
   return gaugeOf(connections, Number(sample?.stats.get('max_connections')), countText)
 }
 
-/** Full when no more is free than is kept, and near that where `store status` calls the disk low. */
-export function diskOf({
-  diskFreeBytes: free,
-  diskKeptBytes: kept,
-  logBytes,
-  keystoreBytes,
-}: Figures): Gauge | null {
+export function isDiskLow({ diskFreeBytes: free, diskKeptBytes: kept }: MemberStats): boolean {
+  return free !== null && kept !== null && free < 2 * kept
+}
+
+/** The gauge is full when only the reserved space is free. */
+export function diskOf(stats: MemberStats): Gauge | null {
+  const { diskFreeBytes: free, diskKeptBytes: kept, logBytes, keystoreBytes } = stats
   if (logBytes === null || keystoreBytes === null) return null
   const used = logBytes + keystoreBytes
   if (free === null || kept === null) return { text: sizeText(used), share: null, isNear: false }
   const share = rounded((used + kept) / Math.max(1, used + free))
-  return { text: `${sizeText(used)}, ${sizeText(free)} free`, share, isNear: free < 2 * kept }
+  return { text: `${sizeText(used)}, ${sizeText(free)} free`, share, isNear: isDiskLow(stats) }
 }
 
-/** Whether it does not count for writes. Its note needs no login, and holds until it takes them again. */
+/** Whether it does not count for writes. Its condition is visible without a login. */
 export function isDiskFull({
   diskFreeBytes: free,
   diskKeptBytes: kept,
-  note,
+  conditions,
 }: MemberOverview): boolean {
-  return (free !== null && kept !== null && free < kept) || /out of disk space/.test(note ?? '')
+  const isReported = conditions?.some(({ code }) => code === 'diskFull') === true
+  return isReported || (free !== null && kept !== null && free < kept)
 }
 
 /** Whether its disk may be so full that it does not even follow a leader. */

@@ -1,5 +1,6 @@
 /** The raw answers that observe.ts collects from a cluster. */
-import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import type { HealthCondition } from '../protocol/cluster/conditions.ts'
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 
 /** All answers that an overview is made of. */
 export interface Observation {
@@ -19,8 +20,12 @@ export interface Observation {
   /** The samples before those, from which rates are computed. */
   readonly before: ReadonlyMap<string, Sample>
   /** Why a member has no sample although it was asked, by its id. */
-  readonly silences: ReadonlyMap<string, string>
+  readonly silences: ReadonlyMap<string, Silence>
 }
+
+export type Silence = HealthCondition<
+  'serverUnreachable' | 'loginRequired' | 'connectionsFull' | 'statsUnavailable'
+>
 
 export interface BalancerAnswer {
   readonly host: string
@@ -34,4 +39,21 @@ export interface BalancerAnswer {
 export interface Sample {
   readonly atMs: number
   readonly stats: ReadonlyMap<string, string>
+}
+
+/** Whether a server is reported as dead, or has just failed to answer. */
+export function isUnresponsive(
+  { id, alive }: Pick<MemberStatus, 'id' | 'alive'>,
+  { silences }: Observation,
+): boolean {
+  return alive === false || silences.get(id)?.code === 'serverUnreachable'
+}
+
+export function wantsLogin({ silences }: Observation): boolean {
+  return [...silences.values()].some(({ code }) => code === 'loginRequired')
+}
+
+/** The progress of the current migration, for people; null if there is none. */
+export function movingIn({ told }: Observation): string | null {
+  return [...told.values()].find(({ moving }) => moving)?.moving ?? null
 }

@@ -5,14 +5,16 @@
  * Members that load balancers take for dead are asked too. One that does not answer within a second
  * is left out. Only if nobody answers `status` is there nothing to show.
  */
+
 import { ask } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
-import { type Address, addressText, type Io, sleep, TlsError } from '../io/io.ts'
+import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
-import type { BalancerAnswer, Observation, Sample } from './observation.ts'
-import { isMember } from './overview.ts'
+import { isStatusOf } from './legacy-status.ts'
+import type { BalancerAnswer, Observation, Sample, Silence } from './observation.ts'
+import { isMember } from './observed-shard.ts'
 
 const PATIENCE_MS = 1_000
 /** The time between two samples. Over a shorter one the rates would mean little. */
@@ -38,8 +40,15 @@ export async function observe(cluster: Cluster, before?: Samples): Promise<Obser
   if (before) return { status, balancers, ...heard, before }
   const first = new Map(heard.samples)
   await sleep(cluster.io.timers, SAMPLE_MS)
-  const told = status.members.filter(({ id }) => first.has(id))
-  await askServers(cluster, told, heard, false)
+  const again = status.members.filter(({ id }) => first.has(id))
+  await Promise.all(
+    again.map(async (member) => {
+      const sample = await askStats(cluster.servers, member).catch(() => null)
+      // Another process may have taken the address in the meantime.
+      const isSame = sample?.stats.get('pid') === first.get(member.id)?.stats.get('pid')
+      if (sample && isSame) heard.samples.set(member.id, sample)
+    }),
+  )
   return { status, balancers, ...heard, before: first }
 }
 
@@ -51,7 +60,7 @@ interface Heard {
   readonly answering: Set<string>
   readonly told: Map<string, ClusterStatus>
   readonly samples: Map<string, Sample>
-  readonly silences: Map<string, string>
+  readonly silences: Map<string, Silence>
 }
 
 /**
@@ -86,58 +95,47 @@ async function askBalancer(
   }
 }
 
-/** @param isStatusWanted Whether to ask for `status` too, not only for `stats`. */
 async function askServers(
   { servers }: Cluster,
   members: readonly MemberStatus[],
   { answering, told, samples, silences }: Heard,
-  isStatusWanted = true,
 ): Promise<void> {
-  const askOne = async (member: MemberStatus) => {
+  const askOne = async (member: MemberStatus): Promise<void> => {
     const { id } = member
-    const address = addressOf(member)
     try {
-      const stats = await askStats(servers, address)
-      samples.set(id, { atMs: servers.clock.monotonicMs(), stats })
+      const sample = await askStats(servers, member)
+      const status = await fetchStatus(servers, [addressOf(member)], 'server', PATIENCE_MS)
+      if (!isStatusOf(member, status)) throw new Error('another server answers at its address')
       answering.add(id)
-      if (!isStatusWanted) return
-      const status = await fetchStatus(servers, [address], 'server', PATIENCE_MS)
-      if (isToldBy(member, status)) return void told.set(id, status)
-      samples.delete(id)
-      answering.delete(id)
-      silences.set(id, 'another server answers at its address')
+      told.set(id, status)
+      samples.set(id, sample)
     } catch (error) {
-      if (error instanceof LoginError || error instanceof TlsError) answering.add(id)
-      silences.set(id, whyOf(error, address))
+      const silence = silenceOf(error)
+      // A refusal does not say who sent it, so it cannot overrule a report that the member is dead.
+      if (silence.code !== 'serverUnreachable' && member.alive !== false) answering.add(id)
+      silences.set(id, silence)
     }
   }
   await Promise.all(members.map(askOne))
 }
 
-/**
- * A server tells its own term and nobody else's. One that was started without data may have the address
- * of a member that is gone.
- */
-function isToldBy(expected: MemberStatus, { cluster, members }: ClusterStatus): boolean {
-  if (cluster === null) return expected.cluster === null
-  return members.every((member) => (member.id === expected.id) === (member.term !== null))
+/** The text is the error's cause, without the server's name and the advice on mistyped addresses. */
+function silenceOf(error: unknown): Silence {
+  const cause = error instanceof Error ? (error.cause ?? error) : error
+  const text = explain(cause)
+  if (cause instanceof TlsError) return { code: 'statsUnavailable', text }
+  if (!(cause instanceof LoginError)) return { code: 'serverUnreachable', text }
+  if (cause.reply === 'CLIENT_ERROR unauthenticated') return { code: 'loginRequired', text }
+  const isFull = cause.reply === 'ERROR Too many open connections'
+  return { code: isFull ? 'connectionsFull' : 'statsUnavailable', text }
 }
 
-/**
- * The reason without the server's name, which is shown beside it, and without advice on mistyped
- * addresses.
- */
-function whyOf(error: unknown, address: Address): string {
-  const why = explain(error)
-  const name = `server ${addressText(address)} `
-  return (why.startsWith(name) ? why.slice(name.length) : why).replace(/: is (it|that) .*$/, '')
+async function askStats(io: Io, member: MemberStatus): Promise<Sample> {
+  const lines = await ask(io, addressOf(member), 'stats', 'server', PATIENCE_MS)
+  return { atMs: io.clock.monotonicMs(), stats: readStats(lines) }
 }
 
-async function askStats(io: Io, address: Address): Promise<ReadonlyMap<string, string>> {
-  return readStats(await ask(io, address, 'stats', 'server', PATIENCE_MS))
-}
-
-function readStats(lines: readonly string[]): ReadonlyMap<string, string> {
+export function readStats(lines: readonly string[]): ReadonlyMap<string, string> {
   const stats = new Map<string, string>()
   for (const line of lines) {
     const [, name, value] = /^STAT (\S+) (.*)$/.exec(line) ?? []

@@ -1,10 +1,24 @@
 /** What `store status` says of cluster keys, and of what members have dropped. Pure. */
+
+import { addressText } from '../io/io.ts'
 import { DROP_REASONS, type DropReason, type GateStatus } from '../protocol/cluster/status.ts'
+import type { Observation } from './observation.ts'
 
 /** A server or a load balancer that has told it. */
 export interface NamedGate {
   readonly name: string
   readonly gate: GateStatus
+}
+
+/** Old versions do not report it, and have no cluster key. */
+const OPEN_GATE = { keys: [], acceptsPlain: true, dropped: {} }
+
+export function gatesOf({ told, balancers }: Observation): NamedGate[] {
+  const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
+  const others = balancers.map((each) => [addressText(each), each.status] as const)
+  return [...servers, ...others].flatMap(([name, status]) => {
+    return status ? [{ name, gate: status.gate ?? OPEN_GATE }] : []
+  })
 }
 
 /** A line for those that have the same keys, unless nobody has any, and one for each that has dropped something. */

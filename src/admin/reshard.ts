@@ -7,7 +7,8 @@ import type { Cluster } from './cluster.ts'
 import { describeRanges } from './format.ts'
 import type { Observation } from './observation.ts'
 import { observe } from './observe.ts'
-import { isMember, overviewOf, shardsOf } from './overview.ts'
+import { isMember } from './observed-shard.ts'
+import { overviewOf, shardsOf } from './overview.ts'
 
 /** The approximate migration rate of an idle cluster. */
 const KEYS_PER_SECOND = 20_000

@@ -1,5 +1,6 @@
 /** Describes the roles and votes of members for people. Pure. */
-import { isMember, type MemberOverview, type ShardOverview } from './overview.ts'
+import { isMember, type MemberOverview } from './observed-shard.ts'
+import type { ShardOverview } from './overview.ts'
 
 /** How many voters there are, and how many of them may fail. */
 export function describeVotes({

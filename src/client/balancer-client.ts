@@ -19,7 +19,7 @@ const ANSWER_BYTES_MAX = 1024 * 1024
  * `END`.
  * @param signal When it is aborted the question ends at once, and its connection is closed.
  * @returns the lines of the answer, without the last.
- * @throws Error with a message of one line that says what to check.
+ * @throws Error with a message of one line that says what to check. Its `cause` is the bare reason.
  */
 export function ask(
   io: Io,
@@ -38,7 +38,8 @@ export function ask(
   const isPort = `is that its port for clients (${port} unless said otherwise)?`
   return new Promise((resolve, reject) => {
     let text = ''
-    const fail = (why: string) => end(new Error(why))
+    const fail = (why: string, advice = '') =>
+      end(new Error(`${where} ${why}${advice}`, { cause: new Error(why) }))
     const finish = () => {
       timer.cancel()
       signal?.removeEventListener('abort', forget)
@@ -48,35 +49,38 @@ export function ask(
       finish()
       reject(error)
     }
-    const forget = () => fail(`${where} was not waited for`)
+    const forget = () => fail(`was not waited for`)
     signal?.addEventListener('abort', forget)
-    const timer = io.timers.after(timeoutMs, () =>
-      fail(`${where} did not answer within ${timeoutMs} ms`),
-    )
+    const timer = io.timers.after(timeoutMs, () => fail(`did not answer within ${timeoutMs} ms`))
     const stream = io.network.connect(address, {
       onData(chunk) {
         text += chunk.toString('latin1')
-        if (text.startsWith(TLS_WANTED)) return fail(`${where} ${WANTS_TLS}`)
+        if (text.startsWith(TLS_WANTED)) return fail(WANTS_TLS)
         const lines = text.split('\r\n')
         const end = lines.findIndex((line) => line === 'end' || line === 'END')
         if (end === -1) {
-          if (text.length > ANSWER_BYTES_MAX) fail(`${where} does not speak this protocol`)
+          if (text.length > ANSWER_BYTES_MAX) fail(`does not speak this protocol`)
           return
         }
-        if (text.startsWith('ERROR ')) return fail(`${where} answered ${lines[0]}`)
+        if (text.startsWith('ERROR ')) return fail(`answered ${lines[0]}`)
         finish()
         if (text.startsWith(DENIED)) return reject(deniedBy(where, lines[0] ?? ''))
         resolve(lines.slice(0, end))
       },
-      onEnd: () => fail(`${where} closed the connection without an answer: ${isPort}`),
+      onEnd: () => fail('closed the connection without an answer', `: ${isPort}`),
       onClose: (error) => {
-        if (error instanceof LoginError) {
-          return end(new LoginError(`${where} ${error.message}`, error.isFinal))
+        if (error instanceof LoginError || error instanceof TlsError) {
+          const message = `${where} ${error.message}`
+          const named =
+            error instanceof LoginError
+              ? new LoginError(message, error.isFinal)
+              : new TlsError(message)
+          return end(Object.assign(named, { cause: error }))
         }
-        if (error instanceof TlsError) return end(new TlsError(`${where} ${error.message}`))
         const code = error && 'code' in error ? String(error.code) : 'closed'
         fail(
-          `${where} can't be reached (${code}): is it running, and ${isPort} start one with: store ${start}`,
+          `can't be reached (${code})`,
+          `: is it running, and ${isPort} start one with: store ${start}`,
         )
       },
     })
@@ -99,13 +103,15 @@ export async function askBalancers<T>(
   timeoutMs = TIMEOUT_MS,
 ): Promise<T> {
   const failures: string[] = []
+  let cause: unknown
   for (const address of addresses) {
     try {
       return read(await ask(io, address, command, whom, timeoutMs))
     } catch (error) {
       if (error instanceof LoginError) throw error
+      cause = error instanceof Error ? error.cause : undefined
       failures.push(error instanceof Error ? error.message : String(error))
     }
   }
-  throw new Error(failures.join('; ') || 'no load balancer was named')
+  throw new Error(failures.join('; ') || 'no load balancer was named', { cause })
 }

@@ -27,10 +27,13 @@ export class LoginError extends Error {
    * for example, are not final.
    */
   readonly isFinal: boolean
+  /** The server's reply to the login; empty if there was none. */
+  readonly reply: string
 
-  constructor(message: string, isFinal: boolean) {
+  constructor(message: string, isFinal: boolean, reply = '') {
     super(message)
     this.isFinal = isFinal
+    this.reply = reply
   }
 }
 
@@ -82,7 +85,7 @@ function untilIn(handler: StreamHandler, login: Login | null, destroy: () => voi
   let head: Buffer | null = Buffer.alloc(0)
   let failure: LoginError | null = null
   const fail = (why: string, line = '') => {
-    failure = new LoginError(why, line.startsWith('CLIENT_ERROR'))
+    failure = new LoginError(why, line.startsWith('CLIENT_ERROR'), line)
     destroy()
   }
   return {

@@ -124,6 +124,11 @@ describe('--json', () => {
       {
         kind: 'balancer',
         server: null,
+        code: 'balancerUnreachable',
+        severity: 'warning',
+        summary: 'A load balancer does not answer',
+        impact: null,
+        advice: expect.stringContaining('Start it again'),
         text: expect.stringContaining(`127.0.0.1:${free} can't be`),
       },
     ])

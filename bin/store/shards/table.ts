@@ -10,13 +10,8 @@ import type { Cluster } from '../../../src/admin/cluster.ts'
 import { describeRanges } from '../../../src/admin/format.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
-import {
-  isMember,
-  type MemberOverview,
-  overviewOf,
-  type ShardOverview,
-  shardsOf,
-} from '../../../src/admin/overview.ts'
+import { isMember, type MemberOverview } from '../../../src/admin/observed-shard.ts'
+import { overviewOf, type ShardOverview, shardsOf } from '../../../src/admin/overview.ts'
 import { describeVotes, roleText } from '../../../src/admin/roles.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { placementOf } from '../../../src/lb/placement.ts'

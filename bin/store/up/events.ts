@@ -6,7 +6,7 @@
  * warning; a server that does not answer; and that everything is well again.
  */
 
-import { isMember } from '../../../src/admin/overview.ts'
+import { isMember } from '../../../src/admin/observed-shard.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 
 /** The level of warnings in the log's lines. */

@@ -2,10 +2,11 @@
 
 import { isDiskFull, mayBeStuck } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
-import { conditionIn, isMember, overviewOf, shardsOf, votesOf } from '../../admin/overview.ts'
+import { movingIn } from '../../admin/observation.ts'
+import { faultsOf, isMember, votesOf } from '../../admin/observed-shard.ts'
+import { overviewOf, shardsOf } from '../../admin/overview.ts'
 import { describeMove } from '../../admin/reshard.ts'
 import { describeVotes } from '../../admin/roles.ts'
-import { movingIn } from '../../admin/verdict.ts'
 import { addressText } from '../../io/io.ts'
 import type { Preview } from '../../page/snapshot.ts'
 
@@ -60,7 +61,7 @@ function handingOver(id: string, observation: Observation): Effects {
   const live = place.others.filter(({ voter, alive }) => voter && alive)
   if (live.length === 0) return 'No other voter answers that could lead.'
   if (live.every(isDiskFull)) return 'No other voter has the disk space to lead.'
-  const well = live.filter((one) => conditionIn(one) === '' && !isDiskFull(one))
+  const well = live.filter((one) => faultsOf(one).length === 0 && !isDiskFull(one))
   const heirs = (well.length > 0 ? well : live).map((heir) => heir.id)
   return [
     `Server ${id} brings ${heirs.join(' or ')} up to date, and lets it lead.`,

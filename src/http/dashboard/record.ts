@@ -3,7 +3,7 @@
  * that is opened after a mishap shows it.
  */
 
-import { READS, WRITES } from '../../admin/overview.ts'
+import { READS, WRITES } from '../../admin/member-stats.ts'
 import { addressText, type Io } from '../../io/io.ts'
 import {
   EVENTS_MAX,

@@ -2,21 +2,21 @@
 
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
+import { isUnresponsive, movingIn } from '../../admin/observation.ts'
 import {
+  isFarBehind,
+  isLagReliable,
   isMember,
-  LAG_SHOWN,
   type MemberOverview,
-  overviewOf,
-  type ShardOverview,
-  shardsOf,
-} from '../../admin/overview.ts'
+} from '../../admin/observed-shard.ts'
+import { overviewOf, type ShardOverview, shardsOf } from '../../admin/overview.ts'
 import { describeVotes, roleOf } from '../../admin/roles.ts'
-import { lagOf, movingIn, verdictOf } from '../../admin/verdict.ts'
 import { addressText } from '../../io/io.ts'
 import type { ClusterEvent, Move, Second, ServerRow, Shard, Snapshot } from '../../page/snapshot.ts'
 import { HASHES, overlap } from '../../protocol/cluster/hash-ranges.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
 import { reignsOf } from './leader-history.ts'
+import { verdictOf } from './verdict.ts'
 
 /** Of all servers together. */
 const EVENTS_MAX = 300
@@ -48,7 +48,7 @@ export function snapshotOf(heard: Heard): Omit<Snapshot, 'from' | 'access' | 'ad
   return {
     atMs,
     cluster,
-    verdict: verdictOf(observation, records),
+    verdict: verdictOf(observation),
     shards: shards.map((shard) => shardOf(shard, members, heard)),
     move: moveOf(shards, heard),
     requests: requestsOf(heard),
@@ -79,9 +79,9 @@ function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: He
 function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): ServerRow {
   const { id, cip, cport, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
   const syncUs = records.find((record) => record.id === id)?.syncUs ?? null
-  const isSilent = isMember(member) && !observation.answering.has(id)
+  const isSilent = isMember(member) && isUnresponsive(member, observation)
   const heardMsAgo = isSilent ? lastHeardMsAgo : 0
-  const lag = lagOf(member, observation)
+  const lag = isLagReliable(member, observation) ? member.lag : null
   return {
     ...{ id, lag, isSilent },
     address: addressText({ host: cip, port: cport }),
@@ -89,7 +89,7 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): S
     isMember: isMember(member),
     startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
     heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,
-    isBehind: lag !== null && lag >= LAG_SHOWN,
+    isBehind: isFarBehind(member, observation),
     syncMs: syncUs === null ? null : syncUs / 1_000,
     memory: memoryOf(member),
     disk: diskOf(member),

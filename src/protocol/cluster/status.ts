@@ -5,6 +5,7 @@
  * it does not know.
  */
 
+import type { HealthCondition, Noted } from './conditions.ts'
 import type { HashRange } from './hash-ranges.ts'
 import { isBoolean, oneOf, optional, shaped } from './shape.ts'
 
@@ -33,6 +34,10 @@ export interface ClusterStatus {
   readonly stalledMs?: number
   /** Client ports for which `store up` found server data but started no server. */
   readonly unusedDataPorts?: readonly number[] | undefined
+  /** The id of the server that answers; absent from load balancers and old versions. */
+  readonly server?: string
+  /** What the process that answers has observed itself; absent from old versions. */
+  readonly conditions?: readonly HealthCondition[]
   /** Of the process that answers; absent from earlier versions. */
   readonly gate?: GateStatus
   /** Likewise. */
@@ -106,7 +111,7 @@ export interface ServerAddress {
   readonly sport: number
 }
 
-export interface MemberStatus extends ServerAddress {
+export interface MemberStatus extends ServerAddress, Noted {
   readonly cluster: string | null
   readonly role: Role | null
   readonly voter: boolean
@@ -117,8 +122,8 @@ export interface MemberStatus extends ServerAddress {
   readonly appliedIndex: number | null
   readonly lastHeardMsAgo: number | null
   readonly alive: boolean | null
-  /** What the leader says about this member, for people; null for a voter that is well. */
-  readonly note: string | null
+  /** The approximate size of the entries that it lacks; only its leader reports it. */
+  readonly lagBytes?: number | null
   /** What fails together with it; absent if there is one shard, or it is not known. */
   readonly zone?: string
   /** Only load balancers know it, and only of servers that report it. */

@@ -1,7 +1,13 @@
 /** What a test says was heard of a cluster; the rest is that of three servers that are well. */
 
-import type { Observation, Sample } from '../../../src/admin/observation.ts'
+import type { Observation, Sample, Silence } from '../../../src/admin/observation.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
+
+export const LOGIN: Silence = { code: 'loginRequired', text: 'wants a login' }
+export const REFUSED: Silence = {
+  code: 'serverUnreachable',
+  text: "can't be reached (ECONNREFUSED)",
+}
 
 export function member(at: number, differs: Partial<MemberStatus> = {}): MemberStatus {
   return {

@@ -1,9 +1,10 @@
 import net, { type AddressInfo } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { observe } from '../../../src/admin/observe.ts'
-import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
-import { verdictOf } from '../../../src/admin/verdict.ts'
+import { overviewOf } from '../../../src/admin/overview.ts'
+import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { withTls } from '../../../src/client/tls.ts'
+import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
 import { member, status } from '../../support/bin/sightings.ts'
@@ -79,8 +80,8 @@ test('servers that speak no TLS yet are not taken for silent', async () => {
   const tls = {}
   const servers = withTls(io, () => tls)
   const observation = await observe({ asked, whom: 'load balancer', io, servers }, new Map())
-  expect(verdictOf(observation, [])).toMatchObject({
-    sentence: 'Not every server gives its figures; reads and writes go on.',
+  expect(verdictOf(observation)).toMatchObject({
+    sentence: 'Not every server reports its statistics; reads and writes go on.',
     details: [expect.stringContaining('speaks no TLS')],
   })
 })

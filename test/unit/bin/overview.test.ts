@@ -1,7 +1,16 @@
 import { describe, expect, test } from 'vitest'
 import { countText, sizeText, uptimeText } from '../../../src/admin/format.ts'
-import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
-import { member, observation, sample, status, toldBy } from '../../support/bin/sightings.ts'
+import { overviewOf } from '../../../src/admin/overview.ts'
+import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import {
+  LOGIN,
+  member,
+  observation,
+  REFUSED,
+  sample,
+  status,
+  toldBy,
+} from '../../support/bin/sightings.ts'
 
 const shown = (at: number, given = observation()) => overviewOf(given).members[at - 1]
 
@@ -57,7 +66,7 @@ test('what a server that was asked does not know of the others its leader tells'
   )
   expect(overview.membership).toBe('waiting')
   expect(overview.members[1]).toMatchObject({ alive: false, lastHeardMsAgo: 9_000 })
-  expect(overview.problems.map(({ kind }) => kind)).toEqual(['silent'])
+  expect(overview.problems.map(({ kind }) => kind)).toEqual(['condition', 'silent']) // no majority
 })
 
 test('who has a vote the leader tells: a server that was asked may lack the newest entries', () => {
@@ -71,7 +80,7 @@ test('who has a vote the leader tells: a server that was asked may lack the newe
 
 test('a server alone, as after a restore, takes no write: that is a problem, with what to do', () => {
   const given = observation({ status: status({ members: [member(1)] }) })
-  expect(overviewOf(given).problems).toEqual([
+  expect(overviewOf(given).problems).toMatchObject([
     {
       kind: 'condition',
       server: null,
@@ -138,7 +147,7 @@ describe('problems', () => {
 
   test('a server with data of another cluster is one, where this one has a leader', () => {
     const stranger = { cluster: 'c2', note: 'no member' }
-    expect(overviewOf(one(stranger)).problems).toEqual([
+    expect(overviewOf(one(stranger)).problems).toMatchObject([
       {
         ...{ kind: 'condition', server: '00000002' },
         text: 'server 00000002, 10.0.0.1:7002, has data of cluster c2: its log says what to do',
@@ -166,9 +175,9 @@ describe('problems', () => {
         { host: 'lb', port: 5002, failure: "load balancer lb:5002 can't be reached", status: null },
       ],
       samples: new Map([['00000003', sample(1, { disk_free: 500, disk_kept_free: 300 })]]),
-      silences: new Map([['00000001', 'wants a login']]),
+      silences: new Map([['00000001', LOGIN]]),
     })
-    expect(overviewOf(given).problems).toEqual([
+    expect(overviewOf(given).problems).toMatchObject([
       { kind: 'noLeader', server: null, text: 'no leader: none for 900 ms' },
       {
         ...{ kind: 'silent', server: '00000002' },
@@ -207,8 +216,10 @@ describe('problems', () => {
 
   test('servers that keep their figures for the same reason are one line', () => {
     const why = 'wants a login: add --auth-file <path>, in a program a login'
-    const silences = new Map(['00000001', '00000002', '00000003'].map((id) => [id, why]))
-    expect(overviewOf(observation({ silences })).problems).toEqual([
+    const silences = new Map(
+      ['00000001', '00000002', '00000003'].map((id) => [id, { ...LOGIN, text: why }]),
+    )
+    expect(overviewOf(observation({ silences })).problems).toMatchObject([
       {
         ...{ kind: 'figures', server: null },
         text: `no figures of 00000001, 00000002, 00000003: ${why}`,
@@ -293,7 +304,7 @@ describe('without a leader', () => {
     const [id, told] = own(1, 1_000, [1, 2, 3])
     const given = observation({
       ...{ status: told, told: new Map([[id, told]]), answering: new Set([id, '00000002']) },
-      silences: new Map([['00000003', "can't be reached (ECONNREFUSED)"]]),
+      silences: new Map([['00000003', REFUSED]]),
     })
     const { members, problems } = overviewOf(given)
     expect(members.map(({ alive }) => alive)).toEqual([true, true, false])
@@ -344,7 +355,7 @@ describe('a server that is not like the others', () => {
       samples: samplesOf({}, { load_balancers: 'old:5001' }, {}),
     })
     expect(shown(2, given)?.alive).toBe(true)
-    expect(overviewOf(given).problems).toEqual([
+    expect(overviewOf(given).problems).toMatchObject([
       {
         ...{ kind: 'balancer', server: '00000002' },
         text: 'server 00000002, 10.0.0.1:7002, serves, but load balancer lb:5002 does not hear it: it registers with old:5001; check its --lb',
@@ -388,7 +399,7 @@ describe('the next server may be stopped', () => {
         ...ids.slice(0, 2).map((at) => [`0000000${at}`, status()] as const),
         ...(own ? [['00000003', own] as const] : []),
       ])
-    const silences = new Map([['00000003', "can't be reached (ECONNREFUSED)"]])
+    const silences = new Map([['00000003', REFUSED]])
     expect(why({ told: told(), silences })).toMatch(/00000003, .* can't be reached/)
     const starting = status({ leader: null, whyNoLeader: 'it reads its data', members: [] })
     expect(why({ told: told(starting) })).toMatch(/00000003, .* not follow .*: it reads its data/)

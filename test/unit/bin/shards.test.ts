@@ -3,7 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { drawScreen } from '../../../bin/lib/status-screen.ts'
 import { describePlan, planOf } from '../../../bin/store/shards/table.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
-import { overviewOf, whyNoneMayStop } from '../../../src/admin/overview.ts'
+import { overviewOf } from '../../../src/admin/overview.ts'
+import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import type {
   ClusterStatus,
   MemberStatus,
@@ -89,8 +90,8 @@ describe('an overview', () => {
     const why = '3 servers have registered, a new cluster of 2 shards needs 4'
     const given = { cluster: null, leader: null, whyNoLeader: why }
     const overview = overviewOf(seen(divided(waiting, [none, none], given)))
-    expect(overview.problems).toEqual([
-      { kind: 'noLeader', server: null, text: `no leader: ${why}` },
+    expect(overview.problems).toMatchObject([
+      { kind: 'noLeader', code: 'noCluster', server: null, text: `no leader: ${why}` },
     ])
     expect(drawScreen(overview)).toBe(`\
 cluster (none yet): no leader: 3 servers have registered, a new cluster of 2

@@ -51,6 +51,7 @@ test('one dead, one catching up, one that has left; no figures', () => {
   expect(screen({ status: status({ members, membership: '00000002 does not answer' }) })).toBe(`\
 cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
 
+! the cluster may have lost its majority: 1 of 2 voters answer
 ! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s, dead after 30 s
 
   server    role       clients        position  behind   heard
@@ -151,7 +152,7 @@ test('no line is longer than the columns, whatever there is to show', () => {
         const given = observation({
           status: status({ leader: null, whyNoLeader: why, membership: why, members }),
           ...{ samples: later, before: new Map(members.map(({ id }) => [id, sample(0)])) },
-          silences: new Map([['00000001', why]]),
+          silences: new Map([['00000001', { code: 'serverUnreachable', text: why }]]),
         })
         const lines = drawScreen(overviewOf(given), { columns, paint: (_, one) => one }).split('\n')
         for (const line of lines) expect(line.length, line).toBeLessThanOrEqual(columns)

@@ -1,11 +1,21 @@
 /** The sentence of the web page, and what it says of changes before they are made. */
+
 import { expect, test } from 'vitest'
 import type { Observation } from '../../../../src/admin/observation.ts'
-import { verdictOf } from '../../../../src/admin/verdict.ts'
 import { previewOf } from '../../../../src/http/dashboard/previews.ts'
+import { verdictOf } from '../../../../src/http/dashboard/verdict.ts'
+import type { ConditionCode } from '../../../../src/protocol/cluster/conditions.ts'
 import { ALL_HASHES } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
-import { member, observation, sample, status, toldBy } from '../../../support/bin/sightings.ts'
+import {
+  LOGIN,
+  member,
+  observation,
+  REFUSED,
+  sample,
+  status,
+  toldBy,
+} from '../../../support/bin/sightings.ts'
 
 const id = (at: number) => `0000000${at}`
 const DEAD = { alive: false }
@@ -19,7 +29,14 @@ function seen(told: Partial<ClusterStatus> = {}, differs: Partial<Observation> =
 
 const third = (differs: Parameters<typeof member>[1]) =>
   seen({ members: [member(1), member(2), member(3, differs)] })
-const answering = (...ats: number[]) => seen({}, { answering: new Set(ats.map(id)) })
+const answering = (...ats: number[]) => {
+  const others = [1, 2, 3, 4].filter((at) => !ats.includes(at))
+  const silences = new Map(others.map((at) => [id(at), REFUSED]))
+  return seen({}, { answering: new Set(ats.map(id)), silences })
+}
+const reporting = (code: ConditionCode, heard = seen()): Observation => {
+  return { ...heard, told: toldBy(2, status({ conditions: [{ code, text: code }] })) }
+}
 const telling = (stats: Record<string, number>, ...ats: number[]) =>
   seen({}, { samples: new Map(ats.map((at) => [id(at), sample(0, stats)])) })
 const shard = (index: number, leader: string | null, ats: number[]) => {
@@ -77,7 +94,7 @@ test.each([
   ],
   [
     'warn: Not every server takes new connections; those that are open go on.',
-    seen({}, { silences: new Map([[id(2), 'answered ERROR Too many open connections']]) }),
+    seen({}, { silences: new Map([[id(2), { code: 'connectionsFull', text: 'too many' }]]) }),
   ],
   ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
   [
@@ -92,25 +109,25 @@ test.each([
     }),
   ],
 ])('%s', (expected, heard) => {
-  const { tone, sentence, margin } = verdictOf(heard, [])
+  const { tone, sentence, margin } = verdictOf(heard)
   expect(`${tone}: ${sentence} ${margin}`).toContain(expected)
 })
 
 test('all is never well where store status has a problem, or where figures need a login', () => {
   const balancers = [{ host: 'lb', port: 1, failure: 'it is gone', status: null }]
-  expect(verdictOf(seen({}, { balancers }), [])).toMatchObject({
+  expect(verdictOf(seen({}, { balancers }))).toMatchObject({
     tone: 'warn',
     details: ['it is gone'],
   })
-  const silences = new Map([[id(1), 'wants a login']])
-  expect(verdictOf({ ...third({ lastIndex: 0 }), silences }, []).sentence).toMatch(
+  const silences = new Map([[id(1), LOGIN]])
+  expect(verdictOf({ ...third({ lastIndex: 0 }), silences }).sentence).toMatch(
     /^All servers answer; log in/,
   )
 })
 
 test('keys that move are no problem, unless they are stuck', () => {
   const toneOf = (moving: string) =>
-    verdictOf(seen({}, { told: toldBy(1, status({ moving })) }), []).tone
+    verdictOf(seen({}, { told: toldBy(1, status({ moving })) })).tone
   const texts = [
     '5.0 % of all keys are left to move',
     'shard 1 has declined the last piece',
@@ -124,19 +141,18 @@ test('a shard that is being founded has no keys that could fail', () => {
   const shards = [first, shard(1, null, [])]
   // A load balancer without a login has only its own status.
   for (const told of [toldBy(1, status({ shards })), new Map()]) {
-    expect(verdictOf(seen({ shards }, { told }), [])).toMatchObject({
-      sentence: `Shard 1 has no keys, and is not ready for any; ${GO_ON}`,
+    expect(verdictOf(seen({ shards }, { told }))).toMatchObject({
+      sentence: `A shard has no keys, and is not ready for any; ${GO_ON}`,
       margin: expect.stringContaining('can lose one server'),
     })
   }
 })
 
-test('what only the records of servers tell', () => {
-  const said = (refusals: string[], silentBalancers: string[] = []) =>
-    verdictOf(seen(), [{ refusals, silentBalancers }]).sentence
-  expect(said(['memory'])).toBe('Memory is full: reads go on, writes that need room are refused.')
-  expect(said(['no_leader'])).toBe(`Some requests have just failed; ${GO_ON}`)
-  expect(said([], ['lb:5001'])).toBe(`A load balancer does not answer; ${GO_ON}`)
+test('what only the servers themselves report', () => {
+  const said = (code: ConditionCode) => verdictOf(reporting(code)).sentence
+  expect(said('memoryFull')).toBe('Memory is full: reads go on, writes that need room are refused.')
+  expect(said('requestsFailed')).toBe(`Some requests have just failed; ${GO_ON}`)
+  expect(said('balancerUnreachable')).toBe(`A load balancer does not answer; ${GO_ON}`)
 })
 
 test('a removal: who takes its place, or why nobody can', () => {
@@ -172,12 +188,11 @@ const FULL = { note: 'out of disk space: 1 KiB free, 256 MiB kept' }
 const NO_DISK = { disk_free: 0, disk_kept_free: 10 }
 
 test('reads that one full follower refuses are no end of writes', () => {
-  const records = [{ refusals: ['disk'], silentBalancers: [] }]
-  expect(verdictOf(third(FULL), records)).toMatchObject({
+  expect(verdictOf(reporting('diskRefusals', third(FULL)))).toMatchObject({
     sentence: `Server 00000003 is out of disk space; ${GO_ON}`,
     advice: expect.stringContaining('may refuse reads'),
   })
-  expect(verdictOf(seen(), records).sentence).toMatch(/^A disk is full/)
+  expect(verdictOf(reporting('diskRefusals')).sentence).toMatch(/^A disk is full/)
 })
 
 test.each([
@@ -194,7 +209,7 @@ test.each([
   ['Memory is full: reads go on', telling({ bytes: 2 ** 30 - 9, limit_maxbytes: 2 ** 30 }, 1)],
   ['The only voter does not answer', seen({ leader: null, members: [member(1, DEAD)] })],
 ])('while no request is refused: %s', (expected, heard) => {
-  const { sentence, margin } = verdictOf(heard, [])
+  const { sentence, margin } = verdictOf(heard)
   expect(`${sentence} ${margin}`).toContain(expected)
 })
 

@@ -1,0 +1,240 @@
+/**
+ * The one place that decides what is wrong with a cluster: an observation in, problems out. Pure.
+ *
+ * `store status`, `/v1/status`, the web page, the log and the metrics only present the result.
+ * To add a problem, define it in problems.ts. If a server reports a condition with the same code
+ * (protocol/cluster/conditions.ts), nothing else is needed; otherwise add a rule here.
+ */
+import { addressText } from '../io/io.ts'
+import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import type { HealthCondition } from '../protocol/cluster/conditions.ts'
+import { withoutShard } from '../protocol/cluster/shard-map.ts'
+import { describeAgo, describeLag, listed, sizeText } from './format.ts'
+import {
+  connectionsOf,
+  isDiskFull,
+  isDiskLow,
+  isMemoryFull,
+  mayBeStuck,
+  memoryOf,
+} from './gauges.ts'
+import { processConditions } from './legacy-status.ts'
+import { isUnresponsive, type Observation } from './observation.ts'
+import {
+  addressOf,
+  faultsOf,
+  isFarBehind,
+  isMember,
+  type MemberOverview,
+  nameOf,
+  type ObservedShard,
+  observedShards,
+  quorumOf,
+  whyNotLed,
+} from './observed-shard.ts'
+import { gatesOf, unheardSenders } from './peer-security.ts'
+import {
+  bySeriousness,
+  type Details,
+  PROBLEMS,
+  type Problem,
+  type ProblemCode,
+  problem,
+} from './problems.ts'
+
+/** @returns the problems, the most serious first; none for a healthy cluster. */
+export function diagnose(observation: Observation): Problem[] {
+  const shards = observedShards(observation)
+  const members = shards.flatMap((shard) => shard.members).filter(isMember)
+  return [
+    ...shards.flatMap(shardProblems),
+    ...reportedProblems(observation, shards),
+    ...unheardSenders(gatesOf(observation)).map((text) => problem('clusterKeyMismatch', text)),
+    ...balancerProblems(observation, members),
+    ...missingStats(observation, members),
+  ].sort(bySeriousness)
+}
+
+function shardProblems(shard: ObservedShard): Problem[] {
+  const outage = shard.status.leader === null ? leaderless(shard) : outageWithLeader(shard)
+  const ofMembers = shard.members.flatMap((member) => {
+    return isMember(member) ? memberProblems(member, shard) : foreignData(member, shard)
+  })
+  return outage ? [outage, ...ofMembers] : ofMembers
+}
+
+// ---------------------------------------------------------------- availability of a shard
+
+function leaderless(observed: ObservedShard): Problem {
+  const { shard, status } = observed
+  const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
+  const text = `${who}: ${whyNotLed(observed)}`
+  const found = (code: ProblemCode, details?: Details): Problem =>
+    problem(code, text, { shard, kind: 'noLeader', ...details })
+  if (observed.ranges?.length === 0) return found('shardNotReady')
+  if (shard === null && status.cluster === null) {
+    return found('noCluster')
+  }
+  const { voters, live, spare } = quorumOf(observed)
+  if (voters.length === 0) return found('votersUnknown')
+  if (spare < 0) return found('noQuorum', lostQuorum(observed))
+  const isStuck = live.filter(mayBeStuck).length > spare
+  return isStuck
+    ? found('noDiskQuorum', { impact: PROBLEMS.noLeader.impact ?? null })
+    : found('noLeader')
+}
+
+/** Others report a server as alive for 3 s after its death, so a leader may still be named. */
+function outageWithLeader(observed: ObservedShard): Problem | null {
+  const { shard, status } = observed
+  const whole = shard === null ? 'the cluster' : `shard ${shard}`
+  const { voters, live, missing, spare } = quorumOf(observed)
+  const hasKeys = observed.ranges?.length !== 0
+  if (voters.length === 1 && !status.isSingle && (spare >= 0 || !hasKeys)) {
+    const text = `no write is taken: ${whole} has one voter and needs two: start another server, with an empty data directory`
+    return problem(hasKeys ? 'singleVoter' : 'shardNotReady', text, { shard })
+  }
+  if (!hasKeys) return null
+  if (voters.length === 0)
+    return problem('votersUnknown', `no voter of ${whole} is known`, { shard })
+  if (spare < 0) {
+    const text = `${whole} may have lost its majority: ${live.length} of ${voters.length} voters answer`
+    const impact = 'reads and writes{keys} may fail'
+    return problem('noQuorum', text, { shard, kind: 'condition', impact, ...lostQuorum(observed) })
+  }
+  const noDisk = `${whole} refuses writes: too few voters have disk space`
+  // A new leader serves no read until a majority has stored its first entry.
+  if (live.filter(mayBeStuck).length > spare) {
+    const impact = 'writes{keys} are refused, and reads may fail'
+    return problem('noDiskQuorum', noDisk, { shard, impact })
+  }
+  if (missing.some(({ id }) => id === status.leader)) {
+    const text = `the leader of ${whole}, server ${status.leader}, does not answer`
+    return problem('leaderUnreachable', text, { shard })
+  }
+  return live.filter(isDiskFull).length > spare ? problem('noDiskQuorum', noDisk, { shard }) : null
+}
+
+function lostQuorum(shard: ObservedShard): Details {
+  const { voters, live, missing, spare } = quorumOf(shard)
+  const count = live.length === 0 ? 'None' : `Only ${live.length}`
+  const summary =
+    voters.length === 1
+      ? 'The only voter{shard} does not answer'
+      : `${count} of ${voters.length} voters{shard} ${live.length > 1 ? 'answer' : 'answers'}`
+  const some = -spare < missing.length ? `at least ${-spare} of ` : ''
+  return { summary, advice: startAgain(missing, some) }
+}
+
+function startAgain(servers: readonly MemberOverview[], some = ''): string {
+  const names = servers.map((server) => `${server.id} at ${addressOf(server)}`)
+  const running = servers.length === 1 ? 'it is running' : 'they are running'
+  return `Start ${some}${listed(names)} again; if ${running}, check the network.`
+}
+
+// ---------------------------------------------------------------- members
+
+function memberProblems(member: MemberOverview, observed: ObservedShard): Problem[] {
+  const { shard, status, observation } = observed
+  const { id: server, note, lastHeardMsAgo, lag, lagBytes } = member
+  const problems: Problem[] = []
+  const add = (code: ProblemCode, text: string, details?: Details): void => {
+    problems.push(problem(code, `${nameOf(member)} ${text}`, { server, shard, ...details }))
+  }
+  if (member.alive === false) {
+    const silence = lastHeardMsAgo === null ? observation.silences.get(server)?.text : undefined
+    const why = note ?? silence ?? `last heard ${describeAgo(lastHeardMsAgo)}`
+    add('serverUnreachable', `does not answer: ${why}`, { advice: startAgain([member]) })
+    return problems
+  }
+  for (const fault of faultsOf(member)) add(codeOf(fault), fault.text)
+  if (isDiskLow(member) && !problems.some(({ code }) => code === 'diskFull')) {
+    const { diskFreeBytes: free, diskKeptBytes: kept } = member
+    add('diskLow', `disk low: ${sizeText(free ?? 0)} free, writes end at ${sizeText(kept ?? 0)}`)
+  }
+  const memory = memoryOf(member)
+  // Only the leader's limit decides whether a write is accepted.
+  if (server === status.leader && isMemoryFull(member)) {
+    const impact = 'reads go on, writes that need room may be refused'
+    add('memoryFull', `has reached its memory limit: ${memory?.text}`, { impact })
+  } else if (memory?.isNear) add('memoryLow', `is near its memory limit: ${memory.text}`)
+  const connections = connectionsOf(member, observation.samples.get(server))
+  if (connections?.isNear) {
+    add('connectionsLow', `is near its limit of connections: ${connections.text}`)
+  }
+  if (member.voter && isFarBehind(member, observation) && !isUnresponsive(member, observation)) {
+    add('followerBehind', `is ${describeLag(lag ?? 0, lagBytes)} behind the leader`)
+  }
+  return problems
+}
+
+/** A server with data of another cluster, or of this one from before it was recovered. */
+function foreignData(member: MemberOverview, { shard, status }: ObservedShard): Problem[] {
+  const { id: server, cluster, alive } = member
+  if (cluster === null || cluster === status.cluster || !alive) return []
+  // If there is no leader, the load balancers are about to accept the recovered cluster.
+  if (status.leader === null && isSuccessor(cluster, status.cluster ?? '')) return []
+  const text = `${nameOf(member)} has data of cluster ${withoutShard(cluster)}: its log says what to do`
+  return [problem('foreignData', text, { server, shard })]
+}
+
+/** A later version may report codes that this one does not know. */
+function codeOf({ code }: HealthCondition): ProblemCode {
+  return Object.hasOwn(PROBLEMS, code) ? (code as ProblemCode) : 'unknownCondition'
+}
+
+/** What processes have observed themselves. A condition that several report is one problem. */
+function reportedProblems(observation: Observation, shards: readonly ObservedShard[]): Problem[] {
+  const { status, told, balancers } = observation
+  const full = shards.flatMap(({ members, status: { leader } }) => {
+    return members.filter(isDiskFull).map(({ id }) => (id === leader ? 'leader' : 'follower'))
+  })
+  // A full follower refuses only its own clients' reads, which is part of its `diskFull` problem.
+  const isOfFollowers = full.length > 0 && !full.includes('leader')
+  const statuses = [status, ...told.values(), ...balancers.flatMap((each) => each.status ?? [])]
+  const problems = new Map<string, Problem>()
+  for (const from of statuses) {
+    for (const condition of processConditions(from)) {
+      const { code, text, shard } = condition
+      if (code === 'diskRefusals' && isOfFollowers) continue
+      const key = `${code} ${shard} ${text}`
+      const isShared = problems.has(key) && problems.get(key)?.server !== from.server
+      const server = isShared ? null : (from.server ?? null)
+      problems.set(key, problem(codeOf(condition), text, { server, shard }))
+    }
+  }
+  return [...problems.values()]
+}
+
+/** Load balancers that do not answer, or that do not hear a member that is running. */
+function balancerProblems(observation: Observation, members: readonly MemberOverview[]): Problem[] {
+  const { balancers, answering, samples } = observation
+  return balancers.flatMap((balancer) => {
+    const { status, failure } = balancer
+    if (failure !== null) return problem('balancerUnreachable', failure)
+    const unheard = members.filter(({ id }) => {
+      return status && answering.has(id) && !status.members.find((each) => each.id === id)?.alive
+    })
+    return unheard.map((member) => {
+      const list = samples.get(member.id)?.stats.get('load_balancers')
+      const where = list === undefined ? '' : `: it registers with ${list}`
+      const text = `${nameOf(member)} serves, but load balancer ${addressText(balancer)} does not hear it${where}; check its --lb`
+      return problem('serverUnregistered', text, { server: member.id })
+    })
+  })
+}
+
+/** Members that others report as alive, but that sent no statistics: one problem for each reason. */
+function missingStats({ silences }: Observation, members: readonly MemberOverview[]): Problem[] {
+  const missing = members.filter(({ id, alive }) => alive !== false && silences.has(id))
+  const reasons = new Map([...silences.values()].map(({ text, code }) => [text, code]))
+  return [...reasons].flatMap(([why, code]) => {
+    const those = missing.filter(({ id }) => silences.get(id)?.text === why)
+    if (those.length === 0) return []
+    const ids = those.map(({ id }) => id)
+    const server = ids.length === 1 ? (ids[0] ?? null) : null
+    const advice = code === 'serverUnreachable' ? startAgain(those) : PROBLEMS[code].advice
+    const text = `no figures of ${ids.join(', ')}: ${why}`
+    return problem(code, text, { kind: 'figures', server, advice })
+  })
+}

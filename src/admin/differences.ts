@@ -1,0 +1,63 @@
+/** Finds settings in which servers differ. They may be intended, so they are not problems. Pure. */
+import { addressText } from '../io/io.ts'
+import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
+import { limitText } from './format.ts'
+import type { Observation } from './observation.ts'
+import { isMember, type MemberOverview, nameOf, type ObservedShard } from './observed-shard.ts'
+import type { Problem } from './problems.ts'
+
+export type Difference = Pick<Problem, 'server' | 'text' | 'shard'>
+
+/** The default limit, half of the memory, differs a little even between equal machines. */
+const LOWER_LIMIT_RATIO = 0.9
+
+export function differencesOf(
+  observation: Observation,
+  shards: readonly ObservedShard[],
+): Difference[] {
+  const access = describeAccessDifferences(accessOf(observation))
+  const isShown = (member: MemberOverview) => isMember(member) && observation.samples.has(member.id)
+  const limits = shards.flatMap(({ shard, members }) => {
+    const lower = lowerLimits(members.filter(isShown), shard === null ? 'the cluster' : 'its shard')
+    return shard === null ? lower : lower.map((difference) => ({ ...difference, shard }))
+  })
+  const versions = byVersion(shards.flatMap(({ members }) => members).filter(isShown))
+  const ids = (those: readonly MemberOverview[]) => those.map(({ id }) => id).join(', ')
+  const texts = versions.map(([version, those]) => `${ids(those)} ${version}`)
+  const mixed = versions.length < 2 ? [] : [`not all have the same version: ${texts.join('; ')}`]
+  const general = (text: string): Difference => ({ server: null, text })
+  return [...access.map(general), ...limits, ...mixed.map(general)]
+}
+
+/** Load balancers also report the access settings of servers that refused the login. */
+function accessOf({ status, told, balancers }: Observation): NamedAccess[] {
+  const live = status.members.filter(({ id, alive }) => alive !== false || told.has(id))
+  return [
+    ...live.map(({ id, access }) => [id, told.get(id)?.access ?? access] as const),
+    ...balancers.map((each) => [addressText(each), each.status?.access] as const),
+  ].flatMap(([name, access]) => (access ? [{ ...access, name }] : []))
+}
+
+/** @param whole What these members are. */
+function lowerLimits(members: readonly MemberOverview[], whole: string): Difference[] {
+  const limitOf = ({ memoryLimitBytes: bytes }: MemberOverview) => bytes || Number.POSITIVE_INFINITY
+  const highest = Math.max(...members.map(limitOf))
+  const lower = members.filter((member) => limitOf(member) < LOWER_LIMIT_RATIO * highest)
+  return lower.map((member): Difference => {
+    const text = `${nameOf(member)} has a lower --memory-limit, ${limitText(limitOf(member))} beside ${limitText(highest)}: while it leads ${whole} takes no more than that`
+    return { server: member.id, text }
+  })
+}
+
+/** Groups the members that report an uptime by their version. */
+export function byVersion(
+  members: readonly MemberOverview[],
+): readonly (readonly [version: string, members: readonly MemberOverview[]])[] {
+  const groups = new Map<string, MemberOverview[]>()
+  for (const member of members) {
+    if (member.uptimeS === null) continue
+    const version = member.version === null ? 'an older version' : `version ${member.version}`
+    groups.set(version, [...(groups.get(version) ?? []), member])
+  }
+  return [...groups]
+}

@@ -1,0 +1,49 @@
+/**
+ * Derives typed facts from the status of releases 8ffca87 and older, which report only sentences.
+ * This is the only file that may parse them. Pure.
+ */
+import type { ConditionCode, HealthCondition, Noted } from '../protocol/cluster/conditions.ts'
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+
+type Patterns = readonly (readonly [RegExp, ConditionCode])[]
+
+const NOTES: Patterns = [
+  [/^no member$/, 'notMember'],
+  [/^learner, stands by/, 'standby'],
+  [/^learner, .* behind/, 'catchingUp'],
+  [/^(learner, silent|silent|dead) /, 'cutOff'],
+  [/^shall leave/, 'removalBlocked'],
+  [/^log damaged/, 'logCorrupt'],
+  [/^disk rots/, 'diskCorrupt'],
+  [/^out of disk space/, 'diskFull'],
+  [/^slow disk/, 'diskSlow'],
+  [/^runs twice/, 'duplicateServer'],
+]
+
+const MIGRATIONS: Patterns = [
+  [/was recovered/, 'shardRecovering'],
+  [/has declined/, 'migrationDeclined'],
+]
+
+export function memberConditions({ note, conditions }: Noted): readonly HealthCondition[] {
+  // An old load balancer clears an outdated note, but passes its conditions on.
+  if (note === null) return []
+  const parse = (text: string): HealthCondition => {
+    return { code: NOTES.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknownCondition', text }
+  }
+  return conditions ?? note.split('; ').map(parse)
+}
+
+export function processConditions(status: ClusterStatus): readonly HealthCondition[] {
+  const { conditions, moving: text = '' } = status
+  return conditions ?? MIGRATIONS.flatMap(([is, code]) => (is.test(text) ? { code, text } : []))
+}
+
+/** Whether this status came from the expected server, and not from another one at its address. */
+export function isStatusOf(expected: MemberStatus, status: ClusterStatus): boolean {
+  const { server, cluster, members } = status
+  if (server !== undefined) return server === expected.id
+  if (cluster === null) return expected.cluster === null
+  // An old server does not name itself, but it reports no term except its own.
+  return members.every((member) => (member.id === expected.id) === (member.term !== null))
+}

@@ -1,0 +1,77 @@
+/** Reads what only a server itself knows from its `stats`. Rates need two samples. Pure. */
+
+import { COMMANDS } from '../protocol/commands/table.ts'
+import type { Observation, Sample } from './observation.ts'
+
+export interface MemberStats {
+  /** The version of the program; null if it is too old to tell. */
+  readonly version: string | null
+  /** Seconds since the server started. */
+  readonly uptimeS: number | null
+  readonly items: number | null
+  readonly itemBytes: number | null
+  /** 0 if there is no limit. */
+  readonly memoryLimitBytes: number | null
+  readonly diskFreeBytes: number | null
+  /** Writes are refused when less than this is free; 0 if nothing is reserved. */
+  readonly diskKeptBytes: number | null
+  /** The size of the log entries that are not in the keystore file. */
+  readonly logBytes: number | null
+  readonly keystoreBytes: number | null
+  readonly connections: number | null
+  /** Requests of the clients that are connected to this server. */
+  readonly readsPerSecond: number | null
+  readonly writesPerSecond: number | null
+}
+
+export const READS = ['cmd_get']
+/** The counters whose sum is the number of writes. */
+export const WRITES = [
+  ...new Set([...COMMANDS.values()].flatMap(({ counters: c }) => c.total ?? Object.values(c))),
+]
+
+export function statsOf({ samples, before }: Observation, id: string): MemberStats {
+  const sample = samples.get(id)
+  const stat = (name: string) => (sample ? countOf(sample, name) : null)
+  return {
+    version: sample?.stats.get('store_version') ?? null,
+    uptimeS: stat('uptime'),
+    items: stat('curr_items'),
+    itemBytes: stat('bytes'),
+    memoryLimitBytes: stat('limit_maxbytes'),
+    diskFreeBytes: stat('disk_free'),
+    diskKeptBytes: stat('disk_kept_free'),
+    logBytes: stat('log_bytes'),
+    keystoreBytes: stat('keystore_bytes'),
+    connections: stat('curr_connections'),
+    readsPerSecond: rateOf(before.get(id), sample, READS),
+    writesPerSecond: rateOf(before.get(id), sample, WRITES),
+  }
+}
+
+function countOf({ stats }: Sample, name: string): number | null {
+  const text = stats.get(name)
+  return text !== undefined && /^\d+$/.test(text) ? Number(text) : null
+}
+
+/**
+ * The rate of requests; null if the server was restarted between the samples, or its counters were
+ * reset.
+ */
+function rateOf(
+  before: Sample | undefined,
+  now: Sample | undefined,
+  names: readonly string[],
+): number | null {
+  if (!before || !now || now.atMs <= before.atMs) return null
+  if (before.stats.get('pid') !== now.stats.get('pid')) return null
+  const total = (sample: Sample) => sum(names.map((name) => countOf(sample, name))) ?? 0
+  const count = total(now) - total(before)
+  return count < 0 ? null : (1_000 * count) / (now.atMs - before.atMs)
+}
+
+/** The sum of the known values; null if none is known. */
+export function sum(values: readonly (number | null)[]): number | null {
+  const known = values.filter((value) => value !== null)
+  return known.length === 0 ? null : known.reduce((total, value) => total + value, 0)
+}

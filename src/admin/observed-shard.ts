@@ -1,0 +1,258 @@
+/**
+ * Merges the answers of load balancers and servers into one view of each shard. Pure.
+ *
+ * Lag comes from the leader's `status`: load balancers hear from a follower only once a second, in
+ * which a busy leader writes 20,000 entries. If load balancers know no leader, the answering server
+ * with the newest log says who leads and who votes.
+ */
+import { addressText } from '../io/io.ts'
+import {
+  type HealthCondition,
+  NORMAL_STATES,
+  NOT_MEMBER,
+  type Noted,
+  noted,
+} from '../protocol/cluster/conditions.ts'
+import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
+import { withoutShard } from '../protocol/cluster/shard-map.ts'
+import { type ClusterStatus, lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
+import { byShard, type Part } from './by-shard.ts'
+import { memberConditions } from './legacy-status.ts'
+import { type MemberStats, statsOf } from './member-stats.ts'
+import { isUnresponsive, type Observation, wantsLogin } from './observation.ts'
+
+/** One shard, or a whole unsharded cluster. */
+export interface ObservedShard {
+  /** null in an unsharded cluster. */
+  readonly shard: number | null
+  readonly observation: Observation
+  /** The status that was asked for, corrected by what the servers report. */
+  readonly status: ClusterStatus
+  readonly members: readonly MemberOverview[]
+  /** The hash ranges that the shard owns; absent if they are unknown. */
+  readonly ranges?: readonly HashRange[] | undefined
+}
+
+export interface MemberOverview extends Omit<MemberStatus, 'lagBytes'>, MemberStats {
+  /** How many of the leader's entries the member is not known to have. */
+  readonly lag: number | null
+  /** The approximate size of those entries. */
+  readonly lagBytes: number | null
+  /** Absent in an unsharded cluster. */
+  readonly shard?: number
+}
+
+export function observedShards(observation: Observation): ObservedShard[] {
+  return byShard(observation).map(merge)
+}
+
+function merge({ shard, observation, ranges }: Part): ObservedShard {
+  const newest = newestLog(observation) ?? leaderOfAsked(observation)
+  const status = newest ? asServersTell(observation, newest) : observation.status
+  const leaderStatus = leading(observation.told, status.leader)
+  const lastIndex = leaderIndex(status, leaderStatus)
+  const members = status.members.map((told): MemberOverview => {
+    const known = leaderStatus?.members.find(({ id }) => id === told.id)
+    const member = filled(told, known, observation)
+    const position = positionOf(member, known)
+    const isMeant = position !== null && lastIndex !== null && isMember(member)
+    const lag = isMeant ? Math.max(0, lastIndex - position) : null
+    const lagBytes = (known ?? told).lagBytes ?? null
+    return { ...member, lastIndex: position, lag, lagBytes, ...statsOf(observation, member.id) }
+  })
+  // If no server has the cluster's data, the load balancers' own text says more about what to do.
+  const isLacking = newest !== null && status.leader === null
+  const isSingle = [status, leaderStatus, newest].some((one) => one?.isSingle)
+  return {
+    shard,
+    observation,
+    members,
+    ranges,
+    status: {
+      ...status,
+      whyNoLeader: (isLacking && lackOfVoters(members)) || status.whyNoLeader,
+      membership: status.membership ?? leaderStatus?.membership ?? null,
+      reads: status.reads ?? leaderStatus?.reads ?? null,
+      ...(isSingle ? { isSingle } : {}),
+    },
+  }
+}
+
+export interface Votes {
+  readonly voters: number
+  readonly alive: number
+  readonly majority: number
+  readonly mayFail: number
+}
+
+export function votesOf(members: readonly MemberStatus[]): Votes {
+  const all = members.filter(({ voter }) => voter)
+  const alive = all.filter((member) => member.alive === true).length
+  const majority = Math.floor(all.length / 2) + 1
+  return { voters: all.length, alive, majority, mayFail: Math.max(0, alive - majority) }
+}
+
+/** Like `votesOf`, but a voter that has just failed to answer counts as missing. */
+export function quorumOf({ members, observation }: ObservedShard) {
+  const voters = members.filter((member) => isMember(member) && member.voter)
+  const missing = voters.filter((voter) => isUnresponsive(voter, observation))
+  const live = voters.filter((voter) => !missing.includes(voter))
+  return { voters, missing, live, spare: live.length - votesOf(voters).majority }
+}
+
+/** Why a shard has no leader, for people. */
+export function whyNotLed({
+  status: { cluster, leader, whyNoLeader },
+}: ObservedShard): string | null {
+  if (leader !== null) return null
+  const why = whyNoLeader ?? 'nobody says why'
+  return cluster === null ? why : why.replaceAll(cluster, withoutShard(cluster))
+}
+
+/** False for a server that has registered but is in no configuration. */
+export function isMember(member: Noted): boolean {
+  return memberConditions(member).every(({ code }) => code !== 'notMember')
+}
+
+/** The conditions of a member that are problems. */
+export function faultsOf(member: Noted): HealthCondition[] {
+  return memberConditions(member).filter(({ code }) => !NORMAL_STATES.some((is) => is === code))
+}
+
+/** A smaller lag is normal, because some entries are always in flight. */
+const FAR_BEHIND = { entries: 1_000, bytes: 64 * 2 ** 20 } as const
+
+export function isLagging({ lag, lagBytes }: MemberOverview): boolean {
+  return (lag ?? 0) >= FAR_BEHIND.entries || (lagBytes ?? 0) >= FAR_BEHIND.bytes
+}
+
+/**
+ * The lag is unreliable without a login, because the leader cannot be asked, and for an unreachable
+ * server whose log a new leader assumes to be empty.
+ */
+export function isLagReliable(member: MemberOverview, observation: Observation): boolean {
+  return (
+    !wantsLogin(observation) && !(member.lastIndex === 0 && isUnresponsive(member, observation))
+  )
+}
+
+export function isFarBehind(member: MemberOverview, observation: Observation): boolean {
+  return isLagging(member) && isLagReliable(member, observation)
+}
+
+export function addressOf({ cip, cport }: MemberStatus): string {
+  return addressText({ host: cip, port: cport })
+}
+
+/** How a sentence about a member begins. */
+export function nameOf(member: MemberStatus): string {
+  return `server ${member.id}, ${addressOf(member)},`
+}
+
+/** The leader's own status; null if it does not lead any more. */
+function leading(told: Observation['told'], leader: string | null): ClusterStatus | null {
+  const own = leader === null ? undefined : told.get(leader)
+  return own?.leader === leader ? own : null
+}
+
+/**
+ * Used when no leader is heard: the status of the server whose log goes furthest. That server would
+ * win an election, and its configuration is the one that counts.
+ * @returns null if a leader is heard, which knows best, or if no server of this cluster answered.
+ */
+function newestLog({ status, told }: Observation): ClusterStatus | null {
+  if (status.leader !== null) return null
+  let newest: { readonly self: MemberStatus; readonly own: ClusterStatus } | null = null
+  for (const [id, own] of told) {
+    const self = selfOf(own, id)
+    if (!self || own.cluster !== status.cluster) continue
+    if (!newest || compareLogs(self, newest.self) > 0) newest = { self, own }
+  }
+  return newest?.own ?? null
+}
+
+/** A server that was asked may lack the newest configuration, for example while its disk is full. */
+function leaderOfAsked({ status, balancers, told }: Observation): ClusterStatus | null {
+  return balancers.length === 0 ? leading(told, status.leader) : null
+}
+
+export function selfOf(own: ClusterStatus | undefined, id: string): MemberStatus | undefined {
+  return own?.members.find((member) => member.id === id)
+}
+
+/**
+ * Corrects the status by that of a server that knows better. Without a leader, load balancers may
+ * not know who has a vote, and one of them alone may not hear a leader that exists.
+ */
+function asServersTell({ status, told }: Observation, newest: ClusterStatus): ClusterStatus {
+  const members = status.members.map((member) => {
+    const known = newest.members.find(({ id }) => id === member.id)
+    const reported = isMember(member) ? memberConditions(member) : []
+    const conditions = known || reported.length > 0 ? reported : [NOT_MEMBER]
+    return { ...member, voter: known?.voter ?? false, ...noted(conditions) }
+  })
+  const others = newest.members.filter(({ id }) => members.every((member) => member.id !== id))
+  const all = { ...status, members: [...members, ...others] }
+  const isLed = leading(told, newest.leader) !== null
+  return isLed ? { ...all, leader: newest.leader, whyNoLeader: null } : all
+}
+
+function compareLogs(a: MemberStatus, b: MemberStatus): number {
+  return (a.lastTerm ?? 0) - (b.lastTerm ?? 0) || (a.lastIndex ?? 0) - (b.lastIndex ?? 0)
+}
+
+function leaderIndex(status: ClusterStatus, leaderStatus: ClusterStatus | null): number | null {
+  const { members } = leaderStatus ?? status
+  return members.find(({ id }) => id === status.leader)?.lastIndex ?? null
+}
+
+/**
+ * Completes what was heard of a member, from the leader's status and the member's own. If the
+ * member was not heard lately, its own comes first. No other fields are added.
+ */
+function filled(
+  heard: MemberStatus,
+  known: MemberStatus | undefined,
+  { answering, silences, samples, told }: Observation,
+): MemberStatus {
+  const { id, cip, cport, sip, sport, voter } = heard
+  const self = selfOf(told.get(id), id)
+  const own = self && { ...self, lastHeardMsAgo: null, note: null }
+  const sources = heard.alive === true ? [heard, known, own] : [own, heard, known]
+  const fill = <K extends keyof MemberStatus>(name: K): MemberStatus[K] | null =>
+    sources.find((source) => (source?.[name] ?? null) !== null)?.[name] ?? null
+  const withNote = sources.find((source) => source?.note)
+  // A process that only refused the login may be another server at the member's address.
+  const isIdentified = answering.has(id) && (told.has(id) || samples.has(id))
+  const isAnswering = answering.has(id) || (silences.has(id) ? false : null)
+  const zone = heard.zone ?? self?.zone
+  return {
+    id,
+    cip,
+    cport,
+    sip,
+    sport,
+    voter,
+    cluster: fill('cluster'),
+    role: fill('role'),
+    term: fill('term'),
+    lastTerm: fill('lastTerm'),
+    lastIndex: fill('lastIndex'),
+    commitIndex: fill('commitIndex'),
+    appliedIndex: fill('appliedIndex'),
+    lastHeardMsAgo: fill('lastHeardMsAgo'),
+    alive: isIdentified || (fill('alive') ?? isAnswering),
+    note: withNote?.note ?? null,
+    conditions: withNote ? memberConditions(withNote) : [],
+    ...(zone === undefined ? {} : { zone }),
+  }
+}
+
+/**
+ * The last entry that a member is known to have. A new leader does not know this yet for a silent
+ * server, but that one has at least what it reported as committed.
+ */
+function positionOf(told: MemberStatus, known: MemberStatus | undefined): number | null {
+  if (!known || known.lastIndex === null) return told.lastIndex
+  return Math.max(known.lastIndex, told.commitIndex ?? 0)
+}

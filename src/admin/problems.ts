@@ -1,0 +1,227 @@
+/** The table of all problems that the diagnosis can name. docs/STATUS.md lists them. Pure. */
+
+/** `critical`: requests fail, or may. `warning`: they are served. `info`: the diagnosis is incomplete. */
+export const SEVERITIES = ['critical', 'warning', 'info'] as const
+export type Severity = (typeof SEVERITIES)[number]
+
+export interface Problem {
+  /** The coarse class that scripts used before there were codes. */
+  readonly kind: 'noLeader' | 'silent' | 'condition' | 'disk' | 'balancer' | 'figures'
+  /** The server that it is about; null if it is about none, or about several. */
+  readonly server: string | null
+  /** All details, for people. */
+  readonly text: string
+  readonly code: ProblemCode
+  readonly severity: Severity
+  /** A headline without changing numbers, because a screen reader repeats it at each change. */
+  readonly summary: string
+  /** The effect on requests; null if reads and writes are served. */
+  readonly impact: string | null
+  readonly advice: string
+  /** The shard that it is about; absent if it is about none, or in an unsharded cluster. */
+  readonly shard?: number
+}
+
+/** In `summary` and `impact`, `{server}` names the server; `{shard}` and `{keys}` name its shard. */
+interface Definition extends Pick<Problem, 'kind' | 'severity' | 'summary' | 'advice'> {
+  readonly impact?: string
+  /** Whether `store status --wait` waits until it is over. */
+  readonly blocksRestart?: boolean
+}
+
+const OUTAGE = { kind: 'condition', severity: 'critical', blocksRestart: true } as const
+const LEADERLESS = { ...OUTAGE, kind: 'noLeader', impact: 'reads and writes{keys} fail' } as const
+const UNCERTAIN = { ...OUTAGE, impact: 'reads and writes{keys} may fail' } as const
+/** A restart does not make these worse, and may be the remedy. */
+const REFUSING = { kind: 'condition', severity: 'critical' } as const
+const WARNING = { kind: 'condition', severity: 'warning' } as const
+const DEGRADED = { ...WARNING, blocksRestart: true } as const
+
+const ADD_MEMORY = 'Delete keys, raise --memory-limit, or add a shard.'
+const ADD_DISK = 'Free space on the disk, or delete keys.'
+const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
+const AWAIT_ELECTION = 'An election takes a moment. If it lasts, check the network between servers.'
+const READ_LOG = 'Its log says what to do.'
+const NO_ROOM = 'reads go on, writes that need room are refused'
+
+/** The most serious first. */
+const DEFINITIONS = {
+  noCluster: {
+    ...LEADERLESS,
+    summary: 'There is no cluster yet',
+    advice: 'Start its servers with store addsrv.',
+  },
+  noQuorum: { ...LEADERLESS, summary: 'Too few voters{shard} answer', advice: START_SERVERS },
+  noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
+  noDiskQuorum: {
+    ...OUTAGE,
+    summary: 'Too few servers{shard} have disk space',
+    impact: 'reads go on, writes{keys} are refused',
+    advice: ADD_DISK,
+  },
+  singleVoter: {
+    ...OUTAGE,
+    summary: 'There is only one voter{shard}',
+    impact: 'reads go on, writes{keys} are refused',
+    advice: 'Start another server, with an empty data directory.',
+  },
+  shardRecovering: {
+    ...REFUSING,
+    summary: 'A recovered shard does not know its keys yet',
+    impact: 'reads and writes of those fail',
+    advice: 'It has to reach the leaders of all other shards: start them.',
+  },
+  memoryFull: { ...REFUSING, summary: 'Memory is full', impact: NO_ROOM, advice: ADD_MEMORY },
+  diskRefusals: { ...REFUSING, summary: 'A disk is full', impact: NO_ROOM, advice: ADD_DISK },
+  votersUnknown: {
+    ...UNCERTAIN,
+    summary: 'No voter{shard} is known here',
+    advice: 'If servers are running, ask one of them; if not, start them.',
+  },
+  leaderUnreachable: {
+    ...UNCERTAIN,
+    summary: 'The leader{shard} does not answer',
+    advice: AWAIT_ELECTION,
+  },
+  serverUnreachable: {
+    ...DEGRADED,
+    kind: 'silent',
+    summary: '{server} does not answer',
+    advice: START_SERVERS,
+  },
+  shardNotReady: {
+    ...DEGRADED,
+    summary: 'A shard has no keys, and is not ready for any',
+    advice: 'If it is new, start its servers; store shards shows what it waits for.',
+  },
+  cutOff: {
+    ...DEGRADED,
+    summary: '{server} is cut off from its leader',
+    advice: 'Check the network between the servers.',
+  },
+  diskFull: {
+    ...DEGRADED,
+    summary: '{server} is out of disk space',
+    advice: `${ADD_DISK} Until then it may refuse reads.`,
+  },
+  diskSlow: {
+    ...DEGRADED,
+    summary: '{server} has a slow disk',
+    advice: 'Check what else uses its disk.',
+  },
+  logCorrupt: {
+    ...DEGRADED,
+    summary: '{server} has a corrupt log',
+    advice: 'It repairs the log from the other servers: stop none of them.',
+  },
+  diskCorrupt: {
+    ...DEGRADED,
+    summary: '{server} has a disk that corrupts data',
+    advice: 'Replace its disk.',
+  },
+  duplicateServer: {
+    ...DEGRADED,
+    summary: '{server} is running twice',
+    advice: 'Stop the process that runs on the copy of its data directory.',
+  },
+  removalBlocked: {
+    ...DEGRADED,
+    summary: '{server} cannot be removed yet',
+    advice: 'Start another server to take its place.',
+  },
+  serverStarting: {
+    ...DEGRADED,
+    summary: '{server} is still starting',
+    advice: 'Wait for it. If this lasts, read its log.',
+  },
+  foreignData: { ...DEGRADED, summary: '{server} has another cluster’s data', advice: READ_LOG },
+  unknownCondition: { ...DEGRADED, summary: '{server} is unhealthy', advice: READ_LOG },
+  clusterKeyMismatch: {
+    ...DEGRADED,
+    summary: 'The cluster keys differ',
+    advice: 'Give all servers and load balancers the same --cluster-key.',
+  },
+  diskLow: { ...WARNING, kind: 'disk', summary: '{server} is low on disk space', advice: ADD_DISK },
+  memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },
+  connectionsLow: {
+    ...WARNING,
+    summary: '{server} is near its limit of connections',
+    advice: 'Raise its --max-connections.',
+  },
+  followerBehind: {
+    ...WARNING,
+    summary: '{server} is far behind',
+    advice: 'If it does not catch up, check its disk and network.',
+  },
+  migrationDeclined: {
+    ...WARNING,
+    summary: 'A shard declines the keys that move to it',
+    advice: 'Give it more memory or disk space, or stop the migration.',
+  },
+  balancerUnreachable: {
+    ...WARNING,
+    kind: 'balancer',
+    summary: 'A load balancer does not answer',
+    advice: 'Start it again: new servers join through it, and clients ask it who leads.',
+  },
+  serverUnregistered: {
+    ...WARNING,
+    kind: 'balancer',
+    summary: '{server} is not registered with a load balancer',
+    advice: 'Check its --lb.',
+  },
+  connectionsFull: {
+    ...WARNING,
+    kind: 'figures',
+    summary: 'Not every server takes new connections',
+    impact: 'those that are open go on',
+    advice: 'Find the clients that hold so many, or raise --max-connections.',
+  },
+  statsUnavailable: {
+    ...WARNING,
+    kind: 'figures',
+    summary: 'Not every server reports its statistics',
+    advice: 'Check the login and the TLS settings.',
+  },
+  requestsFailed: {
+    ...WARNING,
+    summary: 'Some requests have just failed',
+    advice: 'This is normal after a failover. If it lasts, read the logs of the servers.',
+  },
+  loginRequired: {
+    kind: 'figures',
+    severity: 'info',
+    summary: 'Servers require a login',
+    advice: 'Log in, or add --auth-file.',
+  },
+} as const satisfies Record<string, Definition>
+
+export type ProblemCode = keyof typeof DEFINITIONS
+
+export const PROBLEMS: Readonly<Record<ProblemCode, Definition>> = DEFINITIONS
+
+export interface Details extends Partial<Omit<Problem, 'code' | 'text' | 'shard'>> {
+  readonly shard?: number | null | undefined
+}
+
+/** @param details What it is about, and what differs from the table. */
+export function problem(code: ProblemCode, text: string, details: Details = {}): Problem {
+  const all = { ...PROBLEMS[code], ...details }
+  const { kind, severity, advice, server = null, shard = null } = all
+  const fill = (template: string): string =>
+    template
+      .replace('{server}', () => (server === null ? 'A server' : `Server ${server}`))
+      .replace('{shard}', shard === null ? '' : ` of shard ${shard}`)
+      .replace('{keys}', shard === null ? '' : ' of its keys')
+  const [summary, impact] = [fill(all.summary), all.impact ? fill(all.impact) : null]
+  const where = shard === null ? {} : { shard }
+  return { kind, server, text, code, severity, summary, impact, advice, ...where }
+}
+
+const CODES = Object.keys(PROBLEMS)
+
+/** Sorts the most serious problem first. */
+export function bySeriousness(a: Problem, b: Problem): number {
+  const bySeverity = SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)
+  return bySeverity || CODES.indexOf(a.code) - CODES.indexOf(b.code)
+}

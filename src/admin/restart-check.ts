@@ -1,0 +1,57 @@
+/** Decides when `store status --wait` lets a rolling restart continue. Pure. */
+import { diagnose } from './diagnosis.ts'
+import { describeLag } from './format.ts'
+import type { Observation } from './observation.ts'
+import {
+  isLagging,
+  isMember,
+  type MemberOverview,
+  nameOf,
+  type ObservedShard,
+  observedShards,
+  selfOf,
+} from './observed-shard.ts'
+import { PROBLEMS } from './problems.ts'
+
+/**
+ * Why no server may be stopped now, for example to restart it; null if any one may be. Only what
+ * the voters themselves report counts: other servers take one that has just ended, or that still
+ * reads its data, for alive.
+ */
+export function whyNoneMayStop(observation: Observation): string | null {
+  // Missing statistics matter only for voters, which are checked below.
+  const problems = diagnose(observation).filter(({ kind }) => kind !== 'figures')
+  const blocking = problems.find(({ code }) => PROBLEMS[code].blocksRestart)
+  if (blocking) return blocking.text
+  for (const state of observedShards(observation)) {
+    const why = whyNoneMayStopIn(state)
+    if (why !== null) return state.shard === null ? why : `shard ${state.shard}: ${why}`
+  }
+  return null
+}
+
+function whyNoneMayStopIn({ observation, status, members }: ObservedShard): string | null {
+  const { cluster, leader } = status
+  const voters = members.filter((member) => isMember(member) && member.voter)
+  const isComing = (member: MemberOverview) =>
+    !member.voter && member.alive === true && [null, cluster].includes(member.cluster)
+  const next = status.isSingle ? undefined : members.find(isComing)
+  // If one of two voters stops, writes pause. If no third one is about to join, that can't be
+  // avoided.
+  if (next && voters.length < 3) return `server ${next.id} is about to become the third voter`
+  for (const voter of voters) {
+    const { id, lag } = voter
+    const name = nameOf(voter)
+    const own = observation.told.get(id)
+    if (!own) return `${name} does not tell how it is: ${observation.silences.get(id)?.text}`
+    if (own.leader !== leader) {
+      return `${name} does not follow the leader: ${own.whyNoLeader ?? `it follows ${own.leader}`}`
+    }
+    // The member itself knows of a damaged log a moment before its leader.
+    const note = selfOf(own, id)?.note
+    if (note) return `${name} ${note}`
+    if (lag === null) return `how far ${name} is behind the leader is not known`
+    if (isLagging(voter)) return `${name} is ${describeLag(lag, voter.lagBytes)} behind the leader`
+  }
+  return null
+}

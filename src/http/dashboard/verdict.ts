@@ -1,0 +1,70 @@
+/** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
+import { listed } from '../../admin/format.ts'
+import { isDiskFull } from '../../admin/gauges.ts'
+import { movingIn, type Observation, wantsLogin } from '../../admin/observation.ts'
+import {
+  faultsOf,
+  isFarBehind,
+  type MemberOverview,
+  observedShards,
+  quorumOf,
+} from '../../admin/observed-shard.ts'
+import { overviewOf } from '../../admin/overview.ts'
+import type { Problem } from '../../admin/problems.ts'
+import type { Verdict } from '../../page/snapshot.ts'
+
+export function verdictOf(observation: Observation): Verdict {
+  const { problems: all, differences } = overviewOf(observation)
+  // The page asks for a login itself.
+  const problems = all.filter(({ severity }) => severity !== 'info')
+  const [worst] = problems
+  return {
+    tone: !worst ? 'well' : worst.severity === 'critical' ? 'down' : 'warn',
+    sentence: sentenceOf(problems, observation),
+    margin: marginOf(observation),
+    advice: worst?.advice ?? null,
+    details: [...problems, ...differences].map(({ text }) => text),
+  }
+}
+
+function sentenceOf(problems: readonly Problem[], observation: Observation): string {
+  const [worst] = problems
+  const leaderless = problems
+    .filter(({ kind, severity }) => kind === 'noLeader' && severity === 'critical')
+    .flatMap(({ shard }) => shard ?? [])
+    .sort((a, b) => a - b)
+  if (leaderless.length > 1) {
+    return `Shards ${listed(leaderless)} have no leader: reads and writes of their keys fail.`
+  }
+  if (worst?.severity === 'critical') return `${worst.summary}: ${worst.impact}.`
+  // Memory may be full, for example, which a load balancer cannot see.
+  if (wantsLogin(observation)) {
+    return `${worst?.summary ?? 'All servers answer'}; log in to see whether all requests are served.`
+  }
+  const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
+  return `${worst?.summary ?? well}; ${worst?.impact ?? 'reads and writes go on'}.`
+}
+
+function marginOf(observation: Observation): string {
+  const all = observedShards(observation).map((shard) => ({ ...shard, ...quorumOf(shard) }))
+  const shards = all.filter(({ ranges }) => ranges?.length !== 0)
+  if (shards.some(({ spare }) => spare < 0))
+    return 'Too many servers are missing already: stop none.'
+  const tight = shards.filter(({ spare, status }) => spare <= 0 || status.leader === null)
+  if (tight.length > 0 || shards.length === 0) {
+    const other = tight.some(({ missing }) => missing.length > 0) ? 'other ' : ''
+    const names = listed(tight.map(({ shard }) => shard ?? 0))
+    const where =
+      tight.length === shards.length ? '' : ` of ${tight.length > 1 ? 'shards' : 'shard'} ${names}`
+    return `No ${other}server${where} may fail now.`
+  }
+  const isUnfit = (voter: MemberOverview): boolean =>
+    faultsOf(voter).length > 0 || isDiskFull(voter) || isFarBehind(voter, observation)
+  if (shards.some(({ live }) => live.some(isUnfit))) {
+    return 'Stop no server now: not every voter is fit to stand in.'
+  }
+  const spare = Math.min(...shards.map((shard) => shard.spare))
+  const servers = `${spare === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
+  const more = shards.some(({ missing }) => missing.length > 0) ? ' more' : ''
+  return `The cluster can lose ${spare === 1 ? 'one' : spare}${more} ${servers} and go on.`
+}
