@@ -46,7 +46,7 @@ export async function withClient<T>(
 }
 
 /** @throws StoreError if nobody answers. */
-export function statusOf(cluster: Cluster): Promise<ClusterStatus> {
+function statusOf(cluster: Cluster): Promise<ClusterStatus> {
   return fetchStatus(cluster.io, cluster.asked, cluster.whom).catch((error: Error) => {
     throw error instanceof LoginError ? error : new StoreError('unreachable', error.message)
   })

@@ -46,7 +46,7 @@ export function splitWords(line: string): Word[] {
   }
 }
 
-export function isBlank(character: string | undefined): boolean {
+function isBlank(character: string | undefined): boolean {
   return character === ' ' || character === '\t'
 }
 

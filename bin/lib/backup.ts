@@ -1,10 +1,10 @@
-/** `store backup`: writes all items of a running cluster to a file. */
-import { basename, dirname } from 'node:path'
+/** Takes a backup of a running cluster, for `store backup` and `client export`. */
+import { dirname } from 'node:path'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { fetchBackup } from '../../src/client/backup-client.ts'
 import { LoginError } from '../../src/client/login.ts'
-import { type Address, addressText, type Disk, type Io } from '../../src/io/io.ts'
+import { type Address, addressText, asError, type Disk, type Io } from '../../src/io/io.ts'
 import {
   ALL_HASHES,
   difference,
@@ -24,30 +24,6 @@ import { cantWrite, FileError } from '../client/outcome.ts'
 import { sharesOf } from './backup-parts.ts'
 import { Progress } from './output.ts'
 import { onStopSignal, type StopSignal } from './signals.ts'
-
-/**
- * @param cluster Load balancers, which name the servers, or a server.
- * @param isForced Whether an existing file may be replaced.
- */
-export async function backUp(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
-  const { disk } = cluster.io
-  const names = await disk.list(dirname(path)).catch(cantWrite(path))
-  const isThere = names.includes(basename(path))
-  if (isThere && !isForced) throw new Error(`${path} is there already: add --force to replace it`)
-  const { parts, header, itemCount, bytes } = await takeBackup(cluster, path)
-  const servers = parts.map(({ from }) => addressText(from))
-  const items = `${itemCount} item${itemCount === 1 ? '' : 's'}, ${bytes} bytes`
-  if (parts.length === 1) {
-    process.stdout.write(`server ${servers[0]}, as of entry ${header.index}, ${items}\n`)
-    return
-  }
-  for (const [at, part] of parts.entries()) {
-    const asOf = `as of entry ${part.header.index}`
-    const shard = part.header.config.shard?.index ?? at
-    process.stdout.write(`shard ${shard}: server ${servers[at]}, ${asOf}\n`)
-  }
-  process.stdout.write(`${items}\n`)
-}
 
 /** While keys move, the files of all shards may lack some. So often they are asked for further ones. */
 const TURNS_MAX = 10
@@ -201,7 +177,7 @@ function sourceOf(status: ClusterStatus, { shard, leader, whyNoLeader, members }
   try {
     return { group, servers: serversOf({ cluster: group, leader, whyNoLeader, members: own }) }
   } catch (error) {
-    throw new Error(`shard ${shard}: ${error instanceof Error ? error.message : error}`)
+    throw new Error(`shard ${shard}: ${asError(error).message}`)
   }
 }
 

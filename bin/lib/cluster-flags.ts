@@ -20,16 +20,8 @@ export function addClusterFlags(
   command: Command,
   serverHelp = 'ask this server instead of a load balancer',
 ): Command {
-  addBalancersFlags(command, 5002, 'clients').option(
-    '--server <host:port>',
-    serverHelp,
-    parseAddress,
-  )
-  return addLoginFlag(command)
-}
-
-export function addLoginFlag(command: Command): Command {
-  return command
+  return addBalancersFlags(command, 5002, 'clients')
+    .option('--server <host:port>', serverHelp, parseAddress)
     .option('--auth-file <path>', 'log in to servers as the first user of this file')
     .option('--tls', 'speak TLS; the three below say so too')
     .option('--tls-ca <path>', "the authority that has signed the servers' certificates (PEM)")

@@ -1,5 +1,11 @@
+/** `store backup`: writes all items of a running cluster to a file. */
+
+import { basename, dirname } from 'node:path'
 import type { Command } from 'commander'
-import { backUp } from '../lib/backup.ts'
+import type { Cluster } from '../../src/admin/cluster.ts'
+import { addressText } from '../../src/io/io.ts'
+import { cantWrite } from '../client/outcome.ts'
+import { takeBackup } from '../lib/backup.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
@@ -23,4 +29,28 @@ Example:
         backUp(await clusterOf(io, flags), path, flags.force === true),
       ),
     )
+}
+
+/**
+ * @param cluster Load balancers, which name the servers, or a server.
+ * @param isForced Whether an existing file may be replaced.
+ */
+async function backUp(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
+  const { disk } = cluster.io
+  const names = await disk.list(dirname(path)).catch(cantWrite(path))
+  const isThere = names.includes(basename(path))
+  if (isThere && !isForced) throw new Error(`${path} is there already: add --force to replace it`)
+  const { parts, header, itemCount, bytes } = await takeBackup(cluster, path)
+  const servers = parts.map(({ from }) => addressText(from))
+  const items = `${itemCount} item${itemCount === 1 ? '' : 's'}, ${bytes} bytes`
+  if (parts.length === 1) {
+    process.stdout.write(`server ${servers[0]}, as of entry ${header.index}, ${items}\n`)
+    return
+  }
+  for (const [at, part] of parts.entries()) {
+    const asOf = `as of entry ${part.header.index}`
+    const shard = part.header.config.shard?.index ?? at
+    process.stdout.write(`shard ${shard}: server ${servers[at]}, ${asOf}\n`)
+  }
+  process.stdout.write(`${items}\n`)
 }

@@ -85,12 +85,12 @@ const SETTINGS = {
   },
 } satisfies Readonly<Record<string, Setting>>
 
-export type SettingName = keyof typeof SETTINGS
+type SettingName = keyof typeof SETTINGS
 
-export const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[]
+const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[]
 
 /** @param only The setting to print; all of them if it is missing. */
-export async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> {
+async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
   const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
     names.map((name) => valueIn(lines, SETTINGS[name].stat)),
@@ -106,7 +106,7 @@ export async function printConfig(cluster: Cluster, only?: SettingName): Promise
 }
 
 /** @throws Error with the reason why the setting is not changed. */
-export async function changeConfig(
+async function changeConfig(
   cluster: Cluster,
   name: SettingName,
   text: string,

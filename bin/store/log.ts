@@ -1,7 +1,20 @@
+/** `store log`: prints a server's log, one line for each write. */
 import type { Command } from 'commander'
+import { type Disk, sleep } from '../../src/io/io.ts'
+import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
+import { commandsIn, parseCommand } from '../../src/protocol/commands/commands.ts'
+import { withoutNumber } from '../../src/protocol/commands/session-lines.ts'
+import { isStoreVerb, verbAt } from '../../src/protocol/commands/table.ts'
+import { printable } from '../../src/protocol/printable.ts'
+import { findData } from '../../src/server/inspect/data-directory.ts'
+import { describeFinding } from '../../src/server/inspect/finding.ts'
+import { LogFollower } from '../../src/server/inspect/log-follower.ts'
+import { LogSurvey } from '../../src/server/inspect/log-survey.ts'
+import type { LogEntry } from '../../src/server/log/record.ts'
 import { runCommand } from '../lib/errors.ts'
-import { ESCAPES, type LogFlags, printLog } from '../lib/inspect.ts'
+import { ESCAPES, isoTime, printableKey } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
+import { type Output, Progress, printing } from '../lib/output.ts'
 
 export function register(program: Command): void {
   program
@@ -27,6 +40,108 @@ Examples:
   diff <(store log ./data/srv-7001) <(store log ./data/srv-7002)`,
     )
     .action((directory: string, flags: LogFlags) =>
-      runCommand('store log', () => printLog(io, directory, flags)),
+      runCommand('store log', () => printLog(directory, flags)),
     )
+}
+
+interface LogFlags {
+  readonly full?: boolean
+  readonly follow?: boolean
+}
+
+/** With `--follow` this many of the newest lines are printed first. */
+const NEWEST_LINES = 10
+const FOLLOW_MS = 200
+
+/** @throws Error if the log is damaged, after everything readable was printed. */
+function printLog(directory: string, flags: LogFlags): Promise<void> {
+  return printing(async (out) => {
+    const progress = new Progress(io.clock)
+    let isPrinting = false
+    const disk = readOnlyDisk(io.disk, (byteCount) => {
+      if (isPrinting) return out.maybeFlush()
+      progress.add(byteCount)
+    })
+    const { identity, group, logDirectory } = await findData(disk, directory)
+    const clusterId = identity?.clusterId ?? null
+    const log = await LogSurvey.run({ disk, directory: logDirectory, clusterId, group })
+    try {
+      progress.clear()
+      if (log.segmentCount === 0) throw new Error(`${logDirectory}: no log is there`)
+      isPrinting = true
+      const newest: string[] = []
+      await log.read((entry) => {
+        for (const line of linesOf(entry, flags)) {
+          if (!flags.follow) out.line(line)
+          else if (newest.push(line) > NEWEST_LINES) newest.shift()
+        }
+      })
+      for (const line of newest) out.line(line)
+    } finally {
+      await log.close()
+    }
+    const [damage] = log.findings.filter(({ kind }) => kind === 'damage')
+    if (damage) throw new Error(`${describeFinding(damage)}; store verify tells more`)
+    if (log.beginning) {
+      const { index } = log.beginning.base
+      process.stderr.write(
+        `store log: entries up to ${index} are not in the log; store verify tells more\n`,
+      )
+    }
+    if (flags.follow) await followLog(disk, logDirectory, log, out, flags)
+  })
+}
+
+/** Prints new entries as they are written, until the reader closes the output. */
+async function followLog(
+  disk: Disk,
+  logDirectory: string,
+  { clusterId, position }: LogSurvey,
+  out: Output,
+  flags: LogFlags,
+): Promise<void> {
+  const say = (what: string) => process.stderr.write(`store log: ${what}\n`)
+  const follower = new LogFollower(disk, logDirectory, clusterId ?? '', position, {
+    onEntry(entry) {
+      for (const line of linesOf(entry, flags)) out.line(line)
+    },
+    onReplaced: (index) => say(`entries from ${index} on are replaced by those of a later leader`),
+    onMissing: (first, last) => say(`entries ${first} to ${last} are not in the log any more`),
+  })
+  try {
+    for (;;) {
+      await follower.poll()
+      await out.flush()
+      await sleep(io.timers, FOLLOW_MS)
+    }
+  } finally {
+    await follower.close()
+  }
+}
+
+function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
+  // The body of a configuration is not made of commands.
+  const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(numberApart)
+  return bodies.flatMap((body) => (full ? fullLine(entry, body) : writeLine(entry, body)) ?? [])
+}
+
+/** The number that a client has given to a command stands on a line of its own. */
+function numberApart(body: Buffer): Buffer[] {
+  const command = withoutNumber(body)
+  const number = body.subarray(0, body.length - command.length)
+  return number.length === 0 ? [body] : [number, command]
+}
+
+/** The line without `--full`; null for commands that store no value. */
+function writeLine({ index }: LogEntry, body: Buffer): string | null {
+  if (!isStoreVerb(verbAt(body))) return null
+  const command = parseCommand(body)
+  return `${index} ${printableKey(command.key)} ${printable(command.value)}`
+}
+
+function fullLine({ index, term, timeMs }: LogEntry, body: Buffer): string {
+  const lineEnd = body.indexOf('\r\n')
+  const line = printable(body.subarray(0, lineEnd))
+  const value = isStoreVerb(verbAt(body)) ? ` ${printable(body.subarray(lineEnd + 2, -2))}` : ''
+  return `${index} ${term} ${isoTime(timeMs)} ${line}${value}`
 }

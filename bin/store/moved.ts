@@ -4,7 +4,6 @@
  */
 
 import type { Command } from 'commander'
-import type { Io } from '../../src/io/io.ts'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
 import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
@@ -24,10 +23,10 @@ may be lost that no majority of the others has: leave those to it, and start an 
 Example:
   store moved ./data/srv-7001`,
     )
-    .action((directory: string) => runCommand('store moved', () => confirmMove(io, directory)))
+    .action((directory: string) => runCommand('store moved', () => confirmMove(directory)))
 }
 
-export async function confirmMove(io: Io, directory: string): Promise<void> {
+async function confirmMove(directory: string): Promise<void> {
   const { serverId, clusterId, why } = await confirmMoved(io, directory)
   if (why === null) {
     process.stdout.write(

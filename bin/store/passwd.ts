@@ -6,7 +6,6 @@ import { type Command, Option } from 'commander'
 import { hashPassword, SALT_BYTES } from '../../src/auth/passwords.ts'
 import type { Right } from '../../src/auth/permissions.ts'
 import { RIGHTS } from '../../src/auth/permissions.ts'
-import type { Io } from '../../src/io/io.ts'
 import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
@@ -37,7 +36,7 @@ Examples:
     )
     .action((user: string, path: string | undefined, flags: PasswdFlags) =>
       runCommand('store passwd', async () => {
-        const text = await passwd(io, user, path, flags)
+        const text = await passwd(user, path, flags)
         process.stdout.write(`${path === undefined ? text : printableMessage(text)}\n`)
       }),
     )
@@ -46,23 +45,18 @@ Examples:
 /** A login has to fit into a short request. */
 const PASSWORD_BYTES_MAX = 256
 
-export interface PasswdFlags {
+interface PasswdFlags {
   readonly right?: Right
   readonly prefix?: string
 }
 
 /** @param path The auth file; without one the line is returned. @returns what to print. */
-export async function passwd(
-  io: Io,
-  name: string,
-  path: string | undefined,
-  flags: PasswdFlags,
-): Promise<string> {
+async function passwd(name: string, path: string | undefined, flags: PasswdFlags): Promise<string> {
   if (!/^[^\s:#][^\s:]*$/.test(name)) {
     throw new Error("a user's name has no blank or colon, and does not begin with #")
   }
   if (/[\s*]/.test(flags.prefix ?? '')) throw new Error('a prefix has no blank and no *')
-  const hash = await hashOf(io, bytesOf(await readPassword(name)))
+  const hash = await hashOf(bytesOf(await readPassword(name)))
   /** What is not said stays as it was. */
   const lineFor = (before?: string) => {
     const old = before === undefined ? null : parseAccount(before, `${path}: user ${name}`)
@@ -76,7 +70,7 @@ export async function passwd(
   }
   if (path === undefined) return lineFor()
   const accounts = await changeSecretFile(io.disk, path, parseAuthFile, async (found) => {
-    const lines = findHeader(found) === -1 ? [HEADER, ...(await inNewForm(io, found, path))] : found
+    const lines = findHeader(found) === -1 ? [HEADER, ...(await inNewForm(found, path))] : found
     const header = findHeader(lines)
     const at = lines.findIndex((line, at) => at > header && line.trim().split(/\s/)[0] === name)
     return at === -1 ? [...lines, lineFor()] : lines.with(at, lineFor(lines[at]))
@@ -87,7 +81,7 @@ export async function passwd(
 }
 
 /** Users of memcached's form keep their passwords, and may go on to do everything. Comments stay. */
-async function inNewForm(io: Io, lines: readonly string[], path: string): Promise<string[]> {
+async function inNewForm(lines: readonly string[], path: string): Promise<string[]> {
   if (lines.every(saysNothing)) return [...lines]
   // Once a password is hashed, nobody can see what was wrong with it.
   const accounts = parseAuthFile(Buffer.from(lines.join('\n')), path, printWarning)
@@ -101,13 +95,13 @@ async function inNewForm(io: Io, lines: readonly string[], path: string): Promis
     }
     // Commands log in as the first user of a file, which a hash would end.
     const isKept = index === 0 && /^[!-#%-~]+$/.test(secret)
-    converted[at] = `${text} admin * ${isKept ? secret : await hashOf(io, secret)}`
+    converted[at] = `${text} admin * ${isKept ? secret : await hashOf(secret)}`
   }
   return converted
 }
 
-function hashOf({ random }: Io, password: string): Promise<string> {
-  return hashPassword(password, Buffer.from(random.hex(SALT_BYTES), 'hex'))
+function hashOf(password: string): Promise<string> {
+  return hashPassword(password, Buffer.from(io.random.hex(SALT_BYTES), 'hex'))
 }
 
 /** The first line of standard input. A terminal asks twice, and shows nothing of it. */

@@ -2,7 +2,6 @@
 import type { Command } from 'commander'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
-import type { Io } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { recover } from '../../src/server/offline/recover.ts'
@@ -33,7 +32,7 @@ Examples:
         const { data, lost, force = false } = flags
         const recovering =
           lost === undefined
-            ? recoverServer(io, await createLogger('recover'), data, force)
+            ? recoverServer(await createLogger('recover'), data, force)
             : recoverShard(await clusterOf(io, flags), lost, data, force)
         return recovering.catch(throwOf(data))
       }),
@@ -43,12 +42,7 @@ Examples:
 /** Those that the server is started with take their place. */
 const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
 
-export async function recoverServer(
-  io: Io,
-  log: Logger,
-  directory: string,
-  isForced: boolean,
-): Promise<void> {
+async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
   const recovery = await recover(io, log, directory, isForced)
   const { serverId, clusterId, newClusterId, shard, commitIndex } = recovery
   const { lastTerm, lastIndex, lastTimeMs } = recovery
@@ -84,7 +78,7 @@ export async function recoverServer(
 }
 
 /** `--lost`: begins a shard anew, without items. */
-export async function recoverShard(
+async function recoverShard(
   cluster: Cluster,
   name: string,
   directory: string,

@@ -25,7 +25,7 @@ export function register(program: Command): void {
 }
 
 /** @throws Error with the reason why the server is still a member. */
-export async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Promise<void> {
+async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Promise<void> {
   const { members } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
   if (members.every((member) => member.id !== id)) {
     throw new Error(`no server ${id} is known: see store status for the ids`)

@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import type { Io } from '../../src/io/io.ts'
 import { SHARDS_MAX } from '../../src/protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../src/protocol/cluster/status.ts'
 import { restoreBackup } from '../../src/server/offline/restore-backup.ts'
@@ -59,7 +58,7 @@ Examples:
     .action((path: string, flags: RestoreFlags) =>
       runCommand('store restore', () => {
         const { cip, cport, sip, sport } = flags
-        return restoreFrom(io, path, flags.data, {
+        return restoreFrom(path, flags.data, {
           cport,
           sport,
           cip: advertised('cip', cip, flags.advertiseCip),
@@ -75,8 +74,7 @@ Examples:
  * @param directories One for each shard that the new cluster gets.
  * @param address The first server's; the ports of the others follow.
  */
-export async function restoreFrom(
-  io: Io,
+async function restoreFrom(
   path: string,
   directories: readonly string[],
   address: Omit<ServerAddress, 'id'>,

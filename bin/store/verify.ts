@@ -2,7 +2,7 @@
  * `store verify`: checks a server's files, and prints a line for each file and for each problem.
  */
 import type { Command } from 'commander'
-import type { Disk, Io } from '../../src/io/io.ts'
+import type { Disk } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { isFile } from '../../src/server/inspect/data-directory.ts'
@@ -31,14 +31,14 @@ in the next copy.
 Example:
   store verify ./data/srv-7001`,
     )
-    .action((path: string) => runCommand('store verify', () => verifyPath(io, path)))
+    .action((path: string) => runCommand('store verify', () => verifyPath(path)))
 }
 
 /**
  * @param path A server's directory, or one file of items, such as a backup.
  * @throws Error if something is damaged.
  */
-export function verifyPath(io: Io, path: string): Promise<void> {
+function verifyPath(path: string): Promise<void> {
   return printing(async (out) => {
     const progress = new Progress(io.clock)
     const disk = readOnlyDisk(io.disk, (byteCount) => {

@@ -7,7 +7,7 @@
  *
  * The next address is asked as soon as the one before has failed, or has been silent for a while.
  */
-import { type Address, addressText, type Io, type Timer } from '../io/io.ts'
+import { type Address, addressText, asError, type Io, type Timer } from '../io/io.ts'
 import { isRange, RANGES_MAX } from '../protocol/cluster/hash-ranges.ts'
 import {
   hasShape,
@@ -213,6 +213,6 @@ function isSame(a: Address, b: Address): boolean {
 }
 
 function joined(failures: readonly unknown[]): Error {
-  const words = failures.map((error) => (error instanceof Error ? error.message : String(error)))
+  const words = failures.map((error) => asError(error).message)
   return new Error(words.join('; ') || 'nobody was asked')
 }

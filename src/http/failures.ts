@@ -2,7 +2,7 @@
  * How a request fails: a code that stays what it is from version to version, and the status that goes
  * with it. The codes are those of the client library where it has the same (docs/ERRORS.md).
  */
-const STATUSES = {
+export const FAILURES = {
   invalid: 400,
   login: 401,
   forbidden: 403,
@@ -24,10 +24,8 @@ const STATUSES = {
   unknown: 504,
 } as const
 
-export type Failure = keyof typeof STATUSES
+export type Failure = keyof typeof FAILURES
 
 export function statusOf(failure: Failure): number {
-  return STATUSES[failure]
+  return FAILURES[failure]
 }
-
-export const FAILURES = STATUSES

@@ -1,5 +1,6 @@
 /** Health, for whoever starts and stops processes; and the status of the cluster, for people. */
 
+import { asError } from '../io/io.ts'
 import { readerOf } from '../server/requests/reads.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { Call, Headers } from './call.ts'
@@ -40,7 +41,7 @@ export function statusRoute(observe: (call: Call) => Promise<unknown>): Route {
     handle: (call) => {
       observe(call).then(
         (status) => call.json(status),
-        (error) => call.fail('notRead', error instanceof Error ? error.message : String(error)),
+        (error) => call.fail('notRead', asError(error).message),
       )
     },
   }

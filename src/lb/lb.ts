@@ -19,6 +19,7 @@ import { tlsStatusOf } from '../auth/tls-mode.ts'
 import {
   type Address,
   addressText,
+  asError,
   type DatagramSocket,
   type Io,
   type Lock,
@@ -232,7 +233,7 @@ export class Balancer {
       if (count > 1) lines.push(checkedLine(`placed${places.join('')}`))
       await replaceFile(io.disk, directory, 'cluster', [Buffer.from(lines.join(''))])
     } catch (error) {
-      return onFailure(error instanceof Error ? error : new Error(String(error)))
+      return onFailure(asError(error))
     }
     this.#shards.clusterSaved(record)
     const how = record.formedBy ? `server ${record.formedBy} shall form it` : 'servers have it'

@@ -5,7 +5,7 @@
  * server under another id.
  */
 import { Gate } from '../auth/peer-transport.ts'
-import type { Lock } from '../io/io.ts'
+import { asError, type Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -175,7 +175,7 @@ export class Server {
   #move(shard?: number): void {
     if (this.#moving || this.#isStopped) return
     this.#moving = this.#becomeNew(shard)
-      .catch((error) => this.#options.onFailure(error instanceof Error ? error : new Error(error)))
+      .catch((error) => this.#options.onFailure(asError(error)))
       .finally(() => {
         this.#moving = null
       })

@@ -18,7 +18,7 @@ import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Client } from '../../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import { type DiskFile, type Io, sleep, type Timer } from '../../../src/io/io.ts'
+import { asError, type DiskFile, type Io, sleep, type Timer } from '../../../src/io/io.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
 import { textOf } from '../reply.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
@@ -323,7 +323,7 @@ class Import {
   }
 
   #fail(error: unknown): void {
-    this.#failure ??= error instanceof Error ? error : new Error(String(error))
+    this.#failure ??= asError(error)
     this.#wake()
   }
 

@@ -1,4 +1,6 @@
 /** The form of what `store node` is asked and answers: JSON objects with a message, and with an error where one is. */
+
+import { asError } from '../../io/io.ts'
 import type { Call } from '../call.ts'
 
 const JSON_TYPE = ['Content-Type', 'application/json']
@@ -47,5 +49,5 @@ function objectIn(text: string): Record<string, unknown> | null {
 
 /** Answers 503 with the reason if what was begun fails. */
 export function orRefuse(call: Call, begun: Promise<void>): void {
-  begun.catch((error) => refuse(call, 503, error instanceof Error ? error.message : String(error)))
+  begun.catch((error) => refuse(call, 503, asError(error).message))
 }

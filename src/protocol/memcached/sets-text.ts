@@ -3,6 +3,7 @@
  * text protocol send them. For speed it makes no string and no object.
  */
 import { KEY_BYTES_MAX } from '../bounds.ts'
+import { writeNumber } from '../digits.ts'
 import { SETS_BYTES_MAX } from './text.ts'
 
 const MAGIC = 0x80
@@ -18,7 +19,6 @@ const TEXT_BYTES_MAX = 64 * 1024
 const SPACE = 32
 const LF = 10
 const CR = 13
-const ZERO = 48
 const SET = Buffer.from('set ')
 
 export class SetsText {
@@ -75,22 +75,6 @@ export class SetsText {
 function wordAt(bytes: Buffer, at: number): number {
   const high = (bytes[at] as number) * 0x100_0000 + ((bytes[at + 1] as number) << 16)
   return high + ((bytes[at + 2] as number) << 8) + (bytes[at + 3] as number)
-}
-
-/** Writes a blank and a number. @returns where it ends. */
-function writeNumber(bytes: Buffer, start: number, number: number): number {
-  bytes[start] = SPACE
-  let at = start + 1
-  for (let power = 10; number >= power; power *= 10) at++
-  const end = at + 1
-  let rest = number
-  while (rest > 9) {
-    const tens = Math.floor(rest / 10)
-    bytes[at--] = ZERO + rest - 10 * tens
-    rest = tens
-  }
-  bytes[at] = ZERO + rest
-  return end
 }
 
 function writeLineEnd(bytes: Buffer, at: number): number {

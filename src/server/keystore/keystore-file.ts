@@ -29,6 +29,7 @@ import {
   keyWord,
   needsBase64,
 } from '../../protocol/commands/commands.ts'
+import { writeNumber } from '../../protocol/digits.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, MARKS_MAX } from './arena.ts'
@@ -230,24 +231,6 @@ function copyKey(item: FoundItem, piece: Buffer, start: number): number | null {
 
 function noRoomFor(what: string): Error {
   return new Error(`format 1 of the keystore file has no room for ${what}`)
-}
-
-/**
- * Writes a blank and a number, without making a string: V8 would keep each of those in its cache of
- * number strings, which makes much work for the garbage collector.
- * @returns where the number ends.
- */
-function writeNumber(piece: Buffer, start: number, number: number): number {
-  piece[start] = BLANK
-  let end = start + 2
-  for (let rest = number; rest >= 10; rest = Math.floor(rest / 10)) end++
-  let rest = number
-  for (let at = end - 1; at > start; at--) {
-    const tenth = Math.floor(rest / 10)
-    piece[at] = ZERO + (rest - 10 * tenth)
-    rest = tenth
-  }
-  return end
 }
 
 /**

@@ -21,6 +21,7 @@
  */
 import { Durations } from '../../io/durations.ts'
 import {
+  asError,
   type Clock,
   type Disk,
   type DiskFile,
@@ -441,7 +442,7 @@ export class LogStore {
 
   #poison(error: unknown): void {
     if (this.#failure) return
-    this.#failure = error instanceof Error ? error : new Error(String(error))
+    this.#failure = asError(error)
     this.onFailure(this.#failure)
   }
 

@@ -16,6 +16,7 @@
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands/commands.ts'
 import { crc32Of } from '../../protocol/crc32.ts'
+import { digitsOf, writeDigits, writeNumber } from '../../protocol/digits.ts'
 import type { Config, Entry, EntryId, Payload } from '../raft/types.ts'
 import { LogMemory } from './log-memory.ts'
 
@@ -172,10 +173,11 @@ export class RecordWriter {
   }
 
   #writeHeader({ memory, start, bodyStart, end, index, term, timeMs }: LogEntry): void {
-    let at = writeNumber(memory, start, index)
+    let at = writeDigits(memory, start, index)
     at = writeNumber(memory, at, term)
     at = writeNumber(memory, at, timeMs)
     at = writeNumber(memory, at, end - bodyStart)
+    memory[at++] = SPACE
     const headerCrc = crc32Of(memory, start, at, this.#seed)
     writeCrc(memory, at, crc32Of(memory, bodyStart, end, headerCrc))
   }
@@ -200,28 +202,6 @@ function bodyOf(payload: Payload): Uint8Array {
 function headerBytes(index: number, term: number, timeMs: number, bodyBytes: number): number {
   const digits = digitsOf(index) + digitsOf(term) + digitsOf(timeMs) + digitsOf(bodyBytes)
   return digits + 4 + CRC_BYTES // and a space after each number
-}
-
-function digitsOf(value: number): number {
-  let count = 1
-  for (let limit = 10; limit <= value; limit *= 10) count++
-  return count
-}
-
-/**
- * Writes decimal digits and a space.
- * @returns where they end.
- */
-function writeNumber(bytes: Buffer, start: number, value: number): number {
-  const end = start + digitsOf(value)
-  let rest = value
-  for (let at = end - 1; at >= start; at--) {
-    const tens = Math.floor(rest / 10)
-    bytes[at] = ZERO + (rest - 10 * tens)
-    rest = tens
-  }
-  bytes[end] = SPACE
-  return end + 1
 }
 
 function writeCrc(bytes: Buffer, start: number, crc: number): void {

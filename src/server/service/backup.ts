@@ -14,7 +14,7 @@
  * than 64 KiB a second on average, is disconnected. A client that does not see `END` must take the
  * backup for incomplete.
  */
-import type { Disk, DiskFile, Stream, Timers } from '../../io/io.ts'
+import { asError, type Disk, type DiskFile, type Stream, type Timers } from '../../io/io.ts'
 
 /** How many backups one server sends at the same time. */
 const BACKUPS_MAX = 2
@@ -151,6 +151,6 @@ export class BackupReply {
 }
 
 function firstLine(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error)
+  const text = asError(error).message
   return text.split(/[\r\n]/)[0] ?? ''
 }

@@ -6,7 +6,7 @@
  * A snapshot is loaded into the memory of the items that it replaces, so there is never a second
  * copy. It is verified and durable before that; after a crash the next start installs it.
  */
-import type { Io } from '../../io/io.ts'
+import { asError, type Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
@@ -212,7 +212,7 @@ export class SnapshotExchange {
       return machine
     } catch (cause) {
       // Only a restart brings the old items back, from the keystore file and the log.
-      const why = cause instanceof Error ? cause.message : String(cause)
+      const why = asError(cause).message
       throw new Error(`cannot load ${this.#path} (${why}): restart this server`, { cause })
     }
   }
