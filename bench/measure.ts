@@ -1,7 +1,8 @@
 /** What the benchmarks share: filling a store, reading sizes, saying what was seen. */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import net from 'node:net'
-import { eventually, type ServerProcess } from '../test/support/cluster.ts'
+import type { ServerProcess } from '../test/support/cluster.ts'
+import { eventually } from '../test/support/eventually.ts'
 
 const PIPELINE = 500
 

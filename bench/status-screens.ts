@@ -10,7 +10,9 @@
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
-import { commandPath, eventually, TestCluster } from '../test/support/cluster.ts'
+import { TestCluster } from '../test/support/cluster.ts'
+import { eventually } from '../test/support/eventually.ts'
+import { commandPath } from '../test/support/processes.ts'
 import { TextClient } from '../test/support/text-client.ts'
 import { fill, say } from './measure.ts'
 

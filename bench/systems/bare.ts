@@ -3,7 +3,7 @@
  * bare-server.ts, for writes the three of bare-log.ts.
  */
 import { join } from 'node:path'
-import { freePorts } from '../../test/support/cluster.ts'
+import { freePorts } from '../../test/support/ports.ts'
 import { memcachedProtocol } from '../load/memcached.ts'
 import { keyOf, valueFor } from '../load/script.ts'
 import { FixedSystem, SyncingSystem } from './fixed-system.ts'

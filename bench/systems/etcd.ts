@@ -3,7 +3,8 @@
  * 8 GiB, which it recommends not to exceed: rows of large values write more than the 2 GiB
  * after which it takes no more by default.
  */
-import { freePorts } from '../../test/support/cluster.ts'
+
+import { freePorts } from '../../test/support/ports.ts'
 import type { Endpoint } from '../load/job.ts'
 import { findProgram, Programs } from './programs.ts'
 import { type NamedProcess, type System, UnavailableError } from './system.ts'

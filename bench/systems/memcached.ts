@@ -1,5 +1,6 @@
 /** memcached with its default settings (four threads) and memory enough for every row. */
-import { freePorts } from '../../test/support/cluster.ts'
+
+import { freePorts } from '../../test/support/ports.ts'
 import { FixedSystem } from './fixed-system.ts'
 import { ask, findProgram, Programs } from './programs.ts'
 import { type System, UnavailableError } from './system.ts'

@@ -6,12 +6,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { addKey, addTls } from '../../test/support/auth/guarded-cluster.ts'
-import {
-  commandPath,
-  type Place,
-  type ServerProcess,
-  TestCluster,
-} from '../../test/support/cluster.ts'
+import { type Place, type ServerProcess, TestCluster } from '../../test/support/cluster.ts'
+import { commandPath } from '../../test/support/processes.ts'
 import { atEnd } from '../ending.ts'
 import type { Endpoint } from '../load/job.ts'
 import { ask, READY_MS } from './programs.ts'

@@ -3,7 +3,8 @@
  * after they were acknowledged and do the same. No snapshots; everything else by default,
  * but for a delay of seconds before replicas get their first copy.
  */
-import { freePorts } from '../../test/support/cluster.ts'
+
+import { freePorts } from '../../test/support/ports.ts'
 import type { Endpoint } from '../load/job.ts'
 import { SyncingSystem } from './fixed-system.ts'
 import { ask, findProgram, Programs } from './programs.ts'

@@ -1,7 +1,7 @@
 /** Counts syncs of processes that do not count them, where strace is installed and allowed. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { eventually } from '../../test/support/cluster.ts'
+import { eventually } from '../../test/support/eventually.ts'
 import { findProgram } from './programs.ts'
 
 /** @returns what ends the watching and gives the number of calls; null where it can't be had. */

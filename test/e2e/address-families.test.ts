@@ -3,7 +3,8 @@ import os from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
 import { ask } from '../../src/client/balancer-client.ts'
 import { connect } from '../../src/client/client.ts'
-import { io, type Place, TestCluster } from '../support/cluster.ts'
+import { type Place, TestCluster } from '../support/cluster.ts'
+import { io } from '../support/processes.ts'
 
 const hasIpv6 = Object.values(os.networkInterfaces()).some((addresses) =>
   addresses?.some(({ address }) => address === '::1'),

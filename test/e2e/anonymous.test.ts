@@ -4,7 +4,10 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
 import { writeSecret } from '../support/auth/guarded-cluster.ts'
-import { commandPath, eventually, freePorts, io, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath, io } from '../support/processes.ts'
 
 const run = promisify(execFile)
 

@@ -1,16 +1,15 @@
 /** Servers that want a login, memcached clients that have one, and our own commands. */
-import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
 import { connect } from '../../src/client/client.ts'
 import { withLogin } from '../../src/client/login.ts'
-import { commandPath, io, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { io } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
-const run = promisify(execFile)
 const LOGIN = { user: 'anna', password: 'käse: 2 kg' }
 
 let cluster: TestCluster
@@ -104,9 +103,9 @@ describe('the library', () => {
 
 /** What each command of this project says, as it is given a file or not. */
 describe('our commands', () => {
-  const store = (...args: string[]) => run(process.execPath, [commandPath('store'), ...args])
+  const store = (...args: string[]) => runCli('store', args)
   const client = (...args: string[]) =>
-    run(process.execPath, [commandPath('client'), ...args, '--lbport', `${cluster.lbcport}`])
+    runCli('client', [...args, '--lbport', `${cluster.lbcport}`])
   const atServer = ({ cport }: ServerProcess) => ['--server', `127.0.0.1:${cport}`]
 
   /** @param code The exit status. */

@@ -1,12 +1,14 @@
 /** `store backup` of a cluster under load, `store restore`, and the cluster that begins with it. */
-import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { commandPath, eventually, io, makeDirectory, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
+import { io, makeDirectory } from '../support/processes.ts'
+import { type Ended, tryCli } from '../support/run-cli.ts'
 import { expectWithin } from '../support/speed.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -28,20 +30,8 @@ afterEach(async (context) => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-interface Ended {
-  readonly code: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
 function store(...args: (string | number)[]): Promise<Ended> {
-  return new Promise((resolve) => {
-    const argv = [commandPath('store'), ...args.map(String)]
-    const options = { cwd: directory, maxBuffer: 256 * 1024 * 1024 }
-    execFile(process.execPath, argv, options, (error, stdout, stderr) =>
-      resolve({ code: error ? Number(error.code) : 0, stdout, stderr }),
-    )
-  })
+  return tryCli('store', args, { cwd: directory, maxBuffer: 256 * 1024 * 1024 })
 }
 
 async function clusterOf(serverCount: number): Promise<TestCluster> {

@@ -8,7 +8,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
 import { Registers } from '../support/client-registers.ts'
-import { eventually, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { ClientHistory, RecordedClient } from '../support/recorded-client.ts'
 
 const KILLS = process.env.LONG ? 10 : 2

@@ -5,7 +5,8 @@ import type { Client } from '../../src/client/api.ts'
 import { ask } from '../../src/client/balancer-client.ts'
 import { connect } from '../../src/client/client.ts'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import { io, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { io } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 30_000, hookTimeout: 60_000 })

@@ -8,7 +8,10 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
-import { commandPath, eventually, makeDirectory, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { commandPath, makeDirectory } from '../support/processes.ts'
+import type { Ended } from '../support/run-cli.ts'
 import { KEYS, Terminal } from '../support/terminal.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -32,13 +35,6 @@ beforeEach(() => {
 
 afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
-interface Ended {
-  readonly code: number | null
-  readonly signal: string | null
-  readonly stdout: Buffer
-  readonly stderr: string
-}
-
 /** @param shell What runs the command, where something else does. */
 function start(
   args: readonly string[],
@@ -55,7 +51,7 @@ function start(
   })
   child.stdin.on('error', () => {}) // it may end before it has read all
   child.stdin.end(input)
-  const ended = new Promise<Ended>((resolve) => {
+  const ended = new Promise<Ended<Buffer> & { signal: string | null }>((resolve) => {
     child.on('close', (code, signal) =>
       resolve({ code, signal, stdout: Buffer.concat(stdout), stderr }),
     )

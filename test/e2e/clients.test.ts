@@ -7,7 +7,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
-import { commandPath, eventually, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { runCli } from '../support/run-cli.ts'
 
 const run = promisify(execFile)
 const hasNc = spawnSync('nc', ['-h']).error === undefined
@@ -208,7 +210,7 @@ describe('plain sockets', () => {
 
 describe('the client command', () => {
   const client = (...args: string[]) =>
-    run(process.execPath, [commandPath('client'), ...args, '--lbport', String(cluster.lbcport)])
+    runCli('client', [...args, '--lbport', String(cluster.lbcport)])
 
   test('set prints STORED, get prints key and value', async () => {
     expect(await client('set', 'cli', 'hello world')).toEqual({ stdout: 'STORED\n', stderr: '' })

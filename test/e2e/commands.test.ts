@@ -8,7 +8,10 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
 import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { commandPath, eventually, freePorts, io, kill, makeDirectory } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath, io, kill, makeDirectory } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
@@ -70,7 +73,7 @@ async function up(...flags: string[]): Promise<Running> {
 
 /** Runs a command that is to fail, and returns how. */
 async function failure(...args: (string | number)[]): Promise<{ code: number; stderr: string }> {
-  const ended = await run(process.execPath, [store, ...args.map(String)], {
+  const ended = await runCli('store', args, {
     cwd: directory,
     timeout: 10_000,
   }).catch((error) => error)
@@ -318,13 +321,9 @@ describe('refusals are one clear line and exit status 1', () => {
     const { code, stderr } = await failure('status', '--lbport', firstPort)
     expect(code).toBe(1)
     expect(stderr).toMatch(/^store status: load balancer .* can't be reached .*\n$/)
-    const client = await run(process.execPath, [
-      commandPath('client'),
-      'get',
-      'k',
-      '--lbport',
-      String(firstPort),
-    ]).catch((error) => error)
+    const client = await runCli('client', ['get', 'k', '--lbport', String(firstPort)]).catch(
+      (error) => error,
+    )
     expect(client.code).toBe(EXIT.unreachable)
     expect(client.stderr).toMatch(/^client: connect: load balancer .* can't be reached .*\n$/)
   })
@@ -468,14 +467,7 @@ describe('a server on its own', () => {
       )
     }
     const client = async (...args: string[]) =>
-      run(process.execPath, [
-        commandPath('client'),
-        ...args,
-        '--lbip',
-        'localhost',
-        '--lbport',
-        String(firstPort + 10),
-      ])
+      runCli('client', [...args, '--lbip', 'localhost', '--lbport', String(firstPort + 10)])
     await eventually(
       'a cluster of two',
       async () => (await client('set', 'k', 'by name')).stdout === 'STORED\n',

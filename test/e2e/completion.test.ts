@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { commandPath } from '../support/cluster.ts'
+import { runCli } from '../support/run-cli.ts'
 
 const run = promisify(execFile)
 
@@ -17,7 +17,7 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 async function script(shell: string): Promise<string> {
-  const { stdout } = await run(process.execPath, [commandPath('store'), 'completion', shell])
+  const { stdout } = await runCli('store', ['completion', shell])
   const path = join(directory, `script.${shell}`)
   writeFileSync(path, stdout)
   return path

@@ -1,14 +1,14 @@
 /** The settings of a cluster, which every server and its log keep. */
-import { execFile, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandPath, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { longTest } from '../support/long.ts'
+import { commandPath } from '../support/processes.ts'
+import { type Ended, runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
-const run = promisify(execFile)
 const MIB = 1024 * 1024
 const LARGE = 'x'.repeat(3 * MIB)
 const TOO_LARGE = 'SERVER_ERROR object too large for cache'
@@ -21,8 +21,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop())
 
-const config = (...args: string[]) =>
-  run(process.execPath, [commandPath('store'), 'config', ...args])
+const config = (...args: string[]) => runCli('store', ['config', ...args])
 const itemSize = (...args: string[]) => config('item-size', ...args)
 const balancer = () => ['--lbport', `${cluster.lbcport}`]
 
@@ -81,13 +80,11 @@ test('raised, large values are kept, through kill -9 of all; lowered, what is th
   expect((await itemSize(...balancer())).stdout).toBe(lowered)
 })
 
-interface Ended {
-  readonly code: number | null
-  readonly stderr: string
-}
-
 /** Runs a command of `store` whose output goes there; a reader that is gone has read nothing. */
-function runInto(output: 'reader that is gone' | 'full disk', ...args: string[]): Promise<Ended> {
+function runInto(
+  output: 'reader that is gone' | 'full disk',
+  ...args: string[]
+): Promise<Omit<Ended, 'stdout'>> {
   const shell = `exec "$0" "$@" ${output === 'full disk' ? '>/dev/full' : ''}`
   const child = spawn('sh', ['-c', shell, process.execPath, commandPath('store'), ...args])
   child.stdout.destroy()

@@ -1,7 +1,8 @@
 /** What a server grants its clients: how many, how long, and whether they may end it. */
 import net from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const CONNECTIONS_MAX = 3

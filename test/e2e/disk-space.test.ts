@@ -7,7 +7,9 @@ import { cpSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
-import { eventually, makeDirectory, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { makeDirectory } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const MIB = 2 ** 20

@@ -5,7 +5,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { eventually, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
 import { checkPausedLeader } from '../support/paused-leader.ts'
 import { expectWithin } from '../support/speed.ts'

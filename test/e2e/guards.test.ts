@@ -17,7 +17,10 @@ import { withLogin } from '../../src/client/login.ts'
 import { makePair } from '../support/auth/certificates.ts'
 import { addKey, addTls, newKey, writeSecret } from '../support/auth/guarded-cluster.ts'
 import { cheapHash } from '../support/auth/users.ts'
-import { commandPath, eventually, freePorts, kill, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath, kill } from '../support/processes.ts'
 
 const HOST = '127.0.0.1'
 /** Every key, value and password has it. */

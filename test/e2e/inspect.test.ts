@@ -1,5 +1,5 @@
 /** `store log`, `store keystore` and `store verify` on real files. */
-import { execFile, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import {
   chmodSync,
   mkdirSync,
@@ -13,7 +13,9 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { LogStore } from '../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../src/server/log/record.ts'
-import { commandPath, eventually, io, makeDirectory } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { commandPath, io, makeDirectory } from '../support/processes.ts'
+import { type Ended, tryCli } from '../support/run-cli.ts'
 import { appendTo, makeData } from '../support/server/inspect/data.ts'
 
 let directory: string
@@ -27,19 +29,8 @@ beforeEach(async () => {
 
 afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
-interface Ended {
-  readonly code: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
 function store(...args: string[]): Promise<Ended> {
-  return new Promise((resolve) => {
-    const argv = [commandPath('store'), ...args]
-    execFile(process.execPath, argv, { cwd: directory }, (error, stdout, stderr) =>
-      resolve({ code: error ? Number(error.code) : 0, stdout, stderr }),
-    )
-  })
+  return tryCli('store', args, { cwd: directory })
 }
 
 const paths = () => readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()

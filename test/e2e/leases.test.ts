@@ -2,17 +2,16 @@
  * Reads under a lease, with real processes: what clients heard while leaders were killed and
  * stopped is what one copy of the data could have answered.
  */
-import { execFile } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { Clients } from '../stress/torture/clients.ts'
 import { History } from '../stress/torture/history.ts'
-import { commandPath, eventually, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { checkPausedLeader } from '../support/paused-leader.ts'
+import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
-const run = promisify(execFile)
 /** A server gives up a request after 2 s; what is unknown until then happens now or never. */
 const SETTLE_MS = 2_500
 const ROUNDS = process.env.LONG ? 6 : 2
@@ -27,8 +26,7 @@ beforeEach(async () => {
 afterEach(() => cluster?.stop())
 
 const store = async (...args: string[]) =>
-  (await run(process.execPath, [commandPath('store'), ...args, '--lbport', `${cluster.lbcport}`]))
-    .stdout
+  (await runCli('store', [...args, '--lbport', `${cluster.lbcport}`])).stdout
 
 test('leaders killed and stopped under load: what is read is linearizable', {
   timeout: 120_000,

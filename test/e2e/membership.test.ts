@@ -9,17 +9,13 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, expect, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import {
-  commandPath,
-  eventually,
-  freePorts,
-  io,
-  kill,
-  type ServerProcess,
-  TestCluster,
-} from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
 import { longTest } from '../support/long.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath, io, kill } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 
 const run = promisify(execFile)
 const EVICT_AFTER_MS = 5_000
@@ -106,8 +102,7 @@ test('store remove takes a server out, the leader too, and refuses to go below t
   const load = new Load(cluster)
   const leader = await cluster.leader()
   const id = await idOf(leader)
-  const remove = (...args: string[]) =>
-    run(process.execPath, [commandPath('store'), 'remove', ...args])
+  const remove = (...args: string[]) => runCli('store', ['remove', ...args])
   const { stdout } = await remove(id, '--lb', `127.0.0.1:${cluster.lbcport}`)
   expect(stdout).toBe(`server ${id} is out of the cluster\n`)
   await eventually('its end', () => leader.process?.exitCode === 0)
@@ -186,8 +181,7 @@ test('two load balancers, either of them dead: clients find the leader, a new on
   for (const server of cluster.servers) cluster.startServer(server, '--lb', lists)
   await cluster.ready()
   const clients = [cluster.lbcport, port].map((at) => `127.0.0.1:${at}`).join(',')
-  const client = (...args: string[]) =>
-    run(process.execPath, [commandPath('client'), ...args, '--lb', clients])
+  const client = (...args: string[]) => runCli('client', [...args, '--lb', clients])
 
   await cluster.killBalancer()
   await cluster.killServer(await leaderOf(port))

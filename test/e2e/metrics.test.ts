@@ -3,9 +3,11 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually, freePorts, kill } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { HttpCluster } from '../support/http/cluster.ts'
 import { parseMetrics } from '../support/http/parse-metrics.ts'
+import { freePorts } from '../support/ports.ts'
+import { kill } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const isInstalled = spawnSync('promtool', ['--version'], { stdio: 'ignore' }).status === 0

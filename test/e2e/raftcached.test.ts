@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { client, store } from '../support/bin/programs.ts'
-import { commandPath } from '../support/cluster.ts'
+import { commandPath } from '../support/processes.ts'
 
 const run = promisify(execFile)
 const RAFTCACHED = commandPath('store').replace(/store\.js$/, 'raftcached.js')

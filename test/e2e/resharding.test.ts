@@ -11,9 +11,11 @@ import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { shardOfHash } from '../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
-import { commandPath, eventually, io, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { fill, Reader } from '../support/known-values.ts'
 import { longTest } from '../support/long.ts'
+import { commandPath, io } from '../support/processes.ts'
 
 const IS_LONG = Boolean(process.env.LONG)
 const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }

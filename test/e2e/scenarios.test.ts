@@ -4,7 +4,6 @@
  * real processes, and survived: a test is named after what went wrong then, and
  * says what is right.
  */
-import { execFile } from 'node:child_process'
 import dgram from 'node:dgram'
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
@@ -16,19 +15,13 @@ import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { connect } from '../../src/client/client.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
-import {
-  commandPath,
-  eventually,
-  freePorts,
-  io,
-  type Place,
-  type ServerProcess,
-  TestCluster,
-} from '../support/cluster.ts'
+import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
+import { freePorts } from '../support/ports.ts'
+import { io } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
-
-const run = promisify(execFile)
 
 const HERE: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 const REQUEST_TIMEOUT_MS = 500
@@ -217,7 +210,7 @@ async function timed<T>(what: () => Promise<T>): Promise<{ result: T; tookMs: nu
 
 function client(...args: string[]): Promise<{ stdout: string; stderr: string }> {
   const lbport = String(cluster.lbcport)
-  return run(process.execPath, [commandPath('client'), ...args, '--lbport', lbport])
+  return runCli('client', [...args, '--lbport', lbport])
 }
 
 // -------------------------------------------------------------------- scenarios
@@ -433,9 +426,7 @@ test('10. An unknown server is to be removed: nobody goes', async () => {
   }
   const lbport = String(cluster.lbcport)
   const command = ['remove', 'nosuch', '--lbport', lbport, '--timeout', '2000']
-  const said = await run(process.execPath, [commandPath('store'), ...command]).catch(
-    (error) => error,
-  )
+  const said = await runCli('store', command).catch((error) => error)
   expect(`${said.stdout}${said.stderr}`).toMatch(/^.*nosuch.*\n$/)
 
   for (const server of live()) expect(await set(server, 'key', String(server.cport))).toBe(STORED)

@@ -1,12 +1,12 @@
 /** The commands for a cluster of several shards, against real processes. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Plan } from '../../bin/store/shards/table.ts'
 import type { Overview } from '../../src/admin/overview.ts'
-import { commandPath, eventually, freePorts, type Place, TestCluster } from '../support/cluster.ts'
+import { type Place, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { runCli } from '../support/run-cli.ts'
 
-const run = promisify(execFile)
 const LOOPBACK: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 
 let cluster: TestCluster
@@ -24,7 +24,7 @@ afterAll(() => cluster?.stop())
 
 async function store(...args: string[]): Promise<string> {
   const at = args.includes('--server') ? [] : ['--lbport', `${cluster.lbcport}`]
-  return (await run(process.execPath, [commandPath('store'), ...args, ...at])).stdout
+  return (await runCli('store', [...args, ...at])).stdout
 }
 
 const overview = async (...flags: string[]) =>
@@ -58,7 +58,7 @@ test('too many shards are refused at once, and so is giving up one that lives', 
 
 test('--put and --get name the leader of the shard that has the key', async () => {
   const client = (...args: string[]) =>
-    run(process.execPath, [commandPath('client'), ...args, '--lbport', `${cluster.lbcport}`])
+    runCli('client', [...args, '--lbport', `${cluster.lbcport}`])
   const { members, shards = [] } = await overview()
   const ports = cluster.servers.map(({ cport }) => cport) // these rise
   const leaders = members

@@ -1,19 +1,15 @@
 /** Clusters of two shards: backups, what is restored from them, lists of keys, and a recovery. */
-import { execFile } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { releaseFile } from '../compat/release/files.ts'
-import {
-  commandPath,
-  eventually,
-  freePorts,
-  makeDirectory,
-  type ServerProcess,
-  TestCluster,
-} from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { longTest } from '../support/long.ts'
+import { freePorts } from '../support/ports.ts'
+import { makeDirectory } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
@@ -38,14 +34,8 @@ afterEach(async (context) => {
 })
 
 /** @returns what it prints. */
-function run(program: 'store' | 'client', ...args: (string | number)[]): Promise<string> {
-  const argv = [commandPath(program), ...args.map(String)]
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, argv, { cwd: directory }, (error, stdout, stderr) => {
-      if (error) reject(new Error(stderr))
-      else resolve(stdout)
-    })
-  })
+async function run(program: 'store' | 'client', ...args: (string | number)[]): Promise<string> {
+  return (await runCli(program, args, { cwd: directory })).stdout
 }
 
 async function launch(serverCount: number): Promise<TestCluster> {

@@ -7,7 +7,8 @@ import { closeSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, expect, test } from 'vitest'
-import { makeDirectory, type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { makeDirectory } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 /** Longer than an address is taken for the newest. */

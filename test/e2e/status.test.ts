@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Overview } from '../../src/admin/overview.ts'
-import { commandPath, eventually, kill, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { commandPath, kill } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const store = commandPath('store')

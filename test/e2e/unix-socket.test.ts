@@ -4,13 +4,10 @@ import { existsSync, lstatSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import {
-  commandPath,
-  eventually,
-  freePorts,
-  type ServerProcess,
-  TestCluster,
-} from '../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)

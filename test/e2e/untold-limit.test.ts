@@ -6,13 +6,9 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import {
-  eventually,
-  makeDirectory,
-  type Place,
-  type ServerProcess,
-  TestCluster,
-} from '../support/cluster.ts'
+import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { makeDirectory } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const MIB = 2 ** 20

@@ -30,6 +30,15 @@ export class ReplyReader {
     this.#text += chunk.toString('latin1')
   }
 
+  /** The next raw line; null until there is a whole one. */
+  line(): string | null {
+    const end = this.#text.indexOf('\r\n')
+    if (end === -1) return null
+    const line = this.#text.slice(0, end)
+    this.#text = this.#text.slice(end + 2)
+    return line
+  }
+
   /** @returns null until there is a whole one. */
   next(): WireReply | null {
     for (;;) {

@@ -5,7 +5,7 @@
  * settled have run too. Equal seeds give equal runs: nothing here or in what
  * runs here reads a real clock or real dice.
  */
-import { seededRandom } from '../support/io/memory-disk.ts'
+import { seededRandom } from '../support/random.ts'
 
 interface Event {
   readonly timeMs: number

@@ -3,8 +3,11 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { connect } from '../../src/client/client.ts'
-import { commandPath, eventually, freePorts, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath } from '../support/processes.ts'
 
 let cluster: TestCluster
 

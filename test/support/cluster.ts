@@ -4,75 +4,19 @@
  * started, by pid.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import net from 'node:net'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
 import { changeAllShards } from '../../src/admin/ask-leader.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Io } from '../../src/io/io.ts'
-import { createNodeIo } from '../../src/io/node-js.ts'
 import type { ClusterStatus, ReadMode } from '../../src/protocol/cluster/status.ts'
-import { ROOT } from './root.ts'
+import { eventually } from './eventually.ts'
+import { freePorts } from './ports.ts'
+import { commandPath, io, kill, makeDirectory } from './processes.ts'
 
 /** Of what the processes wrote, this much is kept. */
 const LOG_CHARACTERS_MAX = 8 * 1024 * 1024
-
-export const io = createNodeIo()
-
-/** The path of a built command. */
-export function commandPath(name: 'store' | 'client'): string {
-  return join(ROOT, 'dist', 'bin', `${name}.js`)
-}
-
-export function makeDirectory(): string {
-  return mkdtempSync(join(tmpdir(), 'raftcached-test-'))
-}
-
-/** Test files that run at the same time have ports of their own: those of a server that is down look free. */
-const PORT_RANGES = 3
-const PORT_RANGE = 7_000
-const FIRST_PORT = 10_000 + PORT_RANGE * (Number(process.env.VITEST_POOL_ID ?? 1) % PORT_RANGES)
-
-/** First of `count` ports in a row that are free now, below the range the system hands out itself. */
-export async function freePorts(count: number): Promise<number> {
-  for (;;) {
-    const first = FIRST_PORT + Math.floor(Math.random() * (PORT_RANGE - count))
-    const ports = Array.from({ length: count }, (_, at) => first + at)
-    const free = await Promise.all(ports.map(isFree))
-    if (free.every(Boolean)) return first
-  }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = net.createServer()
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
-}
-
-/** Waits until `test` gives something. @throws after `timeoutMs`. */
-export async function eventually<T>(
-  what: string,
-  test: () => Promise<T | null | false | undefined> | T | null | false | undefined,
-  timeoutMs = 15_000,
-): Promise<T> {
-  const deadlineMs = Date.now() + timeoutMs
-  let lastError: unknown
-  while (Date.now() < deadlineMs) {
-    try {
-      const found = await test()
-      if (found) return found
-    } catch (error) {
-      lastError = error
-    }
-    await delay(20)
-  }
-  throw new Error(`not within ${timeoutMs} ms: ${what}${lastError ? ` (${lastError})` : ''}`)
-}
 
 /** Where a process runs. */
 export interface Place {
@@ -298,14 +242,4 @@ export class TestCluster {
     })
     return child
   }
-}
-
-export async function kill(
-  child: ChildProcess | null,
-  signal: NodeJS.Signals = 'SIGKILL',
-): Promise<void> {
-  if (!child || child.exitCode !== null || child.signalCode !== null) return
-  const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()))
-  child.kill(signal)
-  await exited
 }

@@ -1,7 +1,8 @@
 /** Processes of another build of this store, an older one for example, in a cluster for tests. */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { commandPath, type Place } from './cluster.ts'
+import type { Place } from './cluster.ts'
+import { commandPath } from './processes.ts'
 
 /** Puts another path in place of this build's, and becomes what the rest of the command line says. */
 const RUN_OTHER = `

@@ -1,6 +1,7 @@
 /** A leader that is stopped and goes on when another one leads, asked for what that one stored. */
 import { expect } from 'vitest'
-import { eventually, type TestCluster } from './cluster.ts'
+import type { TestCluster } from './cluster.ts'
+import { eventually } from './eventually.ts'
 import { TextClient } from './text-client.ts'
 
 export async function checkPausedLeader(cluster: TestCluster): Promise<void> {

@@ -1,21 +1,39 @@
-/** A plain memcached text client for tests: one request at a time, raw reply lines. */
+/** A memcached text client: one request at a time with raw lines, or pipelined with whole replies. */
 import net from 'node:net'
+import { ReplyReader, type WireReply } from '../simulation/replies.ts'
+
+export interface Reply extends WireReply {
+  readonly atMs: number
+}
+
+export interface Pipelined {
+  readonly text: string
+  /** Called once; with null if the connection closes first. */
+  readonly onReply: (reply: Reply | null) => void
+}
 
 export class TextClient {
   readonly #socket: net.Socket
-  #text = ''
+  readonly #replies = new ReplyReader()
+  readonly #pipelined: Pipelined[] = []
   #waiting: ((line: string) => void) | null = null
   #isClosed = false
 
   private constructor(socket: net.Socket) {
     this.#socket = socket
     socket.on('data', (chunk) => {
-      this.#text += chunk.toString('latin1')
+      const atMs = performance.now()
+      this.#replies.push(chunk)
+      while (this.#pipelined.length > 0) {
+        const reply = this.#replies.next()
+        if (!reply) break
+        this.#pipelined.shift()?.onReply({ ...reply, atMs })
+      }
       this.#answer()
     })
     socket.on('error', () => {})
     socket.on('close', () => {
-      this.#isClosed = true
+      this.close()
       this.#waiting?.('CLOSED')
       this.#waiting = null
     })
@@ -23,14 +41,21 @@ export class TextClient {
 
   /**
    * @param where A port, or the path of a Unix socket.
+   * @param timeoutMs For connecting; 0 for none.
    * @returns null where nobody listens.
    */
-  static connect(where: number | string): Promise<TextClient | null> {
-    const to = typeof where === 'string' ? { path: where } : { port: where, host: '127.0.0.1' }
+  static connect(
+    where: number | string,
+    host = '127.0.0.1',
+    timeoutMs = 0,
+  ): Promise<TextClient | null> {
+    const to = typeof where === 'string' ? { path: where } : { port: where, host }
     return new Promise((resolve) => {
       const socket = net.connect({ ...to, noDelay: true })
+      socket.setTimeout(timeoutMs, () => socket.destroy())
       socket.once('error', () => resolve(null))
-      socket.once('connect', () => resolve(new TextClient(socket)))
+      socket.once('close', () => resolve(null))
+      socket.once('connect', () => resolve(new TextClient(socket.setTimeout(0))))
     })
   }
 
@@ -57,7 +82,16 @@ export class TextClient {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#socket.destroy()
+    for (const { onReply } of this.#pipelined.splice(0)) onReply(null)
+  }
+
+  /** Sends the requests in one write. */
+  send(requests: readonly Pipelined[]): void {
+    this.#pipelined.push(...requests)
+    if (this.#isClosed) this.close()
+    else this.#socket.write(requests.map(({ text }) => text).join(''), 'latin1')
   }
 
   /** The first line of the reply to `text`. */
@@ -77,11 +111,9 @@ export class TextClient {
   }
 
   #answer(): void {
-    const end = this.#text.indexOf('\r\n')
-    if (end === -1 || !this.#waiting) return
-    const line = this.#text.slice(0, end)
-    this.#text = this.#text.slice(end + 2)
     const resolve = this.#waiting
+    const line = resolve && this.#replies.line()
+    if (!resolve || line === null) return
     this.#waiting = null
     resolve(line)
   }

@@ -12,13 +12,10 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import net from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import {
-  eventually,
-  freePorts,
-  kill,
-  type ServerProcess,
-  TestCluster,
-} from '../../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/ports.ts'
+import { kill } from '../../support/processes.ts'
 import { LIBRARIES, type Library } from './libraries.ts'
 import { Program } from './program.ts'
 

@@ -14,7 +14,8 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
-import { eventually, kill } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { kill } from '../../support/processes.ts'
 
 /** Far more than any step takes. */
 const STEP_MS = 60_000

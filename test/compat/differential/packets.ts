@@ -3,7 +3,6 @@
  *
  * As in ../fuzz/words.ts nothing depends on how much time passes meanwhile.
  */
-import type { Dice } from '../../stress/fuzz/dice.ts'
 import {
   EARLIER_UNIQUE,
   KEY_BYTES_MAX,
@@ -21,6 +20,7 @@ import {
   UNSPOKEN_KEY_END,
   value,
 } from '../../stress/fuzz/words.ts'
+import type { Dice } from '../../support/random.ts'
 import { hasLongKey, OPCODES, type OpcodeName, type Packet, packet } from './packet.ts'
 
 /** Seconds from now up to 30 days, then times: long ago, and in 2038 and 2106. */

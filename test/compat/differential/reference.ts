@@ -3,7 +3,9 @@
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import net from 'node:net'
-import { eventually, freePorts, kill } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/ports.ts'
+import { kill } from '../../support/processes.ts'
 import type { Endpoint } from './conversation.ts'
 
 /**

@@ -5,10 +5,10 @@
  * places; the next one follows when it is answered, so that it can speak of the cas
  * uniques in its replies. After a batch that `ends`, the connection is closed.
  */
-import { Dice } from '../../stress/fuzz/dice.ts'
 import { hasLongWord, hasUnique, isLong, type Request, wordsOf } from '../../stress/fuzz/request.ts'
 import { randomRequest } from '../../stress/fuzz/requests.ts'
 import type { Taste } from '../../stress/fuzz/words.ts'
+import { Dice } from '../../support/random.ts'
 import { isPacket, type Message } from './message.ts'
 import { is, type Packet } from './packet.ts'
 import { randomPacket } from './packets.ts'

@@ -8,7 +8,9 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, describe, expect, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import { commandPath, freePorts, makeDirectory, TestCluster } from '../../support/cluster.ts'
+import { TestCluster } from '../../support/cluster.ts'
+import { freePorts } from '../../support/ports.ts'
+import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const DEPLOY = join(ROOT, 'examples', 'deploy')

@@ -11,7 +11,9 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
-import { eventually, freePorts, io, makeDirectory } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const PORTS = 9
 const SERVERS = 3

@@ -4,7 +4,9 @@
  */
 import { spawnSync } from 'node:child_process'
 import net from 'node:net'
-import { commandPath, eventually, type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { commandPath } from '../../support/processes.ts'
 import type { Wants } from './suite.ts'
 
 const SERVER_COUNT = 3

@@ -2,12 +2,12 @@
  * The page in Chromium, at real servers. The tests are one story, in their order: the cluster begins
  * with four servers and ends with none. Everything is done by keyboard.
  */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import type { Browser, Page, Request, Route } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { ask } from '../../../src/client/balancer-client.ts'
-import { commandPath, eventually, type ServerProcess } from '../../support/cluster.ts'
+import type { ServerProcess } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { runCli } from '../../support/run-cli.ts'
 import { logIn, Stage, startBrowser } from './stage.ts'
 import { confirmChange, expectSoon, expectText, openKey, openTab, press } from './tab.ts'
 
@@ -283,11 +283,7 @@ describe('with users', () => {
     // It scrolls when it gets longer, and not every browser lets a keyboard do so unasked.
     expect(await page.getAttribute('.about ul', 'tabindex')).toBe('0')
     const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
-    const { stdout } = await promisify(execFile)(process.execPath, [
-      commandPath('store'),
-      'hand-over',
-      ...flags,
-    ])
+    const { stdout } = await runCli('store', ['hand-over', ...flags])
     expect(stdout).toMatch(/^server (\w+) has handed over to server (?!\1)\w+\n$/)
   })
 

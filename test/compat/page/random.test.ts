@@ -5,10 +5,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import type { Preview, Snapshot } from '../../../src/page/snapshot.ts'
-import { Dice } from '../../stress/fuzz/dice.ts'
-import { eventually } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
-import { type Host, type Shape, World } from './world.ts'
+import { Dice } from '../../support/random.ts'
+import { type Host, PageCluster, type Shape } from './world.ts'
 
 const SEED = Number(process.env.SEED ?? 1)
 const STEPS = Number(process.env.STEPS ?? 15)
@@ -27,7 +27,7 @@ function trace(line: string): void {
 }
 
 /** What the pages say that is not so. */
-async function untruths(world: World, startMs: number): Promise<string[]> {
+async function untruths(world: PageCluster, startMs: number): Promise<string[]> {
   const tellers = [...world.live, ...(world.cluster.balancer ? [world.balancer] : [])]
   const replies = await Promise.all(tellers.map((at) => world.ask(at, '/v1/overview?history')))
   const [leaders, { reads, writes }] = await Promise.all([world.leaders(), world.service()])
@@ -71,7 +71,11 @@ async function untruths(world: World, startMs: number): Promise<string[]> {
 }
 
 /** Makes a change if its preview allows it. @returns how it differed from that. */
-async function change(world: World, dice: Dice, name: 'hand-over' | 'remove'): Promise<string[]> {
+async function change(
+  world: PageCluster,
+  dice: Dice,
+  name: 'hand-over' | 'remove',
+): Promise<string[]> {
   const leaders = await world.leaders()
   if (leaders.length === 0) return []
   const { id: leader, voters, shard } = dice.pick(leaders)
@@ -95,7 +99,7 @@ async function change(world: World, dice: Dice, name: 'hand-over' | 'remove'): P
   return status === 200 && isKept ? [] : [`${preview} But: ${text.trim()}; ${next?.id} leads`]
 }
 
-function stepsOf(world: World, dice: Dice, complain: (lines: string[]) => void) {
+function stepsOf(world: PageCluster, dice: Dice, complain: (lines: string[]) => void) {
   const { cluster } = world
   return {
     kill: (host) => cluster.killServer(host),
@@ -129,7 +133,7 @@ longTest.each(Object.entries(SHAPES))(
   async (_, shape) => {
     const dice = new Dice(1_000 * SEED + shape.servers)
     const startMs = performance.now()
-    const world = await World.prepare(shape, () => dice.integer(-3_600_000, 3_600_000))
+    const world = await PageCluster.prepare(shape, () => dice.integer(-3_600_000, 3_600_000))
     onTestFinished(() => world.cluster.stop())
     const story: string[] = []
     const complaints: string[] = []

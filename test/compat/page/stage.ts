@@ -3,7 +3,9 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { withLogin } from '../../../src/client/login.ts'
-import { freePorts, io, type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io } from '../../support/processes.ts'
 
 /** On a machine with much else to do, processes take long to start. */
 const START_MS = 90_000

@@ -3,13 +3,10 @@ import { statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { withLogin } from '../../../src/client/login.ts'
-import {
-  eventually,
-  freePorts,
-  io,
-  type ServerProcess,
-  TestCluster,
-} from '../../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io } from '../../support/processes.ts'
 
 export interface Shape {
   readonly servers: number
@@ -40,7 +37,7 @@ function clockFlag(aheadMs: number): string {
   return `--import=data:text/javascript,${encodeURIComponent(code)}`
 }
 
-export class World {
+export class PageCluster {
   readonly hosts: Host[] = []
   readonly cluster: TestCluster
   readonly shape: Shape
@@ -52,13 +49,13 @@ export class World {
     this.balancer = { hport }
   }
 
-  static async prepare(shape: Shape, aheadMs: () => number): Promise<World> {
+  static async prepare(shape: Shape, aheadMs: () => number): Promise<PageCluster> {
     const cluster = await TestCluster.prepare(shape.servers)
     const hport = await eventually('ports for HTTP', async () => {
       const port = await freePorts(1 + shape.servers)
       return Math.abs(port - cluster.lbcport) > 2 + 2 * shape.servers && port
     })
-    const world = new World(cluster, shape, hport)
+    const world = new PageCluster(cluster, shape, hport)
     for (const [at, server] of cluster.servers.entries()) {
       const place = { ...server.place, nodeFlags: [clockFlag(aheadMs())] }
       const own = { place, hport: hport + 1 + at, room: 'enough', isPaused: false } as const

@@ -3,7 +3,9 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { eventually, freePorts, TestCluster } from '../../support/cluster.ts'
+import { TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { freePorts } from '../../support/ports.ts'
 import { command, linesOf, readRelease, releaseFile, run } from './files.ts'
 
 /** The release's ports, which its directories and its script name. Other ports are used here. */

@@ -2,7 +2,8 @@
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { eventually, TestCluster } from '../../support/cluster.ts'
+import { TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { command, linesOf, readRelease, releaseFile, run } from './files.ts'
 
 const ITEMS = linesOf(readRelease('items.jsonl'))

@@ -6,8 +6,8 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { commandPath } from '../../support/cluster.ts'
 import { ROOT } from '../../support/root.ts'
+import { runCli } from '../../support/run-cli.ts'
 
 export { ROOT }
 
@@ -17,7 +17,7 @@ export const run = promisify(execFile)
 
 /** @returns what it prints. */
 export async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
-  return (await run(process.execPath, [commandPath(name), ...args])).stdout
+  return (await runCli(name, args)).stdout
 }
 
 export function releaseFile(name: string): string {

@@ -4,7 +4,8 @@
  */
 import { delimiter, dirname, relative } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandPath, TestCluster } from '../../support/cluster.ts'
+import { TestCluster } from '../../support/cluster.ts'
+import { commandPath } from '../../support/processes.ts'
 import { ROOT, readRelease, releaseFile, run } from './files.ts'
 
 /** For a busy machine: the script starts some forty processes, one after the other. */

@@ -11,14 +11,14 @@ import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/client/client.ts'
 import { byKey } from '../../simulation/linearizability.ts'
 import { Clients, readAll } from '../../stress/torture/clients.ts'
-import type { Reply } from '../../stress/torture/connection.ts'
 import { History, type Recorded } from '../../stress/torture/history.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
-import { commandPath, eventually, type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { placeOf } from '../../support/other-build.ts'
-import { TextClient } from '../../support/text-client.ts'
+import { runCli } from '../../support/run-cli.ts'
+import { type Reply, TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
-import { run } from './files.ts'
 
 const READY_MS = 60_000
 /** Clients at work, and every process there. */
@@ -107,7 +107,7 @@ test.each(UPGRADES)(
 
     await cluster.setReads('lease')
     const args = ['config', 'item-size', '2m', '--lbport', `${cluster.lbcport}`]
-    await run(process.execPath, [commandPath('store'), ...args])
+    await runCli('store', args)
     const client = await TextClient.connect((await cluster.leader()).cport)
     const isStored = async () => (await client?.set('large', LARGE_VALUE)) === 'STORED'
     await eventually('a large value is stored', isStored)

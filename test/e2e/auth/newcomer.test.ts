@@ -3,8 +3,9 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { makePair } from '../../support/auth/certificates.ts'
-import { commandPath, freePorts, makeDirectory } from '../../support/cluster.ts'
 import { longTest } from '../../support/long.ts'
+import { freePorts } from '../../support/ports.ts'
+import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { KEYS, Terminal } from '../../support/terminal.ts'
 
 function newDirectory(): string {

@@ -1,21 +1,23 @@
 /** Random requests over TLS to real processes, compared with a plain model. SEED sets the dice. */
-import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import tls from 'node:tls'
-import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import { withTls } from '../../../src/client/tls.ts'
-import { Dice } from '../../stress/fuzz/dice.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { addKey, addTls, newKey, writeSecret } from '../../support/auth/guarded-cluster.ts'
 import { anySize, HOST, thinLink } from '../../support/auth/thin-link.ts'
 import { cheapHash } from '../../support/auth/users.ts'
-import { commandPath, eventually, freePorts, io, TestCluster } from '../../support/cluster.ts'
+import { TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io } from '../../support/processes.ts'
+import { Dice } from '../../support/random.ts'
+import { runCli } from '../../support/run-cli.ts'
 
 const dice = new Dice(Number(process.env.SEED ?? 1))
 
@@ -136,9 +138,7 @@ longTest.each(['--tls-optional', '--tls-ca'])(
       for (const _ of places) cluster.startServer(await cluster.addServer())
       await rotateKey()
       const args = ['shards', '2', '--lbport', `${cluster.lbcport}`, '--tls-ca', certPath]
-      await rotateDuring(
-        promisify(execFile)(process.execPath, [commandPath('store'), ...args, ...pairFlags]),
-      )
+      await rotateDuring(runCli('store', [...args, ...pairFlags]))
     } finally {
       isOver = true
     }

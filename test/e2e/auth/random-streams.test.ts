@@ -5,11 +5,13 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import type { ConnectTls, ListenTls, Stream, StreamHandler } from '../../../src/io/io.ts'
-import { Dice } from '../../stress/fuzz/dice.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { anySize, HOST, thinLink } from '../../support/auth/thin-link.ts'
-import { eventually, freePorts, io, makeDirectory } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
+import { Dice } from '../../support/random.ts'
 
 const KINDS = ['key', 'certificate', 'authority', 'optional', 'optional, unused'] as const
 const STREAMS = 24

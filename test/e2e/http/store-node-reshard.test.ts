@@ -2,8 +2,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished } from 'vitest'
-import { commandPath, eventually, kill, makeDirectory } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
+import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
 
 const NODES = [2, 3, 4, 5].map((end) => `127.10.1.${end}:8080`)
 

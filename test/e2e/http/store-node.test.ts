@@ -5,8 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { commandPath, eventually, kill, makeDirectory } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longDescribe } from '../../support/long.ts'
+import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
 
 const NETWORK = '127.10.0'
 const PORT = 8080

@@ -8,7 +8,7 @@ import { expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import { CRASH_POLICIES, type CrashPolicy } from '../../support/io/memory-disk.ts'
 import {
-  Client,
+  CheckingClient,
   createDisks,
   type Disks,
   GROUP,
@@ -23,7 +23,7 @@ const POLICIES = process.env.LONG
   ? CRASH_POLICIES
   : CRASH_POLICIES.filter(({ contents, names }) => contents === names && names !== 'keep')
 
-async function run(world: World, client: Client): Promise<void> {
+async function run(world: World, client: CheckingClient): Promise<void> {
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
@@ -42,7 +42,10 @@ async function run(world: World, client: Client): Promise<void> {
 }
 
 /** All servers have power again. */
-async function checkRestart(disks: Disks, { ackedCount, issuedCount }: Client): Promise<void> {
+async function checkRestart(
+  disks: Disks,
+  { ackedCount, issuedCount }: CheckingClient,
+): Promise<void> {
   const world = new World(disks)
   for (const id of IDS) await world.start(id)
   for (const { raft } of world.nodes.values()) expect(raft.log.isOwing).toBe(false)
@@ -62,7 +65,7 @@ async function checkRestart(disks: Disks, { ackedCount, issuedCount }: Client): 
   )
   expect(allowed).toContain(found)
   // And it goes on.
-  await new Client().write(world, 'b', 1)
+  await new CheckingClient().write(world, 'b', 1)
 }
 
 test('a power cut at every change of any disk: what was acknowledged is there, and nothing by halves', async () => {
@@ -71,7 +74,7 @@ test('a power cut at every change of any disk: what was acknowledged is there, a
   for (let cutAt = 1; ; cutAt++) {
     const disks = new Map([...first].map(([id, disk]) => [id, disk.crash(KEEP)]))
     const world = new World(disks, { cutAt })
-    const client = new Client()
+    const client = new CheckingClient()
     await Promise.race([run(world, client), world.cut])
     const isThrough = world.changeCount < cutAt
     for (const policy of POLICIES) {

@@ -13,7 +13,7 @@ import type { Replica } from '../../../src/server/replica/replica.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import type { CrashPolicy, MemoryDisk } from '../../support/io/memory-disk.ts'
 import {
-  Client,
+  CheckingClient,
   createDisks,
   DATA,
   type Disks,
@@ -39,14 +39,14 @@ const VOTE = `${DATA}/vote`
 
 interface Scene {
   readonly disks: Disks
-  readonly client: Client
+  readonly client: CheckingClient
 }
 
 /** The last server has its keystore file, and behind that what the second one lacks. */
 async function createScene(): Promise<Scene> {
   const disks = await createDisks()
   const world = new World(disks, { segmentBytes: SEGMENT_BYTES })
-  const client = new Client()
+  const client = new CheckingClient()
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
@@ -78,7 +78,7 @@ function bitsOf(path: string, offset: number): readonly number[] {
 }
 
 /** Fails at the first thing that must never be. */
-function watch(world: World, { issuedCount, ackedCount }: Client): void {
+function watch(world: World, { issuedCount, ackedCount }: CheckingClient): void {
   const states = Array.from({ length: issuedCount + 2 }, (_, count) => itemsAfter(count))
   const seen = new Map<Replica, number>()
   world.onStep = () => {
@@ -110,7 +110,11 @@ async function read(world: World, id: string): Promise<string> {
 }
 
 /** @returns what the rotten server was at its start. */
-async function checkRepair(disks: Disks, client: Client, isFullLate: boolean): Promise<string> {
+async function checkRepair(
+  disks: Disks,
+  client: CheckingClient,
+  isFullLate: boolean,
+): Promise<string> {
   const all = itemsAfter(client.ackedCount)
   const world = new World(disks, { segmentBytes: SEGMENT_BYTES })
   watch(world, client)
@@ -146,7 +150,7 @@ async function checkRepair(disks: Disks, client: Client, isFullLate: boolean): P
   world.node(next).admin.campaign()
   await world.until(() => world.node(next).raft.role === 'leader')
   expect(await read(world, ROTTEN)).toBe(all)
-  const later = Object.assign(new Client(), { ackedCount, issuedCount })
+  const later = Object.assign(new CheckingClient(), { ackedCount, issuedCount })
   await later.write(world, ROTTEN, 1)
   expect(await read(world, ROTTEN)).toBe(itemsAfter(issuedCount + 1))
   return outcome

@@ -12,8 +12,8 @@ import type { RowResult } from '../../../bench/results.ts'
 import { findProgram } from '../../../bench/systems/programs.ts'
 import type { SubjectName } from '../../../bench/systems/system.ts'
 import { MEMBER_NODE_FLAGS } from '../../../bin/store/up/cluster.ts'
-import { commandPath } from '../../support/cluster.ts'
 import { longTest } from '../../support/long.ts'
+import { commandPath } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const PROGRAMS: readonly (readonly [SubjectName, string])[] = [

@@ -12,8 +12,8 @@ import { BinaryDecoder, type BinaryLimits } from '../../../src/protocol/memcache
 import type { Packet } from '../../../src/protocol/memcached/binary-replies.ts'
 import type { Request } from '../../../src/protocol/memcached/requests.ts'
 import { longWord, requestPacket, word } from '../../support/protocol/packets.ts'
+import { Dice } from '../../support/random.ts'
 import { fuzzEndlessStreams, pieces, shrink } from './decoder.ts'
-import { Dice } from './dice.ts'
 import type { Input } from './inputs.ts'
 import { mutate, rawBytes } from './mutate.ts'
 

@@ -1,5 +1,6 @@
 /** Random requests with each command, as a client would write them. */
-import type { Dice } from './dice.ts'
+
+import type { Dice } from '../../support/random.ts'
 import { type Request, VALUE_BYTES_MAX } from './request.ts'
 import {
   base64Key,

@@ -9,7 +9,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Request } from '../../../src/protocol/memcached/requests.ts'
 import { RequestDecoder } from '../../../src/protocol/memcached/text.ts'
-import { Dice } from './dice.ts'
+import { Dice } from '../../support/random.ts'
 import { type Input, randomInput } from './inputs.ts'
 import { LINE_BYTES_MAX } from './request.ts'
 

@@ -2,7 +2,8 @@
  * What is fed to live servers and load balancers, and what they may answer: requests, also of values
  * that have to wait for memory; the same behind a login; and the lines of a load balancer.
  */
-import type { Dice } from './dice.ts'
+
+import type { Dice } from '../../support/random.ts'
 import { randomInput } from './inputs.ts'
 import { mutate, rawBytes } from './mutate.ts'
 import { findMalformed, findMalformedPacket } from './replies.ts'

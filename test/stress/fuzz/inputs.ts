@@ -4,7 +4,8 @@
  * In: dice. Out: bytes as latin1, and where all requests are whole, and none closes the
  * connection, how many they are.
  */
-import type { Dice } from './dice.ts'
+
+import type { Dice } from '../../support/random.ts'
 import { mutate, rawBytes } from './mutate.ts'
 import { countOf, render, SAMPLE, textOf } from './request.ts'
 import { randomRequest } from './requests.ts'

@@ -5,8 +5,8 @@
  * request on a new connection. Every wait is bounded.
  */
 import net from 'node:net'
+import { Dice } from '../../support/random.ts'
 import { type Dialect, REQUESTS } from './dialects.ts'
-import { Dice } from './dice.ts'
 
 /** A long value may wait for memory that others hold, until those are disconnected. */
 const ANSWER_MS = 30_000

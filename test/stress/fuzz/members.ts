@@ -14,7 +14,7 @@ import { Host } from '../../simulation/host.ts'
 import { Keyring } from '../../simulation/keyring.ts'
 import type { SimStream } from '../../simulation/network.ts'
 import { SmallCluster } from '../../simulation/small-cluster.ts'
-import { Dice } from './dice.ts'
+import { Dice } from '../../support/random.ts'
 import { mutate, rawBytes } from './mutate.ts'
 
 const INPUTS_PER_CLUSTER = 2_000

@@ -1,5 +1,5 @@
 /** Spoils bytes: valid conversations become ones that nobody would write on purpose. */
-import type { Dice } from './dice.ts'
+import type { Dice } from '../../support/random.ts'
 
 const INTERESTING = [
   ...['\r', '\n', '\r\n', ' ', '  ', '\0', '\xff', '\x80', '-', '+', '0', '9', '\t'],

@@ -4,8 +4,9 @@
  * In: dice, and what to ask for. Out: a request, that says how much it may do to those
  * that follow it.
  */
+
+import type { Dice } from '../../support/random.ts'
 import { type Generate, goodRequest, simple } from './commands.ts'
-import type { Dice } from './dice.ts'
 import {
   hasUnique,
   isLong,

@@ -4,7 +4,8 @@
  * Nothing here depends on how much time passes meanwhile: what expires has expired
  * already or does so after a thousand seconds and more.
  */
-import type { Dice } from './dice.ts'
+
+import type { Dice } from '../../support/random.ts'
 import {
   EARLIER_UNIQUE,
   KEY_BYTES_MAX,

@@ -10,8 +10,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { describeReply, encode } from '../../simulation/operation.ts'
 import { Workload } from '../../simulation/workload.ts'
 import type { ServerProcess } from '../../support/cluster.ts'
-import { Connection } from './connection.ts'
-import { chance, draw, pick } from './dice.ts'
+import { type Pipelined, TextClient } from '../../support/text-client.ts'
+import { dice } from './dice.ts'
 import type { History, Recorded } from './history.ts'
 
 const CLIENT_COUNT = 12
@@ -56,22 +56,22 @@ export class Clients {
   }
 
   async #run(name: string, isReader: boolean): Promise<void> {
-    let server = pick(this.#servers)
-    let connection: Connection | null = null
+    let server = dice.pick(this.#servers)
+    let connection: TextClient | null = null
     const workload = new Workload(Math.random, name, 'memcached', isReader)
     /** Seen just now, so that a cas has a chance. */
     let seenKey: string | null = null
 
     while (!this.#isStopping) {
       await delay(-Math.log(1 - Math.random()) * THINK_MS)
-      if (!connection || connection.isClosed || chance(0.07)) {
+      if (!connection || connection.isClosed || dice.chance(0.07)) {
         connection?.close()
-        server = pick(this.#servers)
-        connection = await Connection.open(server)
+        server = dice.pick(this.#servers)
+        connection = await connect(server)
         if (!connection) continue
       }
-      const count = chance(0.3) ? 2 + Math.floor(Math.random() * (BATCH_MAX - 1)) : 1
-      const oneKey = seenKey ?? (chance(0.5) ? currentKey() : null)
+      const count = dice.chance(0.3) ? 2 + Math.floor(Math.random() * (BATCH_MAX - 1)) : 1
+      const oneKey = seenKey ?? (dice.chance(0.5) ? currentKey() : null)
       const requests: Request[] = []
       for (let k = 0; k < count; k++) {
         const key = oneKey ?? currentKey()
@@ -98,21 +98,21 @@ export class Clients {
       for (const { key, reply } of requests.flatMap(({ entries }) => entries)) {
         if (reply?.unique === undefined) continue
         workload.saw(key, reply.unique)
-        if (!isReader && chance(0.5)) seenKey = key
+        if (!isReader && dice.chance(0.5)) seenKey = key
       }
     }
     connection?.close()
   }
 
   /** Until all are answered, or the connection is closed. */
-  async #send(connection: Connection, requests: readonly Request[]): Promise<void> {
+  async #send(connection: TextClient, requests: readonly Request[]): Promise<void> {
     let why = 'connection lost'
     const timer = setTimeout(
       () => {
         why = 'no answer'
         connection.close()
       },
-      draw(...PATIENCE_MS),
+      dice.between(...PATIENCE_MS),
     )
     await new Promise<void>((resolve) => {
       let left = requests.length
@@ -134,7 +134,7 @@ export class Clients {
 function currentKey(): string {
   const slot = Math.floor(Math.random() * KEY_LIVES_MS.length)
   const lifeMs = KEY_LIVES_MS[slot] ?? 1
-  if (lifeMs > 5_000 && chance(0.4)) return currentKey()
+  if (lifeMs > 5_000 && dice.chance(0.4)) return currentKey()
   const nowMs = performance.now() + (slot * lifeMs) / KEY_LIVES_MS.length
   const kind = slot % NUMBERS_EVERY === 0 ? 'n' : 'k'
   return `${kind}${slot}-${Math.floor(nowMs / lifeMs)}`
@@ -150,7 +150,7 @@ export async function readAll(
   keys: readonly string[],
   history: History,
 ): Promise<Map<string, string>> {
-  const connection = await Connection.open(server)
+  const connection = await connect(server)
   if (!connection) throw new Error(`nobody listens on ${server.place.cip}:${server.cport}`)
   const found = new Map<string, string>()
   const timer = setTimeout(() => connection.close(), 10_000)
@@ -164,7 +164,7 @@ export async function readAll(
         startMs: performance.now(),
       })
       await new Promise<void>((resolve) => {
-        const onReply: Parameters<typeof connection.send>[0][number]['onReply'] = (reply) => {
+        const onReply: Pipelined['onReply'] = (reply) => {
           history.end([entry], reply)
           resolve()
         }
@@ -180,4 +180,8 @@ export async function readAll(
     connection.close()
   }
   return found
+}
+
+function connect({ place, cport }: ServerProcess): Promise<TextClient | null> {
+  return TextClient.connect(cport, place.cip, 1_000)
 }

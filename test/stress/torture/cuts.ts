@@ -1,6 +1,6 @@
 /** Faults of links between machines. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { chance, draw, shuffle } from './dice.ts'
+import { dice } from './dice.ts'
 import type { Fault, Nemesis } from './nemesis.ts'
 import type { LinkName, Machine, Network } from './netns.ts'
 
@@ -19,9 +19,9 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
     (...links: LinkName[]) =>
     async (machine: Machine) => {
       // To the others that is the same. The machine itself finds that sending fails, or does not.
-      const isTold = chance(0.3)
+      const isTold = dice.chance(0.3)
       for (const link of links) await network[isTold ? 'disable' : 'unplug'](machine, link)
-      await delay(draw(...CUT_MS))
+      await delay(dice.between(...CUT_MS))
       for (const link of links) await network[isTold ? 'enable' : 'plug'](machine, link)
     }
   const mute = async (from: readonly Machine[], to: readonly Machine[], bothWays: boolean) => {
@@ -30,7 +30,7 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
     )
     if (bothWays) muted.push(...muted.map(([a, b]): [Machine, Machine] => [b, a]))
     for (const [a, b] of muted) await network.mute(a, b)
-    await delay(draw(...CUT_MS))
+    await delay(dice.between(...CUT_MS))
     for (const [a, b] of muted) await network.unmute(a, b)
   }
 
@@ -59,7 +59,7 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
       name: 'two servers cut off from each other',
       weight: 4,
       run: async () => {
-        const [a, b] = shuffle(servers)
+        const [a, b] = dice.shuffle(servers)
         if (!a || !b) return false
         await mute([a], [b], true)
         return true

@@ -10,7 +10,7 @@ import {
 } from '../../simulation/linearizability.ts'
 import { describe, describeReply } from '../../simulation/operation.ts'
 import { settle } from '../../simulation/replies.ts'
-import type { Reply } from './connection.ts'
+import type { Reply } from '../../support/text-client.ts'
 
 /** Searching all histories takes no longer; the keys that are left are undecided. */
 const CHECK_MS_MAX = 120_000

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
-import { chance, draw, pick, shuffle } from './dice.ts'
+import { dice } from './dice.ts'
 import { openJunkStreams, sendJunkDatagrams } from './junk.ts'
 
 export interface Fault {
@@ -47,13 +47,13 @@ export class Nemesis {
   /** Until `untilMs`, or until it is stopped; and then until everything is mended. */
   async run(untilMs: number): Promise<void> {
     while (!this.isStopped && performance.now() < untilMs) {
-      await delay(draw(...BETWEEN_MS))
+      await delay(dice.between(...BETWEEN_MS))
       if (performance.now() >= untilMs) break
       const fault = this.#draw()
       if (fault.isAlone) await this.#mended()
       this.#start(fault)
       const isFull = fault.isAlone || this.#running.size >= AT_ONCE_MAX
-      if (isFull || !chance(AT_ONCE_CHANCE)) await this.#mended()
+      if (isFull || !dice.chance(AT_ONCE_CHANCE)) await this.#mended()
       if (this.#failure !== null) break
     }
     await this.#mended()
@@ -66,7 +66,7 @@ export class Nemesis {
       at -= fault.weight
       if (at < 0) return fault
     }
-    return pick(this.#faults)
+    return dice.pick(this.#faults)
   }
 
   #start(fault: Fault): void {
@@ -95,7 +95,7 @@ export class Nemesis {
   async with<T>(candidates: readonly T[], act: (one: T) => Promise<void>): Promise<boolean> {
     const free = candidates.filter((one) => !this.#busy.has(one))
     if (free.length === 0) return false
-    const one = pick(free)
+    const one = dice.pick(free)
     this.#busy.add(one)
     try {
       await act(one)
@@ -127,19 +127,19 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
 
   const killAndRestart = async (server: ServerProcess) => {
     await cluster.killServer(server)
-    await delay(draw(20, 1_500))
+    await delay(dice.between(20, 1_500))
     cluster.startServer(server)
     // Sometimes again, while it starts.
-    if (!chance(0.25)) return
-    await delay(draw(0, 400))
+    if (!dice.chance(0.25)) return
+    await delay(dice.between(0, 400))
     await cluster.killServer(server)
-    await delay(draw(20, 500))
+    await delay(dice.between(20, 500))
     cluster.startServer(server)
   }
   const stopAndContinue = async (server: ServerProcess) => {
     const { process } = server
     process?.kill('SIGSTOP')
-    await delay(draw(...STOPPED_MS))
+    await delay(dice.between(...STOPPED_MS))
     process?.kill('SIGCONT')
   }
 
@@ -160,7 +160,7 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
       run: async () =>
         nemesis.with(await nemesis.leaders(), async (server) => {
           await cluster.killServer(server, 'SIGTERM')
-          await delay(draw(20, 1_500))
+          await delay(dice.between(20, 1_500))
           cluster.startServer(server)
         }),
     },
@@ -180,7 +180,7 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
       run: () =>
         nemesis.with([BALANCER], async () => {
           await cluster.killBalancer()
-          await delay(draw(20, 3_000))
+          await delay(dice.between(20, 3_000))
           cluster.startBalancer()
         }),
     },
@@ -189,15 +189,15 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
       weight: 2,
       isAlone: true,
       run: async () => {
-        const isBalancerToo = chance(0.3)
+        const isBalancerToo = dice.chance(0.3)
         await Promise.all([
           ...servers.map((server) => cluster.killServer(server)),
           ...(isBalancerToo ? [cluster.killBalancer()] : []),
         ])
-        await delay(draw(0, 500))
-        for (const server of shuffle(servers)) {
+        await delay(dice.between(0, 500))
+        for (const server of dice.shuffle(servers)) {
           cluster.startServer(server)
-          await delay(draw(0, 400))
+          await delay(dice.between(0, 400))
         }
         if (isBalancerToo) cluster.startBalancer()
         return true

@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { withTls } from '../../../src/client/tls.ts'
-import { io, type TestCluster } from '../cluster.ts'
+import type { TestCluster } from '../cluster.ts'
+import { io } from '../processes.ts'
 import { makePair } from './certificates.ts'
 
 export const newKey = () => randomBytes(32).toString('hex')

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
-import type { Dice } from '../../stress/fuzz/dice.ts'
+import type { Dice } from '../random.ts'
 
 export const HOST = '127.0.0.1'
 

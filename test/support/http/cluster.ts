@@ -1,5 +1,6 @@
 /** A cluster of real servers that answer HTTP as well, at ports of their own. */
-import { freePorts, type ServerProcess, TestCluster } from '../cluster.ts'
+import { type ServerProcess, TestCluster } from '../cluster.ts'
+import { freePorts } from '../ports.ts'
 
 /** On a machine with much else to do, three processes take long to start. */
 const START_MS = 50_000

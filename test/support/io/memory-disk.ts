@@ -13,21 +13,11 @@
  */
 import { basename, dirname } from 'node:path/posix'
 import type { Disk, DiskFile, FileId, Lock, OpenOptions } from '../../../src/io/io.ts'
+import { seededRandom } from '../random.ts'
 
 /** What a device writes whole or not at all. */
 export const SECTOR_BYTES = 512
 const SIZE_BYTES = 16 * 1024 * 1024
-
-/** mulberry32: uniform in [0, 1), the same for the same seed. */
-export function seededRandom(seed: number): () => number {
-  let state = seed | 0
-  return () => {
-    state = (state + 0x6d2b79f5) | 0
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1)
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
-  }
-}
 
 /** What a power loss does to each thing that was not synced. */
 export type Fate = 'lose' | 'keep' | 'random'

@@ -41,7 +41,7 @@ interface Due {
   readonly fn: () => void
 }
 
-export class Town {
+export class BalancerNetwork {
   nowMs = 1_000_000
   readonly balancers = new Map<string, BalancerHost>()
   readonly servers: ServerHost[] = []
@@ -133,20 +133,20 @@ export class Town {
 
 export class BalancerHost {
   readonly name: string
-  readonly #town: Town
+  readonly #network: BalancerNetwork
   readonly #coordinator: Coordinator
   record: ClusterRecord | null
   #isRunning = true
 
-  constructor(town: Town, name: string, record: ClusterRecord | null) {
-    this.#town = town
+  constructor(network: BalancerNetwork, name: string, record: ClusterRecord | null) {
+    this.#network = network
     this.name = name
     this.record = record
     this.#coordinator = new Coordinator({
-      nowMs: town.nowMs,
+      nowMs: network.nowMs,
       record,
       random: () => 0,
-      createClusterId: () => town.name('c'),
+      createClusterId: () => network.name('c'),
       directory: `/data/${name}`,
     })
     this.#tick()
@@ -154,15 +154,15 @@ export class BalancerHost {
 
   #tick(): void {
     if (!this.#isRunning) return
-    this.#perform(this.#coordinator.tick(this.#town.nowMs))
-    this.#town.after(TICK_MS, () => this.#tick())
+    this.#perform(this.#coordinator.tick(this.#network.nowMs))
+    this.#network.after(TICK_MS, () => this.#tick())
   }
 
   receive(bytes: Buffer, from: Address): void {
     const message = decodeToBalancer(bytes)
     if (!message) throw new Error(`not understood: ${bytes}`)
     if (this.#isRunning) {
-      this.#perform(this.#coordinator.receive(this.#town.nowMs, message, from))
+      this.#perform(this.#coordinator.receive(this.#network.nowMs, message, from))
     }
   }
 
@@ -173,8 +173,8 @@ export class BalancerHost {
         this.#coordinator.clusterSaved(action.record)
       } else {
         const bytes = encodeDatagram(action.message)
-        this.#town.deliver(() => {
-          for (const server of this.#town.servers) {
+        this.#network.deliver(() => {
+          for (const server of this.#network.servers) {
             if (server.host === action.to.host) server.receive(bytes, this.name)
           }
         })
@@ -183,15 +183,15 @@ export class BalancerHost {
   }
 
   why(): string {
-    return this.#coordinator.whyNoLeader(this.#town.nowMs)
+    return this.#coordinator.whyNoLeader(this.#network.nowMs)
   }
 
   leader(): string | null {
-    return this.#coordinator.leader(this.#town.nowMs)?.id ?? null
+    return this.#coordinator.leader(this.#network.nowMs)?.id ?? null
   }
 
   notes(): (string | null)[] {
-    return this.#coordinator.status(this.#town.nowMs).map(({ note }) => note)
+    return this.#coordinator.status(this.#network.nowMs).map(({ note }) => note)
   }
 
   stop(): void {
@@ -206,28 +206,28 @@ export class ServerHost {
   isRunning = true
   /** Why it ended by itself. */
   ended: string | null = null
-  readonly #town: Town
+  readonly #network: BalancerNetwork
   readonly #life: string
   readonly #link: BalancerLink
   #isFrozen = false
   #missed: (() => void)[] = []
 
-  constructor(town: Town, host: string, data: Data) {
-    this.#town = town
+  constructor(network: BalancerNetwork, host: string, data: Data) {
+    this.#network = network
     this.host = host
     this.data = data
-    this.#life = town.name('life')
+    this.#life = network.name('life')
     const say = (_: object, text: string) => void this.said.push(text)
     this.#link = new BalancerLink({
       io: {
-        clock: { monotonicMs: () => town.nowMs, passedMs: () => town.nowMs, wallMs: () => 0 },
+        clock: { monotonicMs: () => network.nowMs, passedMs: () => network.nowMs, wallMs: () => 0 },
         timers: {
-          after: (ms: number, fn: () => void) => town.after(ms, () => this.#whenAwake(fn)),
+          after: (ms: number, fn: () => void) => network.after(ms, () => this.#whenAwake(fn)),
           soon: () => {},
         },
       } as unknown as Io,
       logger: { info: say, warn: say, error: say },
-      balancers: [...town.balancers.keys()].map((name) => ({ host: name, port: 1 })),
+      balancers: [...network.balancers.keys()].map((name) => ({ host: name, port: 1 })),
       directory: `/data/${host}`,
       report: () => this.#report(),
       send: (message, to) => this.#send(message, to),
@@ -276,13 +276,13 @@ export class ServerHost {
   #send(message: ToBalancer, to: Address): void {
     const bytes = encodeDatagram(message)
     const from = { host: this.host, port: 2 }
-    this.#town.deliver(() => this.#town.balancers.get(to.host)?.receive(bytes, from))
+    this.#network.deliver(() => this.#network.balancers.get(to.host)?.receive(bytes, from))
   }
 
   #report(): Report {
     const { id, cluster, lastIndex } = this.data
-    const leader = cluster === null ? undefined : this.#town.leaderOf(cluster)
-    const isVoter = this.#town.voters.get(cluster ?? '')?.has(id) ?? false
+    const leader = cluster === null ? undefined : this.#network.leaderOf(cluster)
+    const isVoter = this.#network.voters.get(cluster ?? '')?.has(id) ?? false
     const address = { cip: this.host, cport: 1, sip: this.host, sport: 2 }
     return {
       ...{ id, ...address, cluster, life: this.#life, requestCount: 0, voter: isVoter },
@@ -293,10 +293,10 @@ export class ServerHost {
 
   #form(cluster: string): void {
     if (this.data.lastIndex > 0) return
-    this.#town.after(FORM_MS, () => {
+    this.#network.after(FORM_MS, () => {
       if (!this.isRunning) return
       Object.assign(this.data, { cluster, lastIndex: 1 })
-      this.#town.voters.set(cluster, new Set([this.data.id]))
+      this.#network.voters.set(cluster, new Set([this.data.id]))
       this.#link.register()
     })
   }
@@ -304,8 +304,8 @@ export class ServerHost {
   #join(cluster: string): void {
     this.data.cluster ??= cluster
     if (this.data.cluster !== cluster || this.data.lastIndex > 0) return
-    if (!this.#town.leaderOf(cluster)) return // nobody adds it
+    if (!this.#network.leaderOf(cluster)) return // nobody adds it
     this.data.lastIndex = 1
-    this.#town.voters.get(cluster)?.add(this.data.id)
+    this.#network.voters.get(cluster)?.add(this.data.id)
   }
 }

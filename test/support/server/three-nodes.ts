@@ -13,7 +13,8 @@ import type { Config } from '../../../src/server/raft/types.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { settle } from '../io/manual-timers.ts'
-import { type CrashPolicy, MemoryDisk, seededRandom } from '../io/memory-disk.ts'
+import { type CrashPolicy, MemoryDisk } from '../io/memory-disk.ts'
+import { seededRandom } from '../random.ts'
 
 export const IDS = ['a', 'b', 'c']
 const CLUSTER = 'cluster-1'
@@ -234,7 +235,7 @@ export async function write(world: World, id: string, command: string): Promise<
 }
 
 /** One client: its writes, in order, and how many of them it knows to be stored. */
-export class Client {
+export class CheckingClient {
   issuedCount = 0
   ackedCount = 0
   readonly #lane = new ClientState()

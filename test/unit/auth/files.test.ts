@@ -6,7 +6,8 @@ import { warningAbout } from '../../../bin/lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../../bin/lib/credentials/security.ts'
 import { watchFiles } from '../../../bin/lib/credentials/watched-files.ts'
 import { makePair } from '../../support/auth/certificates.ts'
-import { eventually, io, makeDirectory } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const directory = makeDirectory()
 afterAll(() => rmSync(directory, { recursive: true }))

@@ -4,7 +4,7 @@ import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Dropped } from '../../../src/auth/dropped.ts'
 import { headOf } from '../../../src/auth/seal.ts'
 import { Sealer } from '../../../src/auth/sealer.ts'
-import { Dice } from '../../stress/fuzz/dice.ts'
+import { Dice } from '../../support/random.ts'
 
 interface Datagram {
   readonly bytes: Buffer

@@ -9,7 +9,8 @@ import { listenHttp } from '../../../src/io/http.ts'
 import type { ConnectTls, ListenTls } from '../../../src/io/io.ts'
 import { asClient } from '../../../src/io/tls.ts'
 import { makePair } from '../../support/auth/certificates.ts'
-import { freePorts, io, makeDirectory } from '../../support/cluster.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const directory = makeDirectory()
 const authority = makePair(directory, 'authority')

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { firstLogin, parseAuthFile } from '../../../bin/lib/credentials/auth-file.ts'
 import { warningAbout } from '../../../bin/lib/credentials/secret-file.ts'
-import { commandPath, makeDirectory } from '../../support/cluster.ts'
+import { commandPath, makeDirectory } from '../../support/processes.ts'
 
 const parse = (text: string) => parseAuthFile(Buffer.from(text), 'users')
 

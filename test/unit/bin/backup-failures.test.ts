@@ -9,7 +9,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import { withLogin } from '../../../src/client/login.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { FakeCluster, watch } from '../../support/client/fake-cluster.ts'
-import { io, makeDirectory } from '../../support/cluster.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 let directory: string
 let played: FakeCluster

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { addKey, parseKeyFile, readKeyFile } from '../../../bin/lib/credentials/key-file.ts'
 import { describeGates, unheardSenders } from '../../../src/admin/peer-security.ts'
-import { io, makeDirectory } from '../../support/cluster.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'
 const parse = (text: string) => parseKeyFile(Buffer.from(text), 'keys')

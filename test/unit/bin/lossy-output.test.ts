@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { LossyOutput } from '../../../bin/lib/lossy-output.ts'
-import { eventually } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 
 let directory: string
 let path: string

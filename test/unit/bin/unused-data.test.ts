@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'
 import { unusedDataPorts } from '../../../bin/store/up/unused-data.ts'
 import { saveIdentity } from '../../../src/server/log/identity.ts'
-import { io, makeDirectory } from '../../support/cluster.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const data = makeDirectory()
 afterAll(() => rmSync(data, { recursive: true }))

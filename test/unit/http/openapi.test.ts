@@ -11,9 +11,9 @@ import { pageRoutes } from '../../../src/http/dashboard/routes.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { FAILURES, type Failure } from '../../../src/http/failures.ts'
 import document from '../../../src/http/openapi.json' with { type: 'json' }
-import { io } from '../../support/cluster.ts'
 import { codesOf, PATHS, RESPONSES, resolve } from '../../support/http/described.ts'
 import { expectSoon, Served, WillingStore } from '../../support/http/served.ts'
+import { io } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }

@@ -8,8 +8,9 @@ import {
   shardedClusterRoutes,
 } from '../../../src/http/node-api/routes.ts'
 import type { ShardControl } from '../../../src/server/shards/control.ts'
-import { freePorts, io } from '../../support/cluster.ts'
 import { ask, MIB, WillingStore } from '../../support/http/served.ts'
+import { freePorts } from '../../support/ports.ts'
+import { io } from '../../support/processes.ts'
 
 const NODES = ['2', '3', '4', '5', '6'].map((end, at) => ({
   address: `10.10.0.${end}:8080`,

@@ -9,7 +9,7 @@ import { isFreePort, listenHttp } from '../../../src/io/http.ts'
 import type { Address } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
-import { freePorts } from '../../support/cluster.ts'
+import { freePorts } from '../../support/ports.ts'
 
 const V4 = { address: '127.0.0.1', family: 4 }
 const V6 = { address: '::1', family: 6 }

@@ -2,7 +2,7 @@ import { chmodSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { replaceFile } from '../../../src/io/replace-file.ts'
-import { io, makeDirectory } from '../../support/cluster.ts'
+import { io, makeDirectory } from '../../support/processes.ts'
 
 const directory = makeDirectory()
 afterEach(() => rmSync(directory, { recursive: true }))

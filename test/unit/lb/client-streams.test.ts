@@ -21,7 +21,7 @@ let balancer: Balancer
 let accept: (stream: Stream) => void
 let hear: (bytes: Buffer, from: Address) => void
 /** Who has got an answer, in this order. */
-let answered: Client[]
+let answered: FakeClientStream[]
 /** How many datagrams the servers got. */
 let datagramCount: number
 
@@ -69,7 +69,7 @@ beforeEach(async () => {
 
 afterEach(() => balancer.stop())
 
-class Client implements Stream {
+class FakeClientStream implements Stream {
   readonly remote = ADDRESS
   bufferedBytes = 0
   text = ''
@@ -180,7 +180,7 @@ function register(id: string): void {
 }
 
 test('who does not take the answers gets no more of them, and all once it does', async () => {
-  const client = new Client(false).ask('get-servers\n'.repeat(5_000))
+  const client = new FakeClientStream(false).ask('get-servers\n'.repeat(5_000))
   await turns()
   expect(client.isPaused).toBe(true)
   expect(client.bufferedBytes).toBeGreaterThan(32 * KIB)
@@ -193,7 +193,7 @@ test('who does not take the answers gets no more of them, and all once it does',
 })
 
 test('lines in any pieces, and the last one without an end', async () => {
-  const client = new Client(true)
+  const client = new FakeClientStream(true)
   for (const piece of ['sta', 'tus\r', '\nget-servers\n\nget-', 'servers']) {
     client.ask(piece)
     await turns()
@@ -210,21 +210,23 @@ test('lines in any pieces, and the last one without an end', async () => {
 })
 
 test('a line that does not end closes the connection', async () => {
-  const client = new Client(true).ask('x'.repeat(1_025))
+  const client = new FakeClientStream(true).ask('x'.repeat(1_025))
   await turns()
   expect(client.isClosed).toBe(true)
 })
 
 test('one that asks much is answered a few lines at a time, and others in between', async () => {
-  const greedy = Array.from({ length: 10 }, () => new Client(true).ask('status\n'.repeat(1_000)))
-  const modest = new Client(true).ask('get-servers\n')
+  const greedy = Array.from({ length: 10 }, () =>
+    new FakeClientStream(true).ask('status\n'.repeat(1_000)),
+  )
+  const modest = new FakeClientStream(true).ask('get-servers\n')
   await turns()
   expect(answered.indexOf(modest)).toBeLessThan(10 * 20)
   for (const client of greedy) expect(client.answerCount).toBe(1_000)
 })
 
 test('however much clients ask, servers are heard after a few hundred lines', async () => {
-  for (let count = 0; count < 200; count++) new Client(true).ask('status\n'.repeat(8_000))
+  for (let count = 0; count < 200; count++) new FakeClientStream(true).ask('status\n'.repeat(8_000))
   await turn()
   expect(answered.length).toBeGreaterThan(0)
   expect(answered.length).toBeLessThan(500)
@@ -235,14 +237,14 @@ test('however much clients ask, servers are heard after a few hundred lines', as
 test('what nobody takes is bounded in all, and who takes its answers gets them', async () => {
   for (let count = 0; count < SERVERS_MAX; count++) register(`server-${count}`)
   const greedy = Array.from({ length: CONNECTIONS_MAX - 2 }, () =>
-    new Client(false).ask('status\n'.repeat(20)),
+    new FakeClientStream(false).ask('status\n'.repeat(20)),
   )
   const heldBytes = () => greedy.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
   await turns()
   expect(heldBytes()).toBeGreaterThan(32 * KIB * KIB)
   expect(heldBytes()).toBeLessThan(100 * KIB * KIB)
-  const modest = new Client(true).ask('status\n'.repeat(20))
-  const slow = new Client(false).ask('status\n'.repeat(20))
+  const modest = new FakeClientStream(true).ask('status\n'.repeat(20))
+  const slow = new FakeClientStream(false).ask('status\n'.repeat(20))
   await turns()
   expect(modest.answerCount).toBe(20)
   expect(slow.answerCount).toBeGreaterThan(0)
@@ -253,9 +255,9 @@ test('what nobody takes is bounded in all, and who takes its answers gets them',
 })
 
 test('who takes nothing for a minute is closed, and who takes little is not', async () => {
-  const stuck = new Client(false).ask('get-servers\n'.repeat(8_000))
-  const slow = new Client(false).ask('get-servers\n'.repeat(8_000))
-  const idle = new Client(true).ask('get-servers\n')
+  const stuck = new FakeClientStream(false).ask('get-servers\n'.repeat(8_000))
+  const slow = new FakeClientStream(false).ask('get-servers\n'.repeat(8_000))
+  const idle = new FakeClientStream(true).ask('get-servers\n')
   await pass(58, () => slow.take(100))
   expect([stuck.isClosed, slow.isClosed, idle.isClosed]).toEqual([false, false, false])
   await pass(4, () => slow.take(100))
@@ -265,8 +267,8 @@ test('who takes nothing for a minute is closed, and who takes little is not', as
 })
 
 test('one connection too many hears why; one that closes makes room', async () => {
-  const clients = Array.from({ length: CONNECTIONS_MAX }, () => new Client(true))
-  const refused = Array.from({ length: 100 }, () => new Client(true).ask('status\n'))
+  const clients = Array.from({ length: CONNECTIONS_MAX }, () => new FakeClientStream(true))
+  const refused = Array.from({ length: 100 }, () => new FakeClientStream(true).ask('status\n'))
   await turns()
   const told = refused.filter(({ text }) => text !== '')
   expect(told.length).toBeGreaterThan(10)
@@ -276,7 +278,7 @@ test('one connection too many hears why; one that closes makes room', async () =
   expect(refused.filter(({ isClosed }) => !isClosed)).toEqual([])
   clients[0]?.destroy()
   await turns()
-  const next = new Client(true).ask('status\n')
+  const next = new FakeClientStream(true).ask('status\n')
   await turns()
   expect(next.text).toMatch(/^\{/)
 })

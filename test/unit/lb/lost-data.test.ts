@@ -1,7 +1,7 @@
 // Goal: whichever disks are new, no cluster is formed beside data that may come back; a text names
 // the data that would have to go; and once that is gone a cluster forms by itself.
 import { describe, expect, test } from 'vitest'
-import { Town } from '../../support/lb/town.ts'
+import { BalancerNetwork } from '../../support/lb/town.ts'
 
 const OLD = { cluster: 'old', formedBy: null }
 const HOSTS = ['a', 'b', 'c']
@@ -10,79 +10,79 @@ const START_MS = 5_000
 
 describe('all servers are new, and the load balancer is not', () => {
   test.each([OLD, { cluster: 'old', formedBy: 'gone' }])('%o', (record) => {
-    const town = new Town()
-    const lb = town.balancer('lb', record)
-    const servers = HOSTS.map((host) => town.server(host))
-    town.run(LONG_MS)
-    expect(town.clusters()).toEqual(['none'])
+    const network = new BalancerNetwork()
+    const lb = network.balancer('lb', record)
+    const servers = HOSTS.map((host) => network.server(host))
+    network.run(LONG_MS)
+    expect(network.clusters()).toEqual(['none'])
     expect(lb.why()).toMatch(
       /: start what has that data, or wait while it is read; only if it is lost, remove the load balancer's data directory, \/data\/lb, and start it again: a new cluster forms$/,
     )
     for (const { said } of servers) expect(said).toEqual([`load balancer lb:1 says: ${lb.why()}`])
-    const next = town.balancer('lb')
-    town.run(START_MS)
+    const next = network.balancer('lb')
+    network.run(START_MS)
     expect(next.leader()).toBe(servers[0]?.data.id)
-    expect(town.clusters()).toEqual([next.record?.cluster])
+    expect(network.clusters()).toEqual([next.record?.cluster])
   })
 
   test('though it has run all the time, and the servers come back at once', () => {
-    const town = new Town()
-    const lb = town.balancer('lb')
-    const before = HOSTS.map((host) => town.server(host))
-    town.run(START_MS)
+    const network = new BalancerNetwork()
+    const lb = network.balancer('lb')
+    const before = HOSTS.map((host) => network.server(host))
+    network.run(START_MS)
     expect(lb.leader()).not.toBeNull()
     for (const server of before) server.stop()
-    town.run(500)
-    for (const host of HOSTS) town.server(host)
-    town.run(LONG_MS)
-    expect(town.clusters()).toEqual(['none'])
+    network.run(500)
+    for (const host of HOSTS) network.server(host)
+    network.run(LONG_MS)
+    expect(network.clusters()).toEqual(['none'])
     expect(lb.why()).toContain('/data/lb')
-    const next = town.balancer('lb')
-    expect(town.run(START_MS).clusters()).toEqual([next.record?.cluster])
+    const next = network.balancer('lb')
+    expect(network.run(START_MS).clusters()).toEqual([next.record?.cluster])
   })
 
   test('and servers with that data were only late: they go on, and the new ones join', () => {
-    const town = new Town()
-    const lb = town.balancer('lb', OLD)
-    const data = town.data('old', 3)
-    for (const host of ['d', 'e']) town.server(host)
-    town.run(LONG_MS)
-    for (const [at, one] of data.entries()) town.server(HOSTS[at] ?? '', one)
-    town.run(START_MS)
+    const network = new BalancerNetwork()
+    const lb = network.balancer('lb', OLD)
+    const data = network.data('old', 3)
+    for (const host of ['d', 'e']) network.server(host)
+    network.run(LONG_MS)
+    for (const [at, one] of data.entries()) network.server(HOSTS[at] ?? '', one)
+    network.run(START_MS)
     expect(lb.leader()).toBe(data[0]?.id)
-    expect(town.clusters()).toEqual(['old'])
+    expect(network.clusters()).toEqual(['old'])
   })
 })
 
 test('servers that an earlier version let join without data: theirs has to go as well', () => {
-  const town = new Town()
-  const lb = town.balancer('lb', OLD)
-  for (const host of ['a', 'b']) town.server(host, { id: host, cluster: 'old', lastIndex: 0 })
-  town.run(LONG_MS)
+  const network = new BalancerNetwork()
+  const lb = network.balancer('lb', OLD)
+  for (const host of ['a', 'b']) network.server(host, { id: host, cluster: 'old', lastIndex: 0 })
+  network.run(LONG_MS)
   expect(lb.why()).toMatch(
     /remove the load balancer's data directory, \/data\/lb, and those of server a at a:1, \/data\/a, server b at b:1, \/data\/b, and start all of them again: a new cluster forms$/,
   )
 })
 
 test('only the load balancer is new: it takes up what there is, and forms nothing', () => {
-  const town = new Town()
-  const lb = town.balancer('lb')
-  const [first] = town.members('old', ...HOSTS)
-  for (const host of ['d', 'e']) town.server(host)
-  town.run(START_MS)
+  const network = new BalancerNetwork()
+  const lb = network.balancer('lb')
+  const [first] = network.members('old', ...HOSTS)
+  for (const host of ['d', 'e']) network.server(host)
+  network.run(START_MS)
   expect(lb.record).toEqual(OLD)
   expect(lb.leader()).toBe(first?.data.id)
-  expect(town.clusters()).toEqual(['old'])
+  expect(network.clusters()).toEqual(['old'])
 })
 
 test('two of three servers are new: they wait for the third and its leader', () => {
-  const town = new Town()
-  const lb = town.balancer('lb', OLD)
-  const [data] = town.data('old', 3)
-  town.server('a', data)
-  for (const host of ['b', 'c']) town.server(host)
-  town.run(LONG_MS)
-  expect(town.clusters().sort()).toEqual(['none', 'old'])
+  const network = new BalancerNetwork()
+  const lb = network.balancer('lb', OLD)
+  const [data] = network.data('old', 3)
+  network.server('a', data)
+  for (const host of ['b', 'c']) network.server(host)
+  network.run(LONG_MS)
+  expect(network.clusters().sort()).toEqual(['none', 'old'])
   expect(lb.why()).toMatch(
     /1 voters answer, .*; start the servers that are missing, and if the data of most voters is lost see "store recover --help"$/,
   )
@@ -93,47 +93,47 @@ describe('two load balancers', () => {
     ['first', 'second'],
     ['second', 'first'],
   ])('the %s is new, the other one is not, and all servers are new', (fresh, old) => {
-    const town = new Town()
-    for (const name of ['first', 'second']) town.balancer(name, name === old ? OLD : null)
-    for (const host of HOSTS) town.server(host)
-    town.run(LONG_MS)
-    expect(town.clusters()).toEqual(['none'])
+    const network = new BalancerNetwork()
+    for (const name of ['first', 'second']) network.balancer(name, name === old ? OLD : null)
+    for (const host of HOSTS) network.server(host)
+    network.run(LONG_MS)
+    expect(network.clusters()).toEqual(['none'])
     for (const name of [fresh, old]) {
-      expect(town.balancers.get(name)?.why()).toContain(`/data/${old}, and start it again`)
+      expect(network.balancers.get(name)?.why()).toContain(`/data/${old}, and start it again`)
     }
-    town.balancer(old)
-    town.run(START_MS)
-    expect(town.clusters()).toHaveLength(1)
-    for (const { record } of town.balancers.values()) {
-      expect(record?.cluster).toBe(town.clusters()[0])
+    network.balancer(old)
+    network.run(START_MS)
+    expect(network.clusters()).toHaveLength(1)
+    for (const { record } of network.balancers.values()) {
+      expect(record?.cluster).toBe(network.clusters()[0])
     }
   })
 
   test('one has already chosen who forms a cluster when the other one says that there is one', () => {
-    const town = new Town()
-    town.balancer('first', { cluster: 'new', formedBy: 'a' })
-    town.balancer('second', OLD)
-    town.server('a', { id: 'a', cluster: null, lastIndex: 0 })
-    town.server('b')
-    town.run(LONG_MS)
-    expect(town.clusters()).toEqual(['none'])
-    expect(town.balancers.get('first')?.why()).toContain('/data/second')
-    town.balancer('second')
-    expect(town.run(START_MS).clusters()).toEqual(['new'])
+    const network = new BalancerNetwork()
+    network.balancer('first', { cluster: 'new', formedBy: 'a' })
+    network.balancer('second', OLD)
+    network.server('a', { id: 'a', cluster: null, lastIndex: 0 })
+    network.server('b')
+    network.run(LONG_MS)
+    expect(network.clusters()).toEqual(['none'])
+    expect(network.balancers.get('first')?.why()).toContain('/data/second')
+    network.balancer('second')
+    expect(network.run(START_MS).clusters()).toEqual(['new'])
   })
 })
 
 test('other servers than the load balancer knows, with data: it says what to do, and then serves them', () => {
-  const town = new Town()
-  const lb = town.balancer('lb', OLD)
-  const [first] = town.members('other', ...HOSTS)
-  town.run(LONG_MS)
+  const network = new BalancerNetwork()
+  const lb = network.balancer('lb', OLD)
+  const [first] = network.members('other', ...HOSTS)
+  network.run(LONG_MS)
   expect(lb.why()).toBe(
-    `this load balancer belongs to cluster old, and only servers ${town.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again`,
+    `this load balancer belongs to cluster old, and only servers ${network.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again`,
   )
   expect(first?.said[0]).toContain('give it a load balancer of its own')
-  const next = town.balancer('lb')
-  town.run(START_MS)
+  const next = network.balancer('lb')
+  network.run(START_MS)
   expect(next.leader()).toBe(first?.data.id)
 })
 
@@ -141,13 +141,13 @@ describe('a cluster and what somebody recovered of it', () => {
   test.each([null, { cluster: 'old', formedBy: null }])(
     'the recovered one speaks first to a load balancer that starts with %o: no member ends',
     (record) => {
-      const town = new Town()
-      const lb = town.balancer('lb', record)
-      const [recovered] = town.data('old.1-x', 1)
-      town.server('x', recovered)
-      town.run(300)
-      const members = town.members('old', ...HOSTS)
-      town.run(60_000)
+      const network = new BalancerNetwork()
+      const lb = network.balancer('lb', record)
+      const [recovered] = network.data('old.1-x', 1)
+      network.server('x', recovered)
+      network.run(300)
+      const members = network.members('old', ...HOSTS)
+      network.run(60_000)
       expect(members.map(({ ended }) => ended)).toEqual([null, null, null])
       expect(lb.record?.cluster).toBe('old')
       expect(lb.leader()).toBe(members[0]?.data.id)
@@ -155,28 +155,28 @@ describe('a cluster and what somebody recovered of it', () => {
   )
 
   test('nothing is formed while it is unclear', () => {
-    const town = new Town()
-    const lb = town.balancer('lb')
-    const [recovered] = town.data('old.1-x', 1)
-    town.server('x', recovered)
-    for (const host of HOSTS) town.server(host)
-    town.run(2_500)
+    const network = new BalancerNetwork()
+    const lb = network.balancer('lb')
+    const [recovered] = network.data('old.1-x', 1)
+    network.server('x', recovered)
+    for (const host of HOSTS) network.server(host)
+    network.run(2_500)
     expect(lb.record).toBeNull()
-    town.run(START_MS)
-    expect(town.clusters()).toEqual(['old.1-x'])
+    network.run(START_MS)
+    expect(network.clusters()).toEqual(['old.1-x'])
   })
 })
 
 test('who formed the cluster is not asked to again when it comes back without data', () => {
-  const town = new Town()
-  const lb = town.balancer('lb')
-  const [first] = HOSTS.map((host) => town.server(host))
-  town.run(START_MS)
+  const network = new BalancerNetwork()
+  const lb = network.balancer('lb')
+  const [first] = HOSTS.map((host) => network.server(host))
+  network.run(START_MS)
   const { cluster = '' } = lb.record ?? {}
   expect(lb.record).toEqual({ cluster, formedBy: null })
-  for (const server of town.servers) server.stop()
-  town.run(10_000)
-  town.server('a', { id: first?.data.id ?? '', cluster: null, lastIndex: 0 }) // an old copy of its disk
-  town.run(10_000)
-  expect(town.clusters()).toEqual(['none'])
+  for (const server of network.servers) server.stop()
+  network.run(10_000)
+  network.server('a', { id: first?.data.id ?? '', cluster: null, lastIndex: 0 }) // an old copy of its disk
+  network.run(10_000)
+  expect(network.clusters()).toEqual(['none'])
 })

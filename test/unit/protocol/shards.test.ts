@@ -10,7 +10,7 @@ import {
   shardOfHash,
   shardOfKey,
 } from '../../../src/protocol/cluster/shard-map.ts'
-import { seededRandom } from '../../support/io/memory-disk.ts'
+import { seededRandom } from '../../support/random.ts'
 
 describe('ranges', () => {
   test('each hash is in the range of the shard that it belongs to, up to both ends', () => {

@@ -4,7 +4,8 @@ import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { LogSurvey } from '../../../../src/server/inspect/log-survey.ts'
 import type { LogEntry } from '../../../../src/server/log/record.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, type MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, type MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import {
   CLUSTER,
   DIRECTORY,

@@ -11,8 +11,8 @@ import {
   type StoredItem,
   WON,
 } from '../../../../src/server/keystore/item-store.ts'
-import { seededRandom } from '../../../support/io/memory-disk.ts'
 import { longTest } from '../../../support/long.ts'
+import { seededRandom } from '../../../support/random.ts'
 import { keyedItems } from '../../../support/server/keystore/found-items.ts'
 
 const MIB = 1024 * 1024

@@ -13,7 +13,8 @@ import {
   SILENCE_MS_MAX,
 } from '../../../../src/server/keystore/sessions.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
-import { MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
 import { expectWithin } from '../../../support/speed.ts'
 

@@ -7,7 +7,7 @@ import { DEFAULT_RETURNING } from '../../../../src/server/members/catching-up.ts
 import { readerOf } from '../../../../src/server/requests/reads.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import {
-  Client,
+  CheckingClient,
   createDisks,
   DATA,
   IDS,
@@ -21,12 +21,12 @@ const RESERVE = `${DATA}/reserve`
 const SET = 'set other 0 0 1\r\nx\r\n'
 const NO_DISK = { kind: 'notStored', lacks: 'disk' }
 
-async function started(): Promise<{ world: World; client: Client; disks: MemoryDisk[] }> {
+async function started(): Promise<{ world: World; client: CheckingClient; disks: MemoryDisk[] }> {
   const world = new World(await createDisks(), { segmentBytes: 10_000 })
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
-  const client = new Client()
+  const client = new CheckingClient()
   await client.write(world, 'a', 3)
   await world.advance(7_000)
   return { world, client, disks: [...world.disks.values()] }

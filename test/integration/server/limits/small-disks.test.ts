@@ -4,7 +4,8 @@
  */
 import { expect, test } from 'vitest'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
-import { type CrashPolicy, type MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import type { CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import { createDisks, IDS, itemsOf, World, write } from '../../../support/server/three-nodes.ts'
 
 const KEY_COUNT = 50

@@ -13,8 +13,8 @@ import {
   type CrashPolicy,
   MemoryDisk,
   type Mutation,
-  seededRandom,
 } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import {
   CLUSTER,
   DIRECTORY,

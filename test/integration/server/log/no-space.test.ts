@@ -5,7 +5,8 @@
 import { expect, test } from 'vitest'
 import { isOutOfSpace } from '../../../../src/io/io.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import { LogHarness, type Step } from '../../../support/server/log/log-harness.ts'
 
 const SEGMENT_BYTES = 1_000

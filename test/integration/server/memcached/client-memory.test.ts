@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { usersOf } from '../../../support/auth/users.ts'
-import type { Client } from '../../../support/server/memcached/client.ts'
+import type { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 import { Crowd, HALF, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
 
 describe('sets that stop before their last byte', () => {
@@ -156,8 +156,8 @@ describe('replies that are not taken', () => {
 
   test.each(Object.entries(requests))('%s: who takes its reply gets all of it', (_, text) => {
     const crowd = stalled(text, 60)
-    const [first, ...others] = crowd.clients as [Client, ...Client[]]
-    const expected = stalled(text, 1).clients[0] as Client
+    const [first, ...others] = crowd.clients as [ConnectionHarness, ...ConnectionHarness[]]
+    const expected = stalled(text, 1).clients[0] as ConnectionHarness
     for (let round = 0; round < 200; round++) {
       for (const client of [first, expected]) client.drain()
       crowd.settle()

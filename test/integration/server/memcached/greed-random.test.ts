@@ -5,8 +5,8 @@
  */
 import { expect, test } from 'vitest'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
-import { seededRandom } from '../../../support/io/memory-disk.ts'
-import { type Client, ReplicaStore } from '../../../support/server/memcached/client.ts'
+import { seededRandom } from '../../../support/random.ts'
+import { type ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 import { Crowd } from '../../../support/server/memcached/crowd.ts'
 
 const SEEDS = process.env.LONG ? 20_000 : 150
@@ -41,7 +41,7 @@ interface Asked {
 type Version = { from: number; until: number; text: string | null; by: Asked | null }
 
 class Peer {
-  readonly client: Client
+  readonly client: ConnectionHarness
   /** Requests without a reply. */
   readonly asked: Asked[] = []
   unsent = ''
@@ -49,7 +49,7 @@ class Peer {
   /** It has seen the store as of this index of the log. */
   seen = 0
 
-  constructor(client: Client) {
+  constructor(client: ConnectionHarness) {
     this.client = client
   }
 

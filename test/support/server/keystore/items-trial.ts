@@ -13,7 +13,7 @@ import {
   itemBytes,
   SLICES,
 } from '../../../../src/server/keystore/item-store.ts'
-import { seededRandom } from '../../io/memory-disk.ts'
+import { seededRandom } from '../../random.ts'
 
 const MIB = 1024 * 1024
 const RATIO = 1.5

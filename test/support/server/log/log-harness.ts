@@ -16,7 +16,8 @@ import { type LogEntry, RecordWriter } from '../../../../src/server/log/record.t
 import { isUpToDate, NO_ENTRY, TermRuns } from '../../../../src/server/raft/term-runs.ts'
 import type { Config, EntryId } from '../../../../src/server/raft/types.ts'
 import { ManualTimers, settle } from '../../io/manual-timers.ts'
-import { MemoryDisk, seededRandom } from '../../io/memory-disk.ts'
+import { MemoryDisk } from '../../io/memory-disk.ts'
+import { seededRandom } from '../../random.ts'
 
 export const CLUSTER = 'cluster-1'
 export const DIRECTORY = 'data/groups/0/log'

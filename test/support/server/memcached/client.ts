@@ -201,7 +201,7 @@ function* twoStats(): Generator<string, string> {
   return 'END\r\n'
 }
 
-export class Client {
+export class ConnectionHarness {
   readonly store: ReplicaStore
   readonly connection: Connection
   nowMs = 0

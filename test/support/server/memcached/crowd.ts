@@ -1,6 +1,6 @@
 /** Clients of one server that together may take little memory, and a clock that moves when a test says so. */
 import { Shared } from '../../../../src/server/memcached/shared.ts'
-import { Client, ReplicaStore } from './client.ts'
+import { ConnectionHarness, ReplicaStore } from './client.ts'
 
 export const KIB = 1024
 export const MIB = 1024 * KIB
@@ -16,7 +16,7 @@ export class Crowd<Store extends ReplicaStore = ReplicaStore> {
   nowMs = 0
   readonly #soon: (() => void)[] = []
   readonly shared: Shared
-  readonly clients: Client[] = []
+  readonly clients: ConnectionHarness[] = []
 
   constructor(limitBytes = LIMIT, store = new ReplicaStore() as Store) {
     this.store = store
@@ -26,8 +26,8 @@ export class Crowd<Store extends ReplicaStore = ReplicaStore> {
     this.shared = new Shared({ timers, clock }, limitBytes)
   }
 
-  add(isReading = true): Client {
-    const client = new Client(this.store, this.shared)
+  add(isReading = true): ConnectionHarness {
+    const client = new ConnectionHarness(this.store, this.shared)
     client.isReading = isReading
     this.clients.push(client)
     return client

@@ -62,7 +62,7 @@ interface Server {
 /** How chatty an answer is: every message sent, or only what became of them. */
 type Detail = 'messages' | 'events'
 
-export class Cluster {
+export class RaftCluster {
   readonly #servers = new Map<string, Server>()
   #commitDelayMs = 0
   #gatherBytes = 0

@@ -12,7 +12,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { HISTORY_LINES_MAX, History, historyPath } from '../../../../bin/client/history.ts'
-import { makeDirectory } from '../../../support/cluster.ts'
+import { makeDirectory } from '../../../support/processes.ts'
 
 let directory: string
 let path: string

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
 import { averageHash, hashImage } from '../../../../bin/client/image-hash.ts'
 import { FileError } from '../../../../bin/client/outcome.ts'
-import { io, makeDirectory } from '../../../support/cluster.ts'
+import { io, makeDirectory } from '../../../support/processes.ts'
 import { ROOT } from '../../../support/root.ts'
 
 const IMAGES = join(ROOT, 'test', 'testdata', 'images')

@@ -10,7 +10,7 @@ import { itemLine, parseItemLine } from '../../../../bin/client/transfer/item-li
 import { StoreError } from '../../../../src/client/errors.ts'
 import type { DiskFile, Io } from '../../../../src/io/io.ts'
 import { FakeClient } from '../../../support/bin/client/fake-client.ts'
-import { io, makeDirectory } from '../../../support/cluster.ts'
+import { io, makeDirectory } from '../../../support/processes.ts'
 
 let client: FakeClient
 let directory: string

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { assertNoDirectory, readValue } from '../../../../bin/client/input.ts'
 import { FileError } from '../../../../bin/client/outcome.ts'
 import { ITEM_SIZE_BOUNDS } from '../../../../src/protocol/bounds.ts'
-import { makeDirectory } from '../../../support/cluster.ts'
+import { makeDirectory } from '../../../support/processes.ts'
 
 test('a directory is no empty value', () => {
   const directory = makeDirectory()

@@ -5,7 +5,7 @@ import { UsageError } from '../../../../bin/client/outcome.ts'
 import { commandOf, type PutGetFlags, serverNameOf } from '../../../../bin/client/put-get.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
 import { FakeClient } from '../../../support/bin/client/fake-client.ts'
-import { io } from '../../../support/cluster.ts'
+import { io } from '../../../support/processes.ts'
 
 /** The members are not in the order of their ports. */
 const status = {

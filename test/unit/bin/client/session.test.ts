@@ -9,7 +9,7 @@ import { Session } from '../../../../bin/client/session.ts'
 import { StoreError } from '../../../../src/client/errors.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
 import { FakeClient } from '../../../support/bin/client/fake-client.ts'
-import { io } from '../../../support/cluster.ts'
+import { io } from '../../../support/processes.ts'
 import { ROOT } from '../../../support/root.ts'
 
 const IMAGE = join(ROOT, 'test', 'testdata', 'images', 'photo.png')

@@ -4,7 +4,7 @@ import { COMMANDS, type Command } from '../../../../bin/client/commands.ts'
 import { UsageError } from '../../../../bin/client/outcome.ts'
 import { runSingle } from '../../../../bin/client/single.ts'
 import { FakeClient } from '../../../support/bin/client/fake-client.ts'
-import { io } from '../../../support/cluster.ts'
+import { io } from '../../../support/processes.ts'
 
 const client = new FakeClient()
 

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { expect, test } from 'vitest'
 import { pagePortOf } from '../../../../bin/store/up/page-address.ts'
-import { freePorts } from '../../../support/cluster.ts'
+import { freePorts } from '../../../support/ports.ts'
 
 test('store up names no page whose port another program has', async ({ onTestFinished }) => {
   const lbhport = await freePorts(2)

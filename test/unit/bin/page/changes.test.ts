@@ -5,8 +5,8 @@ import { withLogin } from '../../../../src/client/login.ts'
 import { changeRoutes } from '../../../../src/http/dashboard/changes.ts'
 import { usersOf } from '../../../support/auth/users.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
-import { io } from '../../../support/cluster.ts'
 import { Served } from '../../../support/http/served.ts'
+import { io } from '../../../support/processes.ts'
 
 const host = '127.0.0.1'
 

@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { pageRoutes } from '../../../../src/http/dashboard/routes.ts'
 import { observation, status } from '../../../support/bin/sightings.ts'
-import { io } from '../../../support/cluster.ts'
 import { Served } from '../../../support/http/served.ts'
+import { io } from '../../../support/processes.ts'
 
 const BLIND = status({ cluster: null, leader: null, members: [] })
 

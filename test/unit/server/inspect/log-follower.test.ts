@@ -5,7 +5,8 @@ import { LogFollower } from '../../../../src/server/inspect/log-follower.ts'
 import { LogSurvey } from '../../../../src/server/inspect/log-survey.ts'
 import type { LogEntry } from '../../../../src/server/log/record.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { MemoryDisk, seededRandom } from '../../../support/io/memory-disk.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import {
   CLUSTER,
   DIRECTORY,

@@ -2,12 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { LogSurvey } from '../../../../src/server/inspect/log-survey.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import {
-  CRASH_POLICIES,
-  MemoryDisk,
-  type Mutation,
-  seededRandom,
-} from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, MemoryDisk, type Mutation } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 import {
   CLUSTER,
   DIRECTORY,

@@ -2,12 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { VoteDamagedError, VoteFile } from '../../../../src/server/log/vote-file.ts'
 import type { HardState } from '../../../../src/server/raft/types.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import {
-  CRASH_POLICIES,
-  type CrashPolicy,
-  MemoryDisk,
-  seededRandom,
-} from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { seededRandom } from '../../../support/random.ts'
 
 const PATH = 'data/vote'
 const OWNER = 'aabbccdd'

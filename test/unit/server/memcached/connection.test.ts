@@ -7,7 +7,7 @@ import type { DiskFile } from '../../../../src/io/io.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
 import { accountsOf } from '../../../support/auth/users.ts'
-import { Client, ReplicaStore } from '../../../support/server/memcached/client.ts'
+import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 /** Nothing is due there. */
 const STILL = {
@@ -16,7 +16,7 @@ const STILL = {
 }
 
 test('overlapping reads never see less than the one before them', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   const { store } = client
   store.apply('set k 0 0 3\r\nold\r\n')
   client.receive('get k\r\n')
@@ -32,7 +32,7 @@ test('overlapping reads never see less than the one before them', () => {
 })
 
 test('a read that failed holds back none behind it', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   const { store } = client
   store.apply('set k 0 0 1\r\nv\r\n')
   client.receive('get k\r\n')
@@ -103,7 +103,10 @@ describe('a get by itself', () => {
   test('leaves nothing behind where its client is gone', () => {
     const { store } = clientWith('set k 0 0 1\r\nv\r\n')
     const shared = new Shared(STILL)
-    const [gone, other] = [new Client(store, shared), new Client(store, shared)]
+    const [gone, other] = [
+      new ConnectionHarness(store, shared),
+      new ConnectionHarness(store, shared),
+    ]
     gone.receive('get k\r\n')
     other.receive('get j\r\n')
     gone.connection.onClose()
@@ -191,7 +194,10 @@ describe('where reads need no confirmation', () => {
     store.apply('set k 0 0 1\r\nv\r\n')
     store.isLeased = true
     const shared = new Shared(STILL)
-    const [gone, client] = [new Client(store, shared), new Client(store, shared)]
+    const [gone, client] = [
+      new ConnectionHarness(store, shared),
+      new ConnectionHarness(store, shared),
+    ]
     store.setVerbosity = () => gone.connection.destroy()
     gone.receive('get k\r\nverbosity 1\r\nget k\r\n')
     client.receive('get none\r\n')
@@ -202,7 +208,7 @@ describe('where reads need no confirmation', () => {
     const store = new ReplicaStore()
     store.isLeased = true
     const shared = new Shared(STILL)
-    const client = new Client(store, shared)
+    const client = new ConnectionHarness(store, shared)
     client.receive('set k 0 0 1\r\nv\r\n')
     store.finishWrite()
     client.receive('version\r\n') // all is written, and it is still in the queue
@@ -294,7 +300,7 @@ test.each<[WriteOutcome, string]>([
     'SERVER_ERROR out of disk space',
   ],
 ])('a write that ended as %j', (outcome, line) => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   client.receive('set k 0 0 1\r\nx\r\n')
   client.store.finishWrite(outcome)
   expect(client.replies()).toBe(`${line}\r\n`)
@@ -303,11 +309,12 @@ test.each<[WriteOutcome, string]>([
 describe('plain sets that come together', () => {
   const sets = (...keys: string[]) => keys.map((key) => `set ${key} 0 0 1\r\nv\r\n`).join('')
   const takingClient = () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.store.takesSets = true
     return client
   }
-  const written = (client: Client) => client.store.writes.map(({ command }) => command.toString())
+  const written = (client: ConnectionHarness) =>
+    client.store.writes.map(({ command }) => command.toString())
 
   test('are one write, each with its reply', () => {
     const client = takingClient()
@@ -333,7 +340,7 @@ describe('plain sets that come together', () => {
   })
 
   test('are written one by one where they can not be one', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.receive(sets('a', 'b'))
     expect(written(client)).toEqual([sets('a'), sets('b')])
     client.store.finishWrite()
@@ -367,15 +374,15 @@ describe('plain sets that come together', () => {
 })
 
 /** With items that are there before. */
-function clientWith(...commands: string[]): Client {
+function clientWith(...commands: string[]): ConnectionHarness {
   const store = new ReplicaStore()
   for (const command of commands) store.apply(command)
   store.log.length = 0
-  return new Client(store)
+  return new ConnectionHarness(store)
 }
 
 /** Whose reads need no confirmation. */
-function leasedWith(...commands: string[]): Client {
+function leasedWith(...commands: string[]): ConnectionHarness {
   const client = clientWith(...commands)
   client.store.isLeased = true
   return client
@@ -496,7 +503,7 @@ describe('reads that change something', () => {
 
   test('somebody else was first: of two that would win one does', () => {
     const store = clientWith(K, 'delete k stale\r\n').store
-    const clients = [new Client(store), new Client(store)]
+    const clients = [new ConnectionHarness(store), new ConnectionHarness(store)]
     for (const client of clients) client.receive('mg k\r\n')
     store.confirm()
     store.confirm()
@@ -560,7 +567,7 @@ describe('how an item was used', () => {
   })
 
   test('is forgotten where it becomes another item, and else not', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.say('set k 0 0 1\r\n8\r\nget k\r\nincr k 1\r\n')
     expect(client.say('mg k h u\r\n')).toBe('HD h1\r\n')
     expect(client.say('incr k 1\r\nmg k h u\r\n')).toBe('10\r\nHD h0\r\n')
@@ -569,7 +576,7 @@ describe('how an item was used', () => {
   })
 
   test('one that was made has been read by that', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     expect(client.say('mg k N30 h\r\nmg k h\r\n')).toBe('HD h0 W\r\nHD h1 Z\r\n')
     expect(client.say('mg other N30 u\r\nmg other h u\r\n')).toBe('HD W\r\nHD h0 Z\r\n')
   })
@@ -577,7 +584,7 @@ describe('how an item was used', () => {
 
 describe('replies to writes of meta commands', () => {
   test('tell the cas unique and the length that came of them', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     expect(client.say('ms k 2 c s k Ox\r\nab\r\n')).toBe('HD c1 s2 kk Ox\r\n')
     expect(client.say('ms k 2 MA c s\r\ncd\r\n')).toBe('HD c2 s4\r\n')
     expect(client.say('ms k 2 MA C7 c\r\ncd\r\n')).toBe('EX c0\r\n')
@@ -586,7 +593,7 @@ describe('replies to writes of meta commands', () => {
   })
 
   test('are errors as of any other', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.receive('ms k 2 q\r\nab\r\nmd k q\r\n')
     client.store.finishWrite({ kind: 'notStored', why: 'no' })
     client.store.finishWrite({ kind: 'unknown', why: 'lost' })
@@ -597,7 +604,7 @@ describe('replies to writes of meta commands', () => {
 })
 
 test('noreply keeps every reply away, but not the write', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   expect(
     client.say('set k 0 0 1 noreply\r\n1\r\nincr k 1 noreply\r\nadd k 0 0 1 noreply\r\nx\r\n'),
   ).toBe('')
@@ -608,7 +615,7 @@ test('noreply keeps every reply away, but not the write', () => {
 
 describe("what is the server's", () => {
   test('verbosity and the limit of memory', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     const text =
       'verbosity 2\r\ncache_memlimit 64\r\ncache_memlimit 65 noreply\r\nitem-size-max 2048\r\n'
     expect(client.say(text)).toBe('OK\r\nOK\r\nitem size 2048\r\nend\r\n')
@@ -623,7 +630,7 @@ describe("what is the server's", () => {
     [null, 'removed a\r\nend\r\nOK\r\n'],
     ['no leader', 'waiting no leader\r\nend\r\nOK\r\n'],
   ])('a change is said to be made only by a confirmed leader: %s', (failure, replies) => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.store.remove = (server) => `removed ${server}\r\nend\r\n`
     client.receive('remove-server a\r\nverbosity 1\r\n')
     expect(client.replies()).toBe('')
@@ -639,7 +646,7 @@ describe("what is the server's", () => {
   })
 
   test('long stats come in parts, and what is behind them waits', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     expect(client.say('stats conns\r\nmn\r\nstats conns\r\n')).toBe(
       'STAT 1\r\nSTAT 2\r\nEND\r\nMN\r\nSTAT 1\r\nSTAT 2\r\nEND\r\n',
     )
@@ -676,13 +683,13 @@ describe("what is the server's", () => {
 })
 
 describe('who a client is', () => {
-  function guarded(): Client {
+  function guarded(): ConnectionHarness {
     const store = new ReplicaStore()
     store.users = new Users([
       ...accountsOf('me:pass word'),
       { name: '', secret: '', isHashed: false, right: 'admin', prefix: '' },
     ])
-    return new Client(store)
+    return new ConnectionHarness(store)
   }
   const auth = (token: string) => `set auth 0 0 ${token.length}\r\n${token}\r\n`
   const REFUSED = 'CLIENT_ERROR authentication failure\r\n'
@@ -818,7 +825,7 @@ describe('bounds', () => {
   })
 
   test('one that takes a backup may take as long as it wants', async () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     const end = { read: () => new Promise<Buffer>(() => {}), close: async () => {} }
     client.store.openBackup = async () => {
       return { file: end as unknown as DiskFile, bytes: 1, close: end.close }
@@ -881,7 +888,7 @@ describe('bounds', () => {
   })
 
   test('one that is still sending a value is not idle', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.receive('set k 0 0 3\r\nx')
     client.nowMs = 59_000
     client.receive('x')
@@ -899,7 +906,7 @@ describe('bounds', () => {
   })
 
   test('requests in flight, and those behind them in their turn', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     const { store } = client
     client.receive('incr n 1 \r\n'.repeat(2_000))
     expect(store.writes).toHaveLength(1_024)
@@ -909,7 +916,7 @@ describe('bounds', () => {
   })
 
   test('and so are plain sets that came together', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     const { store } = client
     store.takesSets = true
     client.receive('set k 0 0 1\r\nx\r\n'.repeat(3_000))
@@ -921,7 +928,7 @@ describe('bounds', () => {
   })
 
   test('a get counts by its keys', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.receive(`get ${'k '.repeat(10_000)}\r\n`.repeat(100))
     expect(client.store.barriers.length).toBeLessThan(20)
     expect(client.settle()).toBe('END\r\n'.repeat(100))
@@ -931,7 +938,7 @@ describe('bounds', () => {
     ['blanks', `get ${' '.repeat(60_000)}${'k'.repeat(20)}\r\n`],
     ['what a flag has behind it', `mg k L${'x'.repeat(60_000)}\r\n`],
   ])('a line counts by its length, even if it is of %s', (_, line) => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     client.receive(line.repeat(500))
     expect(client.store.barriers.length).toBeLessThan(200)
   })
@@ -986,7 +993,7 @@ describe('bounds', () => {
   })
 
   test('a read behind a long one is confirmed again after its last change', () => {
-    const client = new Client()
+    const client = new ConnectionHarness()
     const { store } = client
     const keys = Array.from({ length: 251 }, (_, at) => `k${at}`)
     for (const key of keys) store.apply(`set ${key} 0 100 1\r\nx\r\n`)

@@ -9,7 +9,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { Client, ReplicaStore } from '../../../support/server/memcached/client.ts'
+import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const DIRECTORY = 'test/testdata/protocol'
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', s: ' ' }
@@ -33,7 +33,7 @@ for (const [way, cut] of ways)
     for (const paragraph of readFileSync(`${DIRECTORY}/${file}`, 'latin1').trim().split('\n\n')) {
       const [title = '', ...lines] = paragraph.split('\n')
       test(`${file}: ${title.slice(2)}, ${way}`, () => {
-        const client = new Client(store)
+        const client = new ConnectionHarness(store)
         for (const { sent, answer } of stepsOf(lines)) {
           for (const piece of cut(unescaped(sent))) client.receive(piece)
           const actual = client.settle() + (client.isEnded ? '(closed)\r\n' : '')

@@ -1,14 +1,14 @@
 /** Lists of all keys, as clients ask for them and take them. */
 import { expect, test } from 'vitest'
 import { dumpReply, type ItemLists } from '../../../../src/server/service/dump-reply.ts'
-import { Client, START_MS } from '../../../support/server/memcached/client.ts'
+import { ConnectionHarness, START_MS } from '../../../support/server/memcached/client.ts'
 
 const START_S = START_MS / 1000
 /** What a part of a long reply may take in memory. */
 const PART_BYTES_MAX = 256 * 1024
 
 test('metadump describes every item as memcached does', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   client.say('set a 7 0 1\r\nx\r\nset b%/\xff~ 0 60 3\r\nxyz\r\n')
   client.say('ms YSBi 1 b\r\nx\r\n') // "a b"
   client.say('get a\r\n')
@@ -24,7 +24,7 @@ test('metadump describes every item as memcached does', () => {
 })
 
 test('of classes without items nothing is listed', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   client.say('set a 0 0 1\r\nx\r\n')
   for (const classes of ['1', 'hash', '63,1']) {
     expect(client.say(`lru_crawler metadump ${classes}\r\n`)).toContain('\nkey=a exp')
@@ -87,7 +87,7 @@ test('keys of other shards are waited for, and one that does not answer is named
 })
 
 test('a client that takes nothing stops the list, which then goes on while others write', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   const { store } = client
   const name = '\xff'.repeat(240)
   for (let at = 0; at < 5_000; at++) store.apply(`set ${name}${at} 0 0 1\r\nx\r\n`)
@@ -113,7 +113,7 @@ test('a client that takes nothing stops the list, which then goes on while other
 })
 
 function withSay() {
-  const client = new Client()
+  const client = new ConnectionHarness()
   return { store: client.store, say: (text: string) => client.say(text) }
 }
 

@@ -1,6 +1,6 @@
 /** A key may leave for another shard after its read was confirmed, and before that is made. It is no miss then. */
 import { expect, test } from 'vitest'
-import { Client } from '../../../support/server/memcached/client.ts'
+import { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 
 const LONG = 'v'.repeat(200_000)
 
@@ -11,7 +11,7 @@ test.each([
   ['get a b\r\n', 2],
   ['gat 0 a b\r\n', 2],
 ])('%j asks for it again', (request, valueCount) => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   const { store } = client
   for (const key of ['a', 'b']) store.apply(`set ${key} 0 0 ${LONG.length}\r\n${LONG}\r\n`)
   store.leaves('b', 4)
@@ -19,7 +19,7 @@ test.each([
 })
 
 test('a read that waits for reply memory keeps the failure of its barrier', () => {
-  const client = new Client()
+  const client = new ConnectionHarness()
   const { store } = client
   const long = 'v'.repeat(300_000)
   store.apply(`set remote 0 0 ${long.length}\r\n${long}\r\n`)

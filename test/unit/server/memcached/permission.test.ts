@@ -4,7 +4,7 @@ import { isCanonical } from '../../../../src/protocol/commands/commands.ts'
 import { OPCODE } from '../../../../src/protocol/memcached/binary-replies.ts'
 import { Sessions } from '../../../../src/server/keystore/sessions.ts'
 import { accountsOf, cheapHash, usersOf } from '../../../support/auth/users.ts'
-import { Client, ReplicaStore } from '../../../support/server/memcached/client.ts'
+import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const USERS = [
   'users 2',
@@ -21,8 +21,8 @@ function storeOf(lines = USERS): ReplicaStore {
   return Object.assign(new ReplicaStore(), { users: usersOf(...lines), takesSets: true })
 }
 
-function as(user: string, store = storeOf()): Client {
-  const client = new Client(store)
+function as(user: string, store = storeOf()): ConnectionHarness {
+  const client = new ConnectionHarness(store)
   expect(client.say(loginOf(user))).toBe('STORED\r\n')
   return client
 }
@@ -93,7 +93,7 @@ test('of sets that come together each has its own answer, and noreply has none',
 })
 
 test('the binary protocol has the same rights', () => {
-  const client = new Client(storeOf())
+  const client = new ConnectionHarness(storeOf())
   const statusOf = (opcode: number, extrasBytes: number, key: string, value = '') => {
     const head = Buffer.alloc(24 + extrasBytes)
     head.set([0x80, opcode, 0, key.length, extrasBytes])
@@ -157,7 +157,7 @@ test('a change counts for the next request of a connection that is open', async 
 })
 
 test('requests behind a login wait for its hash, also where the client has ended', async () => {
-  const client = new Client(storeOf(['users 2', `writer write * ${cheapHash('x')}`]))
+  const client = new ConnectionHarness(storeOf(['users 2', `writer write * ${cheapHash('x')}`]))
   client.receive(loginOf('writer') + set('k'))
   client.end()
   expect([client.settle(), client.isEnded]).toEqual(['', false])

@@ -3,10 +3,10 @@
 // moves by hand (see cluster.ts); the answers are golden text.
 import { join } from 'node:path'
 import { ROOT } from '../../../support/root.ts'
-import { Cluster } from '../../../support/server/raft/cluster.ts'
+import { RaftCluster } from '../../../support/server/raft/cluster.ts'
 import { runDataDriven } from '../../../support/server/raft/datadriven.ts'
 
 runDataDriven(join(ROOT, 'test/testdata/raft'), () => {
-  const cluster = new Cluster()
+  const cluster = new RaftCluster()
   return (command, args) => cluster.handle(command, args)
 })

@@ -1,0 +1,28 @@
+/** What tests with real processes and files share. */
+import type { ChildProcess } from 'node:child_process'
+import { mkdtempSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createNodeIo } from '../../src/io/node-js.ts'
+import { ROOT } from './root.ts'
+
+export const io = createNodeIo()
+
+/** The path of a built command. */
+export function commandPath(name: 'store' | 'client'): string {
+  return join(ROOT, 'dist', 'bin', `${name}.js`)
+}
+
+export function makeDirectory(): string {
+  return mkdtempSync(join(tmpdir(), 'raftcached-test-'))
+}
+
+export async function kill(
+  child: ChildProcess | null,
+  signal: NodeJS.Signals = 'SIGKILL',
+): Promise<void> {
+  if (!child || child.exitCode !== null || child.signalCode !== null) return
+  const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()))
+  child.kill(signal)
+  await exited
+}
