@@ -604,13 +604,13 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/memcached/connection.js',
-        'this.#store.write(command, slot);',
+        'this.store.write(command, slot);',
         `const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
-        const held = verb === 'incr' && !meta ? this.#store.localView.itemsFor(key)?.get(key) : undefined;
+        const held = verb === 'incr' && !meta ? this.store.localView.itemsFor(key)?.get(key) : undefined;
         const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
         const set = held && Buffer.from(\`set \${key} \${held.flags} 0 \${sum.length}\\r\\n\${sum}\\r\\n\`);
         slot.sum = sum;
-        this.#store.write(set ?? command, slot);`,
+        this.store.write(set ?? command, slot);`,
       ],
       [
         'server/memcached/connection.js',
@@ -635,7 +635,7 @@ export const CANARIES: readonly Canary[] = [
     what: 'who wins is told from what the item was when it was asked for',
     edits: [
       [
-        'server/memcached/connection.js',
+        'server/memcached/read-queue.js',
         'part.reply = outcome.item ?? null;',
         'part.reply = outcome.item ? { ...outcome.item, marks: part.reply?.marks ?? outcome.item.marks } : null;',
       ],

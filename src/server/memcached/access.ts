@@ -4,11 +4,15 @@
  */
 import { ownerOf, type User } from '../../auth/permissions.ts'
 import type { Credentials, Users, Verdict } from '../../auth/users.ts'
+import type { Timers } from '../../io/io.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { confined, denial, whyDenied } from '../service/permission.ts'
 import type { Stats } from '../service/stats.ts'
 
 const REVOKED = 'this user or password is not valid any more'
+/** How long the reply to a wrong password is delayed, and after how many the connection ends. */
+const REFUSAL_MS = 300
+const REFUSALS_MAX = 5
 
 export class Access {
   readonly #users: Users
@@ -19,6 +23,8 @@ export class Access {
   /** Of the users, when the credentials were checked last. */
   #version = 0
   #isChecking = false
+  #refusalCount = 0
+  isRefusalDelayed = false
 
   /** @param onKnown Called when `isKnown` has become true later. */
   constructor(users: Users, onKnown: () => void) {
@@ -58,6 +64,15 @@ export class Access {
         this.#owner = ownerOf(verdict)
       }
       done(verdict)
+    })
+  }
+
+  /** Delays the reply to a wrong password, so that few can be tried. */
+  delayRefusal(timers: Timers, done: (isLast: boolean) => void): void {
+    this.isRefusalDelayed = true
+    timers.after(REFUSAL_MS, () => {
+      this.isRefusalDelayed = false
+      done(++this.#refusalCount === REFUSALS_MAX)
     })
   }
 

@@ -1,6 +1,8 @@
 /** Answers requests about the server and its cluster. */
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import type { ReplyQueue } from './reply-queue.ts'
+import { Slot } from './slots.ts'
 
 type Kind =
   | 'verbosity'
@@ -21,16 +23,12 @@ const IS_MADE = /^(done|removed) /
 /**
  * A leader may have been deposed without knowing, and the next one may have changed the cluster again.
  * So it reports a change as made only after a majority has confirmed its term.
- * @returns the reply, or a function that hands it over later.
  */
-export function answerAbout(
-  request: About,
-  store: ClientStore,
-): string | ((done: (reply: string) => void) => void) {
+export function answerAbout(request: About, store: ClientStore, replies: ReplyQueue): void {
   const reply = answerAtOnce(request, store)
-  if (!IS_MADE.test(reply)) return reply
-  return (done) =>
-    store.confirmTerm((why) => done(why === null ? reply : `waiting ${why}\r\nend\r\n`))
+  if (!IS_MADE.test(reply)) return replies.add(reply)
+  const slot = replies.push(new Slot(0))
+  store.confirmTerm((why) => replies.fill(slot, why === null ? reply : `waiting ${why}\r\nend\r\n`))
 }
 
 function answerAtOnce(request: About, store: ClientStore): string {

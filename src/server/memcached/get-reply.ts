@@ -4,6 +4,7 @@
  */
 import type { Item } from '../keystore/arena.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
+import type { Items } from '../service/read-view.ts'
 import type { Piece, ReplyBuffer } from './reply-buffer.ts'
 
 /**
@@ -35,8 +36,13 @@ export class Values {
     this.#withCas = withCas
   }
 
-  /** Adds an item with a short value. It is copied, so the item may change after the call. */
-  addShort(key: string, found: FoundItem): void {
+  /** Adds the item that `items` has just found. The item may change after the call. */
+  addFound(items: Items, key: string, found: FoundItem): void {
+    if (!isShort(found)) {
+      const item = items.get(key)
+      if (item) this.add(key, item, item.value)
+      return
+    }
     const buffer = this.#buffer
     if (!buffer.hasRoomForItem(found)) this.#pieces.push(buffer.takeText())
     const before = buffer.length

@@ -1,0 +1,18 @@
+import type { ClientState } from '../requests/writes.ts'
+import type { ClientStore } from '../service/client-store.ts'
+import type { MemoryBudget } from './memory-budget.ts'
+import type { ReplyQueue } from './reply-queue.ts'
+import type { Shared } from './shared.ts'
+
+/** What reads need of their connection. */
+export interface Context {
+  readonly store: ClientStore
+  readonly shared: Shared
+  readonly client: ClientState
+  readonly replies: ReplyQueue
+  readonly budget: MemoryBudget
+  nowS(): number
+  countMemory(): void
+  /** Whether a get on the fast path waits for its barrier. It is then the first request in flight. */
+  isFastGetWaiting(): boolean
+}

@@ -1,0 +1,125 @@
+/** One connection's share of the client memory limit. Where a check fails, the connection is resumed later. */
+import { STALLED_MS } from '../../io/end-stream.ts'
+import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
+import type { ReadView } from '../service/read-view.ts'
+import { PART_BYTES } from './get-reply.ts'
+import type { ReplyQueue } from './reply-queue.ts'
+import type { Shared } from './shared.ts'
+
+/** The limit of unanswered requests. A batch of plain sets may exceed it. */
+const IN_FLIGHT_MAX = 1_024
+const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
+
+export class MemoryBudget {
+  /** Whether the connection holds more than a little in either pool. */
+  isAnyCounted = false
+  /** Reserved for a long request that is still arriving. */
+  awaitedBytes = 0
+  /** Reserved for the reply to a read whose change is being logged. */
+  changingBytes = 0
+  readonly #queue: ReplyQueue
+  readonly #requests: Holding
+  readonly #replies: Holding
+  /** The size of the last value that did not fit, and the size admitted for its retry. */
+  #refusedBytes = 0
+  #promisedBytes = 0
+  /** How much of the replies had been sent when they last made progress, and when that was. */
+  #sentBytes = 0
+  #sentAtMs: number
+
+  constructor(
+    shared: Shared,
+    queue: ReplyQueue,
+    nowMs: number,
+    onRequestRoom: () => void,
+    onReplyRoom: () => void,
+  ) {
+    this.#queue = queue
+    this.#requests = new Holding(shared.requests, onRequestRoom)
+    this.#replies = new Holding(shared.replies, onReplyRoom)
+    this.#sentAtMs = nowMs
+  }
+
+  /** @param partialBytes Of an incomplete request. @param heldBytes Of one that waits for its turn. */
+  count(partialBytes: number, heldBytes: number): void {
+    const inputBytes = Math.max(this.awaitedBytes, partialBytes) + heldBytes
+    this.#requests.set(this.#queue.requestBytes() + inputBytes)
+    this.#replies.set(this.#queue.unsentBytes() + this.changingBytes)
+    this.isAnyCounted = this.#requests.isAny || this.#replies.isAny
+  }
+
+  hasRoomForRequest(): boolean {
+    const queue = this.#queue
+    const requestBytes = queue.requestBytes()
+    return (
+      queue.count < IN_FLIGHT_MAX &&
+      queue.bytes < IN_FLIGHT_BYTES_MAX &&
+      (requestBytes <= LITTLE_BYTES || this.#requests.mayHold(requestBytes)) &&
+      queue.hasRoom() &&
+      (queue.unsentBytes() <= LITTLE_BYTES || this.hasRoomForReply(0))
+    )
+  }
+
+  /** Reserves memory for the request that is arriving, or rejects it. @returns false if it must wait. */
+  reserve(decoder: { readonly awaitedBytes: number; refuse(): void }): boolean {
+    if (this.#requests.pool.isNearlyFull) decoder.refuse()
+    else if (!this.#requests.mayHold(this.#queue.requestBytes() + decoder.awaitedBytes))
+      return false
+    this.awaitedBytes = decoder.awaitedBytes
+    return true
+  }
+
+  hasRoomForReply(bytes: number): boolean {
+    return this.#replies.mayHold(this.#queue.unsentBytes() + bytes)
+  }
+
+  hasRoomForValue(view: ReadView, key: string | undefined, context: { nowS(): number }): boolean {
+    if (this.#replies.pool.isAmple || key === undefined) return this.#replies.mayHold(0)
+    const items = view.itemsFor(key)
+    if (!items) {
+      // A prefetched value that did not fit is fetched again only once it would.
+      if (!this.hasRoomForReply(this.#refusedBytes)) return false
+      this.#promisedBytes = this.#refusedBytes
+      return true
+    }
+    const bytes = items.find(key, context.nowS())?.valueBytes ?? 0
+    const hasRoom = bytes <= this.#promisedBytes || this.hasRoomForReply(bytes)
+    this.#promisedBytes = 0
+    this.#refusedBytes = hasRoom ? 0 : bytes
+    return hasRoom
+  }
+
+  /** The maximum size of the next part of a streamed reply. */
+  partBytes(): number {
+    return Math.min(PART_BYTES, this.#replies.pool.partBytes)
+  }
+
+  /**
+   * Whether the client has stopped reading replies, or sending a request, for too long. It has less
+   * time if others wait for the memory that it holds.
+   * @param isSending Whether replies wait for the client.
+   */
+  isStalled(nowMs: number, activeMs: number, isSending: boolean): boolean {
+    const sentBytes = this.#queue.sentBytes()
+    if (sentBytes > this.#sentBytes || !isSending) {
+      this.#sentBytes = sentBytes
+      this.#sentAtMs = nowMs
+    }
+    const isWanted = this.#replies.isAny && this.#replies.pool.isAnyoneWaiting
+    if (nowMs - this.#sentAtMs > (isWanted ? HOLD_UP_MS : STALLED_MS)) return true
+    const { pool } = this.#requests
+    // A nearly full pool rejects other clients instead of letting them wait.
+    const isBlocking = this.awaitedBytes > 0 && (pool.isAnyoneWaiting || pool.isNearlyFull)
+    return isBlocking && nowMs - activeMs > HOLD_UP_MS
+  }
+
+  check(): void {
+    this.#requests.check()
+    this.#replies.check()
+  }
+
+  close(): void {
+    this.#requests.close()
+    this.#replies.close()
+  }
+}

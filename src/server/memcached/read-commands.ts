@@ -1,0 +1,234 @@
+/** What each read command looks up and replies. `ReadQueue` decides when. */
+import type { Options } from '../../protocol/commands/commands.ts'
+import type { Packet } from '../../protocol/memcached/binary-replies.ts'
+import type { Request } from '../../protocol/memcached/requests.ts'
+import type { FoundItem } from '../keystore/arena.ts'
+import type { Items, ReadView } from '../service/read-view.ts'
+import type { Context } from './context.ts'
+import { END_REPLY, isShort, PART_BYTES, PART_KEYS, Values } from './get-reply.ts'
+import { Keys } from './keys.ts'
+import type { Read, ReadQueue } from './read-queue.ts'
+import { encoderOf, type Framing } from './reply-encoders.ts'
+import { type Reply, Slot } from './slots.ts'
+import type { StreamedReply } from './streamed-reply.ts'
+import { debugReply, metaRead, touchingParts, touchPacket, valuesOf } from './touching-reads.ts'
+
+/** What each key of an unanswered read counts toward the size of the requests in flight. */
+const KEY_BYTES = 64
+
+type RequestOf<Kind> = Extract<Request, { readonly kind: Kind }>
+type ReadRequest = RequestOf<
+  'get' | 'getLocal' | 'gat' | 'metaGet' | 'metaDebug' | 'packetGet' | 'packetTouch'
+>
+
+/** @param bytes The length of the request. */
+export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number): void {
+  const { context } = queue
+  const { store, replies } = context
+  store.stats.requestCount++
+  // A single get whose reply leaves next needs no slot.
+  if (request.kind === 'get' && request.keys.length === 1 && !request.more && replies.isNext()) {
+    const key = request.keys[0] as string
+    const items = queue.itemsNow(key)
+    if (items) return answerGet(context, items, key, request.withCas)
+  } else if (request.kind === 'packetGet' && replies.isNext()) {
+    const { key } = request.packet
+    const items = queue.itemsNow(key)
+    if (items) return replies.add(valueReply(context, items, key, request))
+  }
+  const keys = keysOf(request)
+  const slot = replies.push(new Slot(bytes + keys.length * KEY_BYTES))
+  // This server has no items of other shards, so a local read of one is executed as a `gets`.
+  const isLocal =
+    request.kind === 'getLocal' &&
+    (store.whyNothingHere !== null || keys.every((key) => store.localView.itemsFor(key)))
+  const read = readOf(queue, request, slot, keys, isLocal)
+  if (isLocal) queue.addLocal(read)
+  else queue.add(read, keys)
+}
+
+function keysOf(request: ReadRequest): readonly string[] {
+  switch (request.kind) {
+    case 'metaGet':
+      return [request.get.meta.key]
+    case 'metaDebug':
+      return [request.key]
+    case 'packetGet':
+    case 'packetTouch':
+      return [request.packet.key]
+  }
+  return request.keys
+}
+
+function readOf(
+  queue: ReadQueue,
+  request: ReadRequest,
+  slot: Slot,
+  first: readonly string[],
+  isLocal: boolean,
+): Read {
+  const { context } = queue
+  const key = first[0] as string
+  let keys: Keys | undefined
+  let packet: Packet | undefined
+  if (request.kind === 'gat') keys = new Keys(first)
+  else if (request.kind === 'get' || request.kind === 'getLocal') {
+    keys = new Keys(first, request.more, isLocal)
+  } else if ('packet' in request) packet = request.packet
+  const execute = (items: Items, view: ReadView): Reply | null => {
+    switch (request.kind) {
+      case 'get':
+      case 'getLocal':
+        return getMany(queue, view, slot, keys as Keys, request.kind !== 'get' || request.withCas)
+      case 'packetGet':
+        return valueReply(context, items, key, request)
+      case 'metaDebug':
+        return debugReply(context.store, items, key, request.keyText, context.nowS())
+      case 'metaGet':
+        metaGet(queue, items, slot, request)
+        break
+      case 'gat':
+        getAndTouch(queue, view, slot, keys as Keys, request)
+        break
+      case 'packetTouch':
+        packetTouch(queue, view, slot, request)
+    }
+    return null
+  }
+  return { slot, key, keys, packet, execute }
+}
+
+function find(context: Context, items: Items, key: string): FoundItem | null {
+  const found = items.find(key, context.nowS())
+  context.store.stats.read(key, found !== null)
+  return found
+}
+
+/** The reply to a get of one key. */
+export function valueReply(context: Context, items: Items, key: string, request: Framing): Reply {
+  const found = find(context, items, key)
+  return encoderOf(request).value(request, items, key, found, context.shared.flushes.scratch)
+}
+
+/** Answers a text get of one key whose reply leaves next. */
+export function answerGet(context: Context, items: Items, key: string, withCas: boolean): void {
+  const { replies } = context
+  const found = find(context, items, key)
+  if (found && !isShort(found)) {
+    const values = new Values(context.shared.flushes.scratch, withCas)
+    values.addFound(items, key, found)
+    return replies.add(values.take())
+  }
+  if (found) replies.addItem(key, found, withCas)
+  replies.add(END_REPLY)
+}
+
+function getMany(
+  queue: ReadQueue,
+  view: ReadView,
+  slot: Slot,
+  keys: Keys,
+  withCas: boolean,
+): Reply | null {
+  const values = nextValues(queue.context, view, keys, withCas)
+  if (keys.next === undefined) return values.take()
+  const buildPart = (reply: StreamedReply, nextView: ReadView) =>
+    sendValues(reply, nextValues(queue.context, nextView, keys, withCas), keys)
+  queue.stream({ slot, keys, firstPart: values.takePart(), buildPart })
+  return null
+}
+
+function sendValues(reply: StreamedReply, values: Values, keys: Keys): void {
+  reply.send(values.takePart(), keys.next === undefined ? END_REPLY : null)
+}
+
+/** Looks up as many of the next keys as fit into one part. */
+function nextValues(context: Context, view: ReadView, keys: Keys, withCas: boolean): Values {
+  const values = new Values(context.shared.flushes.scratch, withCas)
+  const nowS = context.nowS()
+  const bytesMax = context.budget.partBytes()
+  for (let count = 0; count < PART_KEYS && keys.next !== undefined; count++) {
+    const key = keys.next
+    const items = view.itemsFor(key)
+    if (!items) break
+    const found = items.find(key, nowS)
+    if (found && values.bytes > 0 && values.bytes + found.valueBytes > bytesMax) break
+    context.store.stats.read(key, found !== null)
+    if (found) values.addFound(items, key, found)
+    keys.advance()
+  }
+  return values
+}
+
+function getAndTouch(
+  queue: ReadQueue,
+  firstView: ReadView,
+  slot: Slot,
+  keys: Keys,
+  { options, withCas }: { readonly options: Options; readonly withCas: boolean },
+): void {
+  const { store, shared, replies, budget } = queue.context
+  /** @param done Gets the next values, or the error line. */
+  const touchNext = (view: ReadView, done: (result: Values | string) => void) => {
+    const parts = touchingParts(
+      store,
+      view,
+      keys,
+      options,
+      queue.context.nowS(),
+      budget.partBytes(),
+    )
+    queue.change(parts, (failure) =>
+      done(failure ?? valuesOf(parts, shared.flushes.scratch, withCas)),
+    )
+  }
+  const buildPart = (reply: StreamedReply, view: ReadView) =>
+    touchNext(view, (result) => {
+      if (typeof result === 'string') reply.send([], result)
+      else sendValues(reply, result, keys)
+    })
+  touchNext(firstView, (result) => {
+    if (typeof result === 'string') replies.fill(slot, result)
+    else if (keys.next === undefined) replies.fill(slot, result.take())
+    else queue.stream({ slot, keys, firstPart: result.takePart(), buildPart })
+  })
+}
+
+function metaGet(queue: ReadQueue, items: Items, slot: Slot, { get }: RequestOf<'metaGet'>): void {
+  const { store, replies } = queue.context
+  const { part, makeReply } = metaRead(store, items, get, queue.context.nowS())
+  queue.change([part], (failure) => replies.fill(slot, failure ?? makeReply()))
+}
+
+function packetTouch(
+  queue: ReadQueue,
+  view: ReadView,
+  slot: Slot,
+  request: RequestOf<'packetTouch'>,
+): void {
+  const { store, replies } = queue.context
+  const { packet, options } = request
+  const keys = new Keys([packet.key])
+  const parts = touchingParts(store, view, keys, options, queue.context.nowS(), PART_BYTES)
+  queue.change(parts, (failure) => {
+    if (failure === null) replies.fill(slot, touchPacket(packet, parts))
+    else replies.fill(slot, encoderOf(request).failure(request, failure))
+  })
+}
+
+export function answerStats(queue: ReadQueue, request: RequestOf<'stats'>): void {
+  const { store, replies } = queue.context
+  const encoder = encoderOf(request)
+  const parts = store.statsReply(request.words, request.prefix)
+  if (typeof parts === 'string') return replies.add(encoder.stats(request, parts))
+  const { prepare = (done) => done() } = parts
+  const buildPart = (reply: StreamedReply) =>
+    prepare(() => {
+      if (replies.isClosed) return
+      const { done, value } = parts.next()
+      if (done) reply.send([], encoder.statsEnd(request, value))
+      else reply.send([encoder.statsPart(request, value)], null)
+    })
+  queue.stream({ slot: replies.push(new Slot(0)), firstPart: [], buildPart })
+  replies.scheduleFlush()
+}

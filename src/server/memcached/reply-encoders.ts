@@ -1,0 +1,96 @@
+/** Encodes results in the text, meta and binary protocols. The encoders have no state. */
+import * as binary from '../../protocol/memcached/binary-replies.ts'
+import { type MetaRequest, metaWriteReply } from '../../protocol/memcached/meta.ts'
+import type { FoundItem } from '../keystore/arena.ts'
+import type { WriteOutcome } from '../peers/peer-messages.ts'
+import { replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
+import type { Items } from '../service/read-view.ts'
+import { isShort, Values } from './get-reply.ts'
+import type { ReplyBuffer } from './reply-buffer.ts'
+import type { Reply, SetsSlot } from './slots.ts'
+
+/** The fields of a request, or of its slot, that decide how it is answered. */
+export interface Framing {
+  readonly packet?: binary.Packet | undefined
+  readonly meta?: MetaRequest | undefined
+  readonly noreply?: boolean
+}
+
+interface ReplyEncoder<R extends Framing = Framing> {
+  /** @param line The outcome in the text protocol, without a line end. */
+  written(request: R, outcome: WriteOutcome, line: string): string
+  /** @param found What `items` has just found for the key. */
+  value(request: R, items: Items, key: string, found: FoundItem | null, scratch: ReplyBuffer): Reply
+  /** This and the `stats` methods take the reply of the text protocol. */
+  failure(request: R, text: string): string
+  stats(request: R, text: string): string
+  statsPart(request: R, text: string): string
+  statsEnd(request: R, text: string): string
+  login(request: R, isAccepted: boolean): string
+}
+
+const unchanged = (_request: Framing, text: string): string => text
+
+const TEXT: ReplyEncoder = {
+  written({ noreply }, _outcome, line) {
+    if (noreply) return ''
+    return line === 'STORED' ? STORED_REPLY : `${line}\r\n`
+  },
+  value(_request, items, key, found, scratch) {
+    const values = new Values(scratch, false)
+    if (found) values.addFound(items, key, found)
+    return values.take()
+  },
+  failure: unchanged,
+  stats: unchanged,
+  statsPart: unchanged,
+  statsEnd: unchanged,
+  login: (_request, isAccepted) =>
+    isAccepted ? STORED_REPLY : 'CLIENT_ERROR authentication failure\r\n',
+}
+
+const META: ReplyEncoder<Framing & { readonly meta: MetaRequest }> = {
+  ...TEXT,
+  written(request, outcome, line) {
+    if (outcome.kind !== 'applied') return TEXT.written(request, outcome, line)
+    return metaWriteReply(request.meta, line, outcome.item, outcome.index)
+  },
+}
+
+const BINARY: ReplyEncoder<{ readonly packet: binary.Packet }> = {
+  written({ packet }, outcome, line) {
+    const cas = outcome.kind === 'applied' ? (outcome.item?.casUnique ?? outcome.index) : 0
+    return binary.writePacket(packet, line, cas)
+  },
+  value({ packet }, items, key, found, scratch) {
+    if (!found) return binary.missPacket(packet)
+    if (!isShort(found)) {
+      return [binary.valueHeadPacket(packet, found, found.valueBytes), items.get(key)?.value ?? '']
+    }
+    scratch.addPacket(packet, found)
+    return scratch.takeText()
+  },
+  failure: ({ packet }, text) => binary.failurePacket(packet, text),
+  stats: ({ packet }, text) => binary.statsPackets(packet, text),
+  statsPart: ({ packet }, text) => binary.statPackets(packet, text),
+  statsEnd: ({ packet }) => binary.endPacket(packet),
+  login({ packet }, isAccepted) {
+    if (isAccepted) return binary.successPacket(packet, 'Authenticated')
+    return binary.errorPacket(packet, binary.STATUS.notAuthenticated, 'Auth failure.')
+  },
+}
+
+export function encoderOf({ packet, meta }: Framing): ReplyEncoder {
+  if (packet) return BINARY
+  return meta ? META : TEXT
+}
+
+/** The replies to plain sets that were written together and share one outcome. */
+export function setsReply({ count, packets }: SetsSlot, outcome: WriteOutcome): string {
+  if (outcome.kind === 'applied') {
+    return packets ? binary.storedPackets(packets, outcome.index) : storedReplies(count)
+  }
+  const line = replyLine(outcome)
+  if (!packets) return `${line}\r\n`.repeat(count)
+  return packets.map((packet) => BINARY.written({ packet }, outcome, line)).join('')
+}

@@ -1,0 +1,185 @@
+/** The requests that one connection has in flight. Writes their replies in the order of the requests. */
+import type { Stream } from '../../io/io.ts'
+import type { FoundItem } from '../keystore/arena.ts'
+import { LITTLE_BYTES } from '../limits/client-memory.ts'
+import type { Stats } from '../service/stats.ts'
+import type { FlushQueue } from './flush-queue.ts'
+import { PART_BYTES } from './get-reply.ts'
+import type { Piece } from './reply-buffer.ts'
+import { type Reply, Slot } from './slots.ts'
+
+/** What each request in flight counts against the client memory limit, besides its own bytes. */
+const REQUEST_BYTES = 1_024
+/** While more than this is unsent, no requests are accepted and no reads executed. */
+const UNSENT_BYTES_MAX = 1024 * 1024
+
+interface Owner {
+  readonly budget: { readonly isAnyCounted: boolean }
+  countMemory(): void
+  flush(): void
+}
+
+export class ReplyQueue {
+  readonly #owner: Owner
+  readonly #stream: Stream
+  readonly #flushes: FlushQueue
+  readonly #stats: Stats
+  /** The slots form a linked list. */
+  first: Slot | null = null
+  #last: Slot | null = null
+  /** The number and size of the requests in flight. */
+  count = 0
+  bytes = 0
+  /** The size of the replies that are known and not written yet. */
+  #readyBytes = 0
+  #writtenBytes = 0
+  /** Whether the stream may still hold replies that the client has not read. */
+  isAnyUnsent = false
+  /** Input is being processed. Its replies may use the shared buffer, and are written at the end. */
+  isBuffering = false
+  isFlushDue = false
+  isClosed = false
+
+  constructor(owner: Owner, stream: Stream, flushes: FlushQueue, stats: Stats) {
+    this.#owner = owner
+    this.#stream = stream
+    this.#flushes = flushes
+    this.#stats = stats
+  }
+
+  /** The memory that requests in flight use. */
+  requestBytes(): number {
+    return this.bytes + this.count * REQUEST_BYTES
+  }
+
+  unsentBytes(): number {
+    return this.#readyBytes + (this.isAnyUnsent ? this.#stream.bufferedBytes : 0)
+  }
+
+  sentBytes(): number {
+    return this.#writtenBytes - this.#stream.bufferedBytes
+  }
+
+  /** Replies are written before more are built: most leave at once, and then use no memory. */
+  hasRoom(): boolean {
+    return this.#readyBytes < PART_BYTES && this.unsentBytes() < UNSENT_BYTES_MAX
+  }
+
+  /** Whether a reply built now leaves next, so that it can go into the shared buffer. */
+  isNext(): boolean {
+    return this.isBuffering && this.first === null
+  }
+
+  push(slot: Slot): Slot {
+    if (this.#last) this.#last.next = slot
+    else this.first = slot
+    this.#last = slot
+    this.count += slot.count
+    this.bytes += slot.bytes
+    if (this.requestBytes() > LITTLE_BYTES) this.#owner.countMemory()
+    return slot
+  }
+
+  /** Puts a plain slot in the place of the first one. */
+  replaceFirst(): Slot {
+    const old = this.first as Slot
+    const slot = new Slot(old.bytes)
+    slot.next = old.next
+    old.next = null
+    this.first = slot
+    if (!slot.next) this.#last = slot
+    return slot
+  }
+
+  /** Removes the only slot, whose reply goes into the shared buffer instead. */
+  clear(): void {
+    this.first = this.#last = null
+    this.count = this.bytes = 0
+  }
+
+  /** Sets a slot's reply, counts its memory, and schedules its write. */
+  fill(slot: Slot, reply: Reply): void {
+    slot.reply = reply
+    if (typeof reply === 'string') this.#readyBytes += reply.length
+    else for (const { length } of reply) this.#readyBytes += length
+    if (this.#readyBytes > LITTLE_BYTES) this.#owner.countMemory()
+    this.scheduleFlush()
+  }
+
+  /** Adds a reply that is known at once. */
+  add(reply: Reply): void {
+    const { replies } = this.#flushes
+    if (this.isNext() && typeof reply === 'string' && replies.hasRoomFor(reply)) {
+      replies.addText(reply)
+    } else this.fill(this.push(new Slot(0)), reply)
+  }
+
+  /** Adds a short item to the shared buffer. Allowed only if `isNext`. */
+  addItem(key: string, found: FoundItem, withCas: boolean): void {
+    const { replies } = this.#flushes
+    if (!replies.hasRoomForItem(found)) this.#wrote(replies.writeTo(this.#stream))
+    replies.addItem(key, found, withCas)
+  }
+
+  /** All replies that are known by the time of the flush leave in one write. */
+  scheduleFlush(): void {
+    if (this.isFlushDue) return
+    this.isFlushDue = true
+    if (!this.isBuffering) this.#flushes.add(this.#owner)
+  }
+
+  /** Writes the replies that went into the shared buffer. */
+  writeBuffered(): void {
+    const { replies } = this.#flushes
+    if (replies.length === 0) return
+    if (this.isClosed) return replies.clear()
+    this.#wrote(replies.writeTo(this.#stream))
+  }
+
+  /** Writes a part of the first slot's reply. */
+  writePart(part: readonly Piece[]): void {
+    if (this.isBuffering) this.writeBuffered()
+    this.#wrote(this.#flushes.scratch.writePieces(this.#stream, part))
+  }
+
+  /** Writes all replies up to the first that is not known yet. */
+  writeReady(): void {
+    this.isFlushDue = false
+    if (this.isBuffering) this.writeBuffered()
+    let text = ''
+    let pieces: Piece[] | null = null
+    let slot = this.first
+    while (slot && slot.reply !== null) {
+      const { reply, next } = slot
+      this.count -= slot.count
+      this.bytes -= slot.bytes
+      if (typeof reply === 'string') {
+        text += reply
+      } else {
+        pieces ??= []
+        if (text !== '') pieces.push(text)
+        text = ''
+        for (const piece of reply) pieces.push(piece)
+      }
+      slot.reply = null // a batch of reads may keep the slot for long
+      slot.next = null // or a dead slot in V8's old generation would keep the next alive
+      slot = next
+    }
+    this.first = slot
+    if (!slot) this.#last = null
+    this.#readyBytes = 0
+    let bytes = text.length
+    if (pieces !== null) {
+      if (text !== '') pieces.push(text)
+      bytes = this.#flushes.scratch.writePieces(this.#stream, pieces)
+    } else if (bytes > 0) this.#stream.write(text)
+    this.#wrote(bytes)
+  }
+
+  #wrote(bytes: number): void {
+    this.isAnyUnsent = this.#stream.bufferedBytes > 0
+    if (this.isAnyUnsent || this.#owner.budget.isAnyCounted) this.#owner.countMemory()
+    this.#writtenBytes += bytes
+    this.#stats.bytesWritten += bytes
+  }
+}

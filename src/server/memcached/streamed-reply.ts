@@ -1,0 +1,84 @@
+/** A reply so long that it is built and written in parts, each after the previous one has left. */
+import { readerOf } from '../requests/reads.ts'
+import type { ReadView } from '../service/read-view.ts'
+import type { Context } from './context.ts'
+import type { Keys } from './keys.ts'
+import type { Piece } from './reply-buffer.ts'
+import type { Slot } from './slots.ts'
+
+export interface StreamOptions {
+  readonly slot: Slot
+  /** The keys that remain to be read; absent if the request is not a read. */
+  readonly keys?: Keys
+  readonly firstPart: readonly Piece[]
+  /** Builds the next part, now or later, and passes it to `reply.send`. */
+  readonly buildPart: (reply: StreamedReply, view: ReadView) => void
+}
+
+export class StreamedReply {
+  readonly #context: Context
+  readonly #options: Omit<StreamOptions, 'firstPart'>
+  readonly #onEnd: (end: string) => void
+  #part: readonly Piece[] | null
+  #end: string | null = null
+  /** The view of the last barrier, which may know the size of the next value. */
+  #view: ReadView | null = null
+  #isBuilding = false
+
+  constructor(
+    context: Context,
+    { firstPart, ...options }: StreamOptions,
+    onEnd: (end: string) => void,
+  ) {
+    this.#context = context
+    this.#options = options
+    this.#part = firstPart
+    this.#onEnd = onEnd
+  }
+
+  /** @param end What follows the part if it is the last one. */
+  send(part: readonly Piece[], end: string | null): void {
+    this.#isBuilding = false
+    this.#part = part
+    this.#end = end
+    this.resume()
+  }
+
+  /** Writes the next part, if all earlier replies have left and there is room. */
+  resume(): void {
+    const { store, replies, budget } = this.#context
+    const { slot, keys } = this.#options
+    if (this.#isBuilding || replies.isClosed || replies.first !== slot || !replies.hasRoom()) return
+    const part = this.#part
+    this.#part = null
+    if (part) replies.writePart(part)
+    if (this.#end !== null) return this.#onEnd(this.#end)
+    const view = this.#view ?? store.localView
+    if (!replies.hasRoom() || !budget.hasRoomForValue(view, keys?.next, this.#context)) return
+    this.#isBuilding = true
+    this.#view = null
+    // In a sharded cluster, the barrier for the previous part may not have covered this server's shard.
+    if (keys && !keys.isLocal && store.isDivided) this.#confirm(keys)
+    else this.#context.shared.makeSoon(() => this.#build(store.localView))
+  }
+
+  #confirm(keys: Keys): void {
+    const { store, client, replies } = this.#context
+    const done = (why: string | null, view = store.localView) => {
+      if (replies.isClosed) return
+      this.#view = view
+      const failure = why ?? keys.upcoming.map((key) => view.failureOf(key)).find(Boolean)
+      if (failure) this.send([], `SERVER_ERROR ${failure}\r\n`)
+      else this.#build(view)
+    }
+    // Turn 0 comes before all later requests.
+    store.barrier(readerOf(done, client, () => keys.upcoming, 0))
+  }
+
+  #build(view: ReadView): void {
+    if (this.#context.replies.isClosed) return
+    const { keys, buildPart } = this.#options
+    if (keys?.next !== undefined && !view.itemsFor(keys.next)) this.#confirm(keys)
+    else buildPart(this, view)
+  }
+}
