@@ -13,7 +13,6 @@ export const FAILURES = {
   notNumber: 409,
   condition: 412,
   tooLarge: 413,
-  contentCoding: 415,
   host: 421,
   longHead: 431,
   transferCoding: 501,

@@ -52,11 +52,6 @@ export function checkHead(request: HttpRequest): Refusal | null {
   if (method === 'PUT' && headers['content-range'] !== undefined) {
     return { failure: 'invalid', why: 'Content-Range is not supported: send the whole value' }
   }
-  const hasContent = method === 'PUT' || method === 'POST'
-  if (hasContent && !/^(identity)?$/i.test(headers['content-encoding'] ?? '')) {
-    const why = 'Content-Encoding is not supported: omit it to store the bytes as they are sent'
-    return { failure: 'contentCoding', why, headers: ['Accept-Encoding', 'identity'] }
-  }
   return null
 }
 

@@ -30,12 +30,17 @@ async function send(head: readonly string[], body = '') {
 
 test.each([
   [{ 'Content-Range': 'bytes 6-8/9' }, 400],
-  [{ 'Content-Encoding': 'gzip' }, 415],
   [{ Host: 'localhost/x' }, 400],
   [{ Host: '[::1]x' }, 400],
 ])('a PUT with %j is refused with %i', async (headers, status) => {
   expect((await served.ask('PUT', KEY, { headers, body: 'new' })).status).toBe(status)
   expect(value()).toBe('old')
+})
+
+test('a PUT with a content coding stores the bytes as they are sent', async () => {
+  const headers = { 'Content-Encoding': 'gzip' }
+  expect((await served.ask('PUT', KEY, { headers, body: 'new' })).status).toBe(204)
+  expect(value()).toBe('new')
 })
 
 test.each([
