@@ -2,6 +2,7 @@
 
 import type { Cluster } from '../admin/cluster.ts'
 import { explain } from '../admin/explain.ts'
+import { diagnoseSelf, logProblems } from '../admin/monitor.ts'
 import type { Observation } from '../admin/observation.ts'
 import { observe } from '../admin/observe.ts'
 import { overviewOf } from '../admin/overview.ts'
@@ -23,7 +24,7 @@ import { type FrontOptions, HttpFront } from './front.ts'
 import { answerReady, LIVE, ready, readyRoute, statusRoute } from './health.ts'
 import { keyListRoute } from './key-list.ts'
 import { keyRoutes, redirects } from './keys.ts'
-import { balancerMetricsText, metricsRoute, metricsText } from './metrics.ts'
+import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
 import { OPENAPI } from './openapi.ts'
 import type { Route } from './routes.ts'
 import { shared } from './shared.ts'
@@ -132,6 +133,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
+  logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(gateway)))
   const page = pageOfServer(server, { ...parts, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
@@ -143,7 +145,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
       serverRoutes({
         ...{ store: gateway, lists: () => gateway.lists, io, status, events },
         unixMs: () => gateway.unixMs,
-        metrics: () => metricsText(gateway, replies),
+        metrics: () => metricsText(gateway, replies) + problemMetricsText(diagnoseSelf(gateway)),
       }).concat(page.routes),
       () => gateway.whyRefused,
     ),

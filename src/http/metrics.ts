@@ -1,4 +1,5 @@
 /** `GET /metrics`: the figures of this server, for Prometheus. */
+import { PROBLEMS, type Problem } from '../admin/problems.ts'
 import type { Gate } from '../auth/peer-transport.ts'
 import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
 import type { Replica } from '../server/replica/replica.ts'
@@ -74,6 +75,16 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
   writeDropped(out, source.gate)
   const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
   out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status.', codes)
+  return out.text
+}
+
+/** Every code has a series, so that an alert sees a problem clear. */
+export function problemMetricsText(problems: readonly Problem[]): string {
+  const samples = Object.entries(PROBLEMS).map(([code, { severity }]): Sample => {
+    return [{ code, severity }, problems.filter((each) => each.code === code).length]
+  })
+  const out = new Exposition()
+  out.add('gauge', 'raftcached_problems', 'Problems that this server knows of.', samples)
   return out.text
 }
 

@@ -1,6 +1,8 @@
 /** What a load balancer reports about one shard: its members, and why it has no leader. Pure. */
+
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import { NOT_MEMBER, noted } from '../protocol/cluster/conditions.ts'
 import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
 import { lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
 import { adviceOnData, adviceOnLeader, adviceOnShard, locationOf, strangersIn } from './advice.ts'
@@ -40,7 +42,8 @@ const UNREGISTERED = { role: null, ...UNKNOWN_POSITION, lastHeardMsAgo: null, al
 export function memberStatuses({ registry, bootstrap }: ShardState, nowMs: number): MemberStatus[] {
   // The notes of a former leader may be out of date.
   const members =
-    registry.leader(nowMs)?.members ?? bootstrap.members?.map((each) => ({ ...each, note: null }))
+    registry.leader(nowMs)?.members ??
+    bootstrap.members?.map((each) => ({ ...each, note: null, conditions: undefined }))
   const known = registry.all.map((server) => ({
     ...statusOf(server.report, members, server.lives.copy(nowMs)),
     lastHeardMsAgo: Math.round(nowMs - server.lastHeardMs),
@@ -67,15 +70,17 @@ function statusOf(
     ...{ hport, access, ranges, division, protocol },
   }
   if (copy) {
-    return { ...own, note: `runs twice: also at ${locationOf(copy)}, on a copy of its data` }
+    const text = `runs twice: also at ${locationOf(copy)}, on a copy of its data`
+    return { ...own, ...noted([{ code: 'duplicateServer', text }]) }
   }
   const member = members?.find((each) => each.id === id)
-  if (report.isLoading) {
-    return { ...own, ...UNKNOWN_POSITION, voter: member?.voter ?? false, note: waits ?? null }
-  }
-  if (waits && cluster !== null) return { ...own, note: waits }
+  const starting = noted(waits ? [{ code: 'serverStarting', text: waits }] : [])
+  if (report.isLoading)
+    return { ...own, ...UNKNOWN_POSITION, voter: member?.voter ?? false, ...starting }
+  if (waits && cluster !== null) return { ...own, ...starting }
   if (!members) return { ...own, note: null }
-  return { ...own, voter: member?.voter ?? false, note: member ? member.note : 'no member' }
+  if (!member) return { ...own, voter: false, ...noted([NOT_MEMBER]) }
+  return { ...own, voter: member.voter, note: member.note, conditions: member.conditions }
 }
 
 export function whyNoLeader(state: ShardState, options: StatusOptions, nowMs: number): string {

@@ -64,6 +64,8 @@ export class Server {
       admission,
       onShutdown: options.onShutdown,
       clusterId: () => this.#seat.group,
+      serverId: () => this.id,
+      heardBalancers: () => this.balancers,
       balancersNow: () => this.#seat.balancersNow,
       whyNoNode: () => this.#seat.whyNoNode,
       connectionCount: () => this.#clients.count,

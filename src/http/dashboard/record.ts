@@ -40,6 +40,7 @@ export function keepRecord(
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
       ...seconds.last(isAll ? SECONDS_MAX : NEWS_S, nowMs),
+      refusals: server.node?.tally.recentRefusals(nowMs) ?? [],
       reigns: server.node?.info.reigns.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
       silentBalancers: silent.map(({ address }) => addressText(address)),

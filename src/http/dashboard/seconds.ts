@@ -1,9 +1,6 @@
 /** Turns a server's counters into what happened in each of the last seconds. Pure. */
 import { type Recent, type Requests, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
 
-/** So long a refusal counts as going on. */
-const REFUSAL_MS = 5_000
-
 /** Since the start of the server, or since they were reset. */
 export interface Counters {
   readonly reads: number
@@ -16,7 +13,6 @@ export interface Counters {
 
 export class Seconds {
   readonly #requests: Requests[] = []
-  readonly #refusedAtMs = new Map<string, number>()
   #last: Counters = { reads: 0, writes: 0, refused: {}, syncs: 0, syncS: 0 }
   #countedMs: number
   #syncUs: number | null = null
@@ -32,9 +28,7 @@ export class Seconds {
     const last = this.#last
     let errors = 0
     for (const [reason, count] of Object.entries(now.refused)) {
-      const more = growth(last.refused[reason] ?? 0, count)
-      if (more > 0) this.#refusedAtMs.set(reason, nowMs)
-      errors += more
+      errors += growth(last.refused[reason] ?? 0, count)
     }
     const each = (count: number) => Math.round(count / seconds)
     const reads = each(growth(last.reads, now.reads))
@@ -49,15 +43,10 @@ export class Seconds {
     this.#countedMs = nowMs
   }
 
-  last(
-    seconds: number,
-    nowMs: number,
-  ): Pick<Recent, 'requests' | 'countedMsAgo' | 'refusals' | 'syncUs'> {
-    const refused = [...this.#refusedAtMs].filter(([, atMs]) => nowMs - atMs < REFUSAL_MS)
+  last(seconds: number, nowMs: number): Pick<Recent, 'requests' | 'countedMsAgo' | 'syncUs'> {
     return {
       requests: this.#requests.slice(-seconds),
       countedMsAgo: Math.round(nowMs - this.#countedMs),
-      refusals: refused.map(([reason]) => reason),
       syncUs: this.#syncUs,
     }
   }

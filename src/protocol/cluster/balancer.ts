@@ -14,6 +14,7 @@
  *     statusResp   ->
  *                  <-   campaign          stand for election; the voters decide
  */
+import { areConditions, type Noted } from './conditions.ts'
 import { type HashRange, isRange, RANGES_MAX } from './hash-ranges.ts'
 import {
   countWithin,
@@ -118,10 +119,8 @@ export interface Division {
   readonly ended: readonly string[]
 }
 
-export interface MemberNote extends ServerAddress {
+export interface MemberNote extends ServerAddress, Noted {
   readonly voter: boolean
-  /** What the leader says about this member, for people; null for a voter that is well. */
-  readonly note: string | null
 }
 
 /** A server that a load balancer knows. */
@@ -261,7 +260,10 @@ const REPORT: Shape = {
   reads: optional(oneOf(...READ_MODES)),
   membership: optional(isText),
   members: optional(
-    listOf(shaped({ ...ADDRESS, voter: isBoolean, note: isTextOrNull }), SERVERS_MAX),
+    listOf(
+      shaped({ ...ADDRESS, voter: isBoolean, note: isTextOrNull, conditions: areConditions }),
+      SERVERS_MAX,
+    ),
   ),
   isSingle: optional(isBoolean),
 }

@@ -8,6 +8,7 @@
  * is still writing. Each server tells the leader what it knows of its own disk, as its `Condition`.
  */
 
+import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen, isRunLine, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb, specAt } from '../../protocol/commands/table.ts'
@@ -299,18 +300,21 @@ export function isWell({ room, slowForMs, owedIndex, mendedCount }: Condition): 
   return room === 'enough' && slowForMs === 0 && owedIndex === 0 && mendedCount === 0
 }
 
-/** The condition in words, for people; null if all is well. */
-export function describeCondition(condition: Condition): string | null {
+/** What is wrong with the disk; empty if it is healthy. */
+export function diskFaults(condition: Condition): HealthCondition[] {
   const { room, freeBytes, keptBytes, slowForMs, owedIndex, mendedCount } = condition
-  const parts: string[] = []
-  if (owedIndex > 0) parts.push(`log damaged: gets entries up to ${owedIndex} from others`)
-  if (mendedCount > 0)
-    parts.push(`disk rots: ${mendedCount} damaged places replaced since its start`)
-  if (room !== 'enough') {
-    parts.push(`out of disk space: ${sizeText(freeBytes)} free, ${sizeText(keptBytes)} kept`)
+  const faults: HealthCondition[] = []
+  const add = (code: ConditionCode, text: string): void => void faults.push({ code, text })
+  if (owedIndex > 0) add('logCorrupt', `log damaged: gets entries up to ${owedIndex} from others`)
+  if (mendedCount > 0) {
+    add('diskCorrupt', `disk rots: ${mendedCount} damaged places replaced since its start`)
   }
-  if (slowForMs > 0) parts.push(`slow disk: writes late for ${(slowForMs / 1_000).toFixed(1)} s`)
-  return parts.join('; ') || null
+  if (room !== 'enough') {
+    add('diskFull', `out of disk space: ${sizeText(freeBytes)} free, ${sizeText(keptBytes)} kept`)
+  }
+  if (slowForMs > 0)
+    add('diskSlow', `slow disk: writes late for ${(slowForMs / 1_000).toFixed(1)} s`)
+  return faults
 }
 
 function sizeText(bytes: number): string {

@@ -1,7 +1,9 @@
 /** Puts together what a server knows of its cluster, for `store status` and others who ask. */
+
 import type { Report } from '../../protocol/cluster/balancer.ts'
+import { noted } from '../../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
-import { describeCondition } from '../limits/capacity-rules.ts'
+import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { DiskConditions } from './disk-conditions.ts'
@@ -51,7 +53,7 @@ function ownStatus({ raft, report, members, conditions }: ClusterStatusFacts): S
     appliedIndex,
     lastHeardMsAgo: 0,
     alive: true,
-    note: isLeader ? members.noteOf(raft.id) : describeCondition(conditions.own),
+    ...(isLeader ? { ...members.noteOf(raft.id), lagBytes: 0 } : noted(diskFaults(conditions.own))),
   }
 }
 
@@ -68,6 +70,8 @@ function peerStatus({ raft, members, nowMs }: ClusterStatusFacts, id: string): S
     lastIndex: progress?.matchIndex ?? null,
     lastHeardMsAgo: silentMs === null ? null : Math.round(silentMs),
     alive: silentMs === null ? null : silentMs < SILENT_MS,
-    note: raft.role === 'leader' ? members.noteOf(id) : null,
+    ...(raft.role === 'leader'
+      ? { ...members.noteOf(id), lagBytes: members.lagBytesOf(id) }
+      : noted([])),
   }
 }

@@ -6,11 +6,13 @@
  * tells its leader; whether a majority has room for writes; and, if the leader's own disk is the
  * problem, a handover to a voter whose disk is well. The rules are in capacity-rules.ts.
  */
+
 import type { Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { noted } from '../../protocol/cluster/conditions.ts'
 import {
   type Condition,
-  describeCondition,
+  diskFaults,
   isWell,
   Lag,
   lacksQuorum,
@@ -170,7 +172,7 @@ export class DiskConditions {
     if (!raft.handOver(isFit)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
-    const why = describeCondition(this.own) ?? `the log is ${Math.round(slowForMs)} ms behind`
+    const why = noted(diskFaults(this.own)).note ?? `the log is ${Math.round(slowForMs)} ms behind`
     this.#options.logger.warn({ term: raft.term }, `handing over leadership: ${why}`)
     this.#options.onHandOver()
   }

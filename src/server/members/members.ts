@@ -5,11 +5,13 @@
  * configuration, which a leader proposes one at a time, and notes about each member, for people.
  * `membership.ts` decides what should change.
  */
+
 import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
+import { type Noted, noted } from '../../protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import { describeCondition } from '../limits/capacity-rules.ts'
+import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -90,16 +92,23 @@ export class Members {
     return this.#decision?.why ?? null
   }
 
-  noteOf(id: ServerId): string | null {
-    const condition = this.#options.conditions.of(id)
-    const notes = [this.#decision?.notes.get(id), condition && describeCondition(condition)]
-    return notes.filter(Boolean).join('; ') || null
+  noteOf(id: ServerId): Noted {
+    const [membership, disk] = [this.#decision?.notes.get(id), this.#options.conditions.of(id)]
+    return noted([...(membership ? [membership] : []), ...(disk ? diskFaults(disk) : [])])
+  }
+
+  /** The approximate size of the entries that a member lacks; null if it is unknown. */
+  lagBytesOf(id: ServerId): number | null {
+    const index = this.#raft.progressOf(id)?.matchIndex
+    // A new leader has not learned the position of every follower yet.
+    if (!index) return null
+    return index < this.#raft.log.lastIndex ? Math.round(this.#options.bytesBehind(index)) : 0
   }
 
   report(): Pick<Report, 'membership' | 'members'> {
     if (!this.#decision) return {}
     const members = this.#raft.config.members.map((member) => {
-      return { ...member, note: this.noteOf(member.id) }
+      return { ...member, ...this.noteOf(member.id) }
     })
     return { membership: this.#decision.why, members }
   }
@@ -121,7 +130,7 @@ export class Members {
       return isCommitted ? null : 'the change is not committed yet'
     }
     this.change()
-    return this.#decision?.notes.get(id) ?? this.#decision?.why ?? ''
+    return this.#decision?.notes.get(id)?.text ?? this.#decision?.why ?? ''
   }
 
   markStopping(id: ServerId): void {

@@ -25,7 +25,9 @@
  *
  * Source: Consul's autopilot shows what goes wrong without a floor.
  */
+
 import type { Registration } from '../../protocol/cluster/balancer.ts'
+import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
 import type { Config, Member, ServerId } from '../raft/types.ts'
@@ -86,8 +88,8 @@ export interface Decision {
   readonly why: string
   /** The leader itself is to lose its vote, so another server has to lead first. */
   readonly handOver: boolean
-  /** About each server, for people; none for a voter that is well. */
-  readonly notes: ReadonlyMap<ServerId, string>
+  /** The condition of each member; none for a healthy voter. */
+  readonly notes: ReadonlyMap<ServerId, HealthCondition>
 }
 
 export function nextConfig(situation: Situation): Decision {
@@ -98,7 +100,7 @@ class Membership {
   readonly #situation: Situation
   readonly #config: Config
   readonly #voters: readonly ServerId[]
-  readonly #notes = new Map<ServerId, string>()
+  readonly #notes = new Map<ServerId, HealthCondition>()
 
   constructor(situation: Situation) {
     this.#situation = situation
@@ -149,7 +151,8 @@ class Membership {
     for (const id of this.#voters) {
       if (this.#silentMs(id) >= SILENT_MS && !this.#notes.has(id)) {
         const afterS = Math.ceil(rules.evictAfterMs / 1_000)
-        this.#notes.set(id, `silent ${seconds(this.#silentMs(id))}, dead after ${afterS} s`)
+        const text = `silent ${seconds(this.#silentMs(id))}, dead after ${afterS} s`
+        this.#notes.set(id, { code: 'cutOff', text })
       }
     }
     return decision
@@ -158,14 +161,18 @@ class Membership {
   #remove({ id, voter }: Member): Decision | null {
     const { self, leaving, insisted } = this.#situation
     const cause = leaving.has(id) ? 'shall leave' : `dead ${seconds(this.#silentMs(id))}`
+    const keep = (why: string): null => {
+      const code = leaving.has(id) ? 'removalBlocked' : 'cutOff'
+      this.#notes.set(id, { code, text: `${cause}, kept: ${why}` })
+      return null
+    }
     const without = this.#config.members.filter((member) => member.id !== id)
     const removed = { ...this.#config, members: without }
     if (!voter) return this.#change(removed, `server ${id}, a learner, is removed: ${cause}`)
 
     const rest = this.#voters.filter((other) => other !== id)
     if (this.#liveCount(rest) < quorumSize(rest.length)) {
-      this.#notes.set(id, `${cause}, kept: the other voters alone would have no live quorum`)
-      return null
+      return keep('the other voters alone would have no live quorum')
     }
     const successor = this.#config.members.find((member) => this.#mayVote(member))
     const isInsisted = insisted?.has(id) === true && !successor
@@ -178,8 +185,7 @@ class Membership {
     if (successor) {
       return this.#promote(successor.id, this.#config.floor, `in place of ${id}, ${cause}`)
     }
-    this.#notes.set(id, `${cause}, kept: removing it would leave ${votersText(rest.length)}`)
-    return null
+    return keep(`removing it would leave ${votersText(rest.length)}`)
   }
 
   /**
@@ -335,11 +341,13 @@ class Membership {
     return ids.filter((id) => this.#isLive(id)).length
   }
 
-  #learnerNote(id: ServerId): string {
+  #learnerNote(id: ServerId): HealthCondition {
     const { lag, isCaughtUp } = this.#situation.health(id)
-    if (this.#silentMs(id) >= SILENT_MS) return `learner, silent ${seconds(this.#silentMs(id))}`
-    if (isCaughtUp) return 'learner, stands by'
-    return `learner, ${lag.toLocaleString('en-US')} entries behind`
+    const silentMs = this.#silentMs(id)
+    if (silentMs >= SILENT_MS)
+      return { code: 'cutOff', text: `learner, silent ${seconds(silentMs)}` }
+    if (isCaughtUp) return { code: 'standby', text: 'learner, stands by' }
+    return { code: 'catchingUp', text: `learner, ${lag.toLocaleString('en-US')} entries behind` }
   }
 }
 

@@ -9,9 +9,14 @@ import type { WriteOutcome } from '../peers/peer-messages.ts'
 
 export type RefusalReason = 'memory' | 'disk' | 'no_leader' | 'outcome_unknown' | 'other'
 
+/** How long a refusal counts as recent. */
+export const RECENT_MS = 5_000
+
 export class Tally {
   readonly writeTimes = new Durations()
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }
+  readonly #refusedAtMs = new Map<RefusalReason, number>()
+  #nowMs = 0
   #nowUs = 0
 
   get refused(): Readonly<Record<RefusalReason, number>> {
@@ -23,6 +28,7 @@ export class Tally {
    * @returns it in microseconds, of 32 bits: V8 allocates an object for any longer number.
    */
   at(nowMs: number): number {
+    this.#nowMs = nowMs
     this.#nowUs = (nowMs * 1_000) | 0
     return this.#nowUs
   }
@@ -38,5 +44,10 @@ export class Tally {
 
   refuse(reason: RefusalReason, count = 1): void {
     this.#refused[reason] += count
+    if (count > 0) this.#refusedAtMs.set(reason, this.#nowMs)
+  }
+
+  recentRefusals(nowMs: number): RefusalReason[] {
+    return [...this.#refusedAtMs].flatMap(([why, atMs]) => (nowMs - atMs < RECENT_MS ? why : []))
   }
 }

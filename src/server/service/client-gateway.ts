@@ -2,6 +2,7 @@
  * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
+
 import type { Gate } from '../../auth/peer-transport.ts'
 import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
@@ -16,6 +17,7 @@ import {
 } from '../../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import type { Item } from '../keystore/arena.ts'
+import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Node } from '../replica/replica.ts'
@@ -28,6 +30,7 @@ import type { Admission } from './admission.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
+import { ownConditions } from './own-conditions.ts'
 import type { ReadView } from './read-view.ts'
 import { RefusedLogins } from './refused-logins.ts'
 import { Stats } from './stats.ts'
@@ -57,6 +60,8 @@ export interface ClientGatewayOptions {
   /** Absent: no client may end this process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
+  readonly serverId: () => string
+  readonly heardBalancers: () => readonly HeardBalancer[]
   readonly balancersNow: () => BalancersNow
   readonly whyNoNode: () => string
   readonly connectionCount: () => number
@@ -364,7 +369,21 @@ export class ClientGateway implements ClientStore {
 
   answer(question: 'get-servers' | 'status'): string {
     if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
-    return `${JSON.stringify({ ...this.#status(), gate: this.gate.status, access: this.access })}\r\nend\r\n`
+    return `${JSON.stringify(this.status())}\r\nend\r\n`
+  }
+
+  status(): ClusterStatus {
+    const { io, serverId, heardBalancers } = this.#options
+    const status = this.#status()
+    const refusals = this.node?.tally.recentRefusals(io.clock.monotonicMs()) ?? []
+    const conditions = [...(status.conditions ?? []), ...ownConditions(refusals, heardBalancers())]
+    return {
+      ...status,
+      server: serverId(),
+      conditions,
+      gate: this.gate.status,
+      access: this.access,
+    }
   }
 
   remove(server: string, isInsisted = false): string {

@@ -3,6 +3,7 @@
  *
  * The first shard's leader writes down what is wanted (`Plan`). Whoever asks repeats it until it is done.
  */
+import type { HealthCondition } from '../../../protocol/cluster/conditions.ts'
 import {
   ALL_HASHES,
   difference,
@@ -201,12 +202,28 @@ function flowsOf(plan: Plan, shards: Known): Flow[] {
   })
 }
 
-function whyNotTaken({ from, to }: Flow, { groups }: Plan, shards: Known): string | null {
+/** The problems of a migration or a recovery that `progressOf` describes. */
+export function migrationConditions(plan: Plan | null, shards: Known): HealthCondition[] {
+  const shard = shards.findIndex((known) => known?.state?.moves?.isUnsure)
+  if (shard !== -1) return [{ code: 'shardRecovering', text: whyUnsure(shard, shards), shard }]
+  if (!plan || plan.isHeld) return []
+  const declined = flowsOf(plan, shards).filter((flow) => isDeclined(flow, plan, shards))
+  return declined.map(({ to }) => ({ code: 'migrationDeclined', text: whyDeclined(to), shard: to }))
+}
+
+function isDeclined({ from, to }: Flow, { groups }: Plan, shards: Known): boolean {
+  return shards[to]?.state?.moves?.taken[groups[from] ?? '']?.isTaken === false
+}
+
+function whyDeclined(shard: number): string {
+  return `shard ${shard} has declined the last piece: see whether it lacks memory or disk space`
+}
+
+function whyNotTaken(flow: Flow, plan: Plan, shards: Known): string | null {
+  const [{ from, to }, { groups }] = [flow, plan]
   const taker = shards[to]
   if (!taker || groups[to] === null) return null
-  if (taker.state?.moves?.taken[groups[from] ?? '']?.isTaken === false) {
-    return `shard ${to} has declined the last piece: see whether it lacks memory or disk space`
-  }
+  if (isDeclined(flow, plan, shards)) return whyDeclined(to)
   const voters = taker.members.filter(({ voter }) => voter).length
   const isBegun =
     taker.state?.moves?.had.length !== 0 || shards[from]?.state?.moves?.gift?.to === groups[to]

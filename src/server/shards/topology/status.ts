@@ -9,7 +9,7 @@ import {
 import type { ClusterStatus, MemberStatus, ShardStatus } from '../../../protocol/cluster/status.ts'
 import type { ShardMember, ShardView } from '../../peers/peer-messages.ts'
 import { newestPlan } from '../migration/planner.ts'
-import { progressOf } from '../migration/reshard.ts'
+import { migrationConditions, progressOf } from '../migration/reshard.ts'
 import type { Gossip } from './gossip.ts'
 
 /**
@@ -35,7 +35,8 @@ export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): 
   })
   const [first] = shards
   const states = views.map((view) => view?.state ?? null)
-  const { isDone, why: moving } = progressOf(newestPlan(states), views)
+  const plan = newestPlan(states)
+  const { isDone, why: moving } = progressOf(plan, views)
   const others = views.flatMap((view, shard) => {
     if (!view || shard === ownShard) return []
     return view.members.map((member) => statusOf(member, view))
@@ -48,6 +49,7 @@ export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): 
     membership: first?.membership ?? null,
     members: [...own.members.map((member) => withZone(member, zone)), ...others],
     shards,
+    conditions: migrationConditions(plan, views),
     ...(isDone ? {} : { moving, stalledMs: gossip.stalledMs() }),
   }
 }

@@ -66,8 +66,7 @@ test('seconds: after a pause, a reset of counters, and without syncs', () => {
   seconds.count(4_000, { ...counters, reads: 3 })
   const { requests, ...rest } = seconds.last(10, 4_200)
   expect(requests.join(' ')).toBe('10,4,1 20,0,0 20,0,0 3,0,0')
-  expect(rest).toEqual({ countedMsAgo: 200, refusals: ['memory'], syncUs: 2_000 })
-  expect(seconds.last(10, 7_000).refusals).toEqual([])
+  expect(rest).toEqual({ countedMsAgo: 200, syncUs: 2_000 })
 })
 
 test('nothing that a server remembers grows without end', () => {

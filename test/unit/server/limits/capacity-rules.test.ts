@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
+import { memberConditions } from '../../../../src/admin/legacy-status.ts'
+import { noted } from '../../../../src/protocol/cluster/conditions.ts'
 import { ItemStore, itemBytes } from '../../../../src/server/keystore/item-store.ts'
 import {
   type Condition,
   defaultReserveBytes,
-  describeCondition,
+  diskFaults,
   growthUntilFile,
   isWell,
   keptBytes,
@@ -292,7 +294,10 @@ describe('what a server says of itself', () => {
       'out of disk space: 4096 KiB free, 256 MiB kept; slow disk: writes late for 2.0 s',
     ],
   ])('%j', (condition, text) => {
-    expect(describeCondition(condition)).toBe(text)
+    const { note, conditions = [] } = noted(diskFaults(condition))
+    expect(note).toBe(text)
+    // An old load balancer passes only the note on.
+    expect(memberConditions({ note })).toEqual(conditions)
     expect(isWell(condition)).toBe(text === null)
   })
 })

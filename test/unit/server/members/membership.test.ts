@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { memberConditions } from '../../../../src/admin/legacy-status.ts'
 import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
 import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
 import {
@@ -455,7 +456,12 @@ test.each(ROWS)('$title', (row) => {
   const decision = nextConfig(situationOf(row))
   expect(decision.change && describeConfig(decision.change)).toBe(row.next)
   expect(decision.why).toBe(row.why)
-  if (row.notes) expect(Object.fromEntries(decision.notes)).toEqual(row.notes)
+  const texts = [...decision.notes].map(([id, { text }]) => [id, text])
+  if (row.notes) expect(Object.fromEntries(texts)).toEqual(row.notes)
+  // An old load balancer passes only the text on.
+  for (const condition of decision.notes.values()) {
+    expect(memberConditions({ note: condition.text })).toEqual([condition])
+  }
   if (decision.change) expect(isSingleChange(config, decision.change)).toBe(true)
 })
 

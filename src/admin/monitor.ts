@@ -1,0 +1,62 @@
+/**
+ * Runs the diagnosis inside a server, for its log and its metrics.
+ *
+ * The server diagnoses what it knows already, and asks no other process: that needs no login, and
+ * works while the network is down. A leader knows the conditions of all members of its shard.
+ */
+import type { Timers } from '../io/io.ts'
+import type { Logger } from '../io/logger.ts'
+import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import { diagnose } from './diagnosis.ts'
+import { readStats } from './observe.ts'
+import type { Problem } from './problems.ts'
+
+const CHECK_INTERVAL_MS = 5_000
+/** Further changes are logged at the next checks. */
+const LINES_PER_CHECK_MAX = 10
+
+/** What a server answers to `status` and `stats`. */
+export interface OwnState {
+  status(): ClusterStatus
+  statsReply(words: readonly string[]): unknown
+}
+
+export function diagnoseSelf(own: OwnState): Problem[] {
+  const status = own.status()
+  const stats = readStats(String(own.statsReply([])).split('\r\n'))
+  const samples = new Map([[status.server ?? '', { atMs: 0, stats }]])
+  const [told, before, silences] = [new Map(), new Map(), new Map()]
+  return diagnose({ status, samples, told, before, silences, balancers: [], answering: new Set() })
+}
+
+/**
+ * Logs when a problem appears and when it clears. A change must be seen at two checks in a row, so
+ * that an election or a flapping condition does not fill the log.
+ * @param check Returns the current problems; null ends the monitor.
+ */
+export function logProblems(
+  timers: Timers,
+  logger: Logger,
+  check: () => readonly Problem[] | null,
+): void {
+  const logged = new Map<string, Problem>()
+  let last = new Map<string, Problem>()
+  const run = (): void => {
+    const problems = check()
+    if (!problems) return
+    const now = new Map(problems.map((each) => [`${each.code} ${each.server} ${each.shard}`, each]))
+    const appeared = [...now].filter(([key]) => last.has(key) && !logged.has(key))
+    const cleared = [...logged].filter(([key]) => !now.has(key) && !last.has(key))
+    for (const [key, problem] of [...appeared, ...cleared].slice(0, LINES_PER_CHECK_MAX)) {
+      const { code, severity, summary, text, advice } = problem
+      if (logged.delete(key)) logger.info({ code }, `problem cleared: ${summary}`)
+      else {
+        logged.set(key, problem)
+        logger.warn({ code, severity }, `problem: ${text}. ${advice}`)
+      }
+    }
+    last = now
+    timers.after(CHECK_INTERVAL_MS, run)
+  }
+  timers.after(CHECK_INTERVAL_MS, run)
+}

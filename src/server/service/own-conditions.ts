@@ -1,0 +1,24 @@
+/** The conditions that a server reports about itself in `status`. Pure. */
+import { addressText } from '../../io/io.ts'
+import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
+import type { HeardBalancer } from '../peers/balancer-link.ts'
+import { RECENT_MS, type RefusalReason } from '../requests/metrics.ts'
+
+const LATELY = `in the last ${RECENT_MS / 1_000} s`
+const FAILED = { code: 'requestsFailed', text: `requests failed ${LATELY}` } as const
+
+const REFUSALS: Partial<Record<RefusalReason, HealthCondition>> = {
+  memory: { code: 'memoryFull', text: `writes were refused for lack of memory ${LATELY}` },
+  disk: { code: 'diskRefusals', text: `requests were refused for lack of disk space ${LATELY}` },
+}
+
+export function ownConditions(
+  refusals: readonly RefusalReason[],
+  balancers: readonly HeardBalancer[],
+): HealthCondition[] {
+  const unreachable = balancers.flatMap(({ address, isSilent }): HealthCondition[] => {
+    const text = `load balancer ${addressText(address)} does not answer servers`
+    return isSilent ? [{ code: 'balancerUnreachable', text }] : []
+  })
+  return [...new Set(refusals.map((reason) => REFUSALS[reason] ?? FAILED)), ...unreachable]
+}
