@@ -8,7 +8,6 @@
  * linearizable.
  */
 
-import { PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { Checkers, fail, voteIn } from './checkers.ts'
 import { type ClientStats, SimClient } from './clients.ts'
 import {
@@ -70,8 +69,8 @@ const PROBE_MS = 3_000
 const OPERATIONS_MIN = 200
 /** Of so many seeds the clients ask for nothing but plain commands. */
 const PLAIN_RATIO = 0.4
-/** That a server of this version gets along with. */
-const OLDEST_PROTOCOL = 2
+/** The peer protocols of the releases. */
+const RELEASED_PROTOCOLS = [6, 10]
 /** Of so many seeds the clusters come to serve reads under leases. */
 const LEASE_RATIO = 0.5
 /** Of so many seeds somebody sends hundreds of sets at once. */
@@ -180,7 +179,7 @@ class Simulation {
       // Much data in tiny pieces would take longer than a run.
       snapshotPieceBytes: world.pick(isMuch ? [10_000, 100_000] : [100, 1_000, 100_000]),
       oldRatio: !isDivided && world.chance(0.2) ? 0.5 : 0,
-      oldProtocol: world.integer(OLDEST_PROTOCOL, PROTOCOL - 1),
+      oldProtocol: world.pick(RELEASED_PROTOCOLS),
       scrubIntervalMs: world.pick([1_000, 10_000, 1_000_000]),
       gatherBytes: world.pick([0, 500, 256 * 1024]),
     }

@@ -1,46 +1,37 @@
 /**
- * Versions of the protocol between servers, and what each of them added.
+ * Versions of the protocol between servers. The releases speak 6 and 10.
  *
- * A server names its version in the first message of a connection, its hello; it talks to a peer of
- * an earlier version in that version. When all members know a later version the cluster's
- * configuration records it; from then on the log may have what that version added. So servers of
- * two versions can be in one cluster while it is upgraded.
+ * A server names its version in its hello, and sends no message that its peer's version lacks. Once
+ * all members speak a later version, the configuration records it, and from then on the log may hold
+ * what that version added. This makes rolling upgrades possible.
  */
 
-/** The version that this program has. */
+/** The version of this program. */
 export const PROTOCOL = 11
 
-/** The version that all members have if the configuration names none. */
+/** The oldest version that a peer may speak. */
+export const OLDEST_PEER_PROTOCOL = 6
+
+/** The version of a configuration that names none, such as the first of an unsharded cluster. */
 export const FIRST_PROTOCOL = 2
 
-/** The version that added each of these. */
+/** Whether a peer may speak this version. No release spoke 2 to 5 or 7 to 9. */
+export function isSupportedPeer(protocol: number): boolean {
+  return protocol === OLDEST_PEER_PROTOCOL || protocol >= 10
+}
+
+/** The version that added each feature. Those below 10 determine how logs and keystore files are read. */
 export const SINCE = {
-  /** A follower whose next entries are deleted from the log gets a keystore file instead. */
-  snapshots: 2,
-  /**
-   * All commands besides plain `set`, `add`, `cas` and `delete`; a configured limit for values;
-   * format 2 of keystore files.
-   */
+  /** Commands other than plain `set`, `add`, `cas` and `delete`; format 2 of keystore files. */
   commands: 3,
-  /**
-   * Reads under a lease. Earlier versions would not keep the promise not to vote that it relies on.
-   */
-  leases: 4,
   /** Entries with several commands. */
   groups: 5,
-  /** Frequent messages are lines of words instead of JSON. */
-  lines: 5,
-  /** The heartbeats that confirm reads go over the streams that carry appends. */
-  confirm: 6,
-  /** The option `keep` of canonical commands. */
-  keep: 7,
-  /** Sessions, by which writes may be sent again; format 3 of keystore files. */
+  /** Sessions, which make retries of writes idempotent; format 3 of keystore files. */
   sessions: 8,
-  /**
-   * Clusters of several shards, and keys that move between them. Version 9 had shards that stayed as they were
-   * founded: its servers can be members, but do not understand those of other shards that speak this one.
-   */
+  /** Clusters of several shards, and migration of keys between them. */
   shards: 10,
+  /** The option `keep` of canonical commands. */
+  keep: 10,
   /** The option `replaced` of canonical commands. */
   replaced: 10,
   /** Sessions of clients that belong to one user. */

@@ -5,9 +5,9 @@
  * goes as frames on a stream. Each message is JSON, and names its cluster, group, sender and
  * receiver.
  *
- * Messages that are sent often go as a line of words instead (peer-lines.ts), if the peer's version
- * knows that. In a datagram the same four names come before the line. In a frame they are left out,
- * as the stream's hello has given them. What does not verify becomes null.
+ * Frequent messages are sent as a line of words instead (peer-lines.ts). In a datagram the same four
+ * names precede the line; in a frame the stream's hello has given them. Their JSON form is still
+ * decoded, because the releases send it until they have a peer's hello. An invalid message decodes to null.
  */
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
 import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
@@ -28,14 +28,13 @@ import {
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import { clusterOfGroup, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ROOMS } from '../limits/capacity-rules.ts'
 import { coalesce, type LogEntry, type RecordReader } from '../log/record.ts'
 import type { Append } from '../raft/types.ts'
 import { VERDICTS } from './duplicates.ts'
 import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
 import { ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
-import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
+import { decodeOutcome } from './peer-outcomes.ts'
 import { isShardStateOrNull } from './shard-state-shape.ts'
 
 const FORWARDS_MAX = 100_000
@@ -223,10 +222,9 @@ export class PeerCodec {
     return clusterOfGroup(group) === clusterOfGroup(this.#clusterId)
   }
 
-  /** @param protocol The version that the peer speaks. */
-  encodeDatagram(message: PeerMessage | Notice, protocol: number): Buffer {
-    const hasLine = protocol >= SINCE.lines && !isNotice(message)
-    const line = hasLine ? lineOf(message) : null
+  /** @param mayBeLine false until the peer's hello has arrived: only JSON lets it detect a superseded sender. */
+  encodeDatagram(message: PeerMessage | Notice, mayBeLine = false): Buffer {
+    const line = mayBeLine && !isNotice(message) ? lineOf(message) : null
     if (line === null) return Buffer.from(JSON.stringify(this.#envelope(message)))
     return Buffer.from(
       `${this.#clusterId} ${this.#group} ${message.from} ${message.to} ${line}`,
@@ -234,10 +232,8 @@ export class PeerCodec {
     )
   }
 
-  /** @param protocol The version that the peer speaks. */
-  encodeFrame(message: PeerMessage, protocol: number): Buffer[] {
-    const line = protocol >= SINCE.lines ? lineOf(message, protocol) : null
-    const header = line ?? JSON.stringify(this.#envelope(withoutPayload(message)))
+  encodeFrame(message: PeerMessage): Buffer[] {
+    const header = lineOf(message) ?? JSON.stringify(this.#envelope(withoutPayload(message)))
     return encodeFrame(header, payloadOf(message))
   }
 
@@ -338,26 +334,7 @@ function payloadOf(message: PeerMessage): Buffer[] {
 
 /** The part of a message that goes into JSON. */
 function withoutPayload(message: PeerMessage): object {
-  switch (message.type) {
-    case 'append':
-      return { ...message, entries: undefined }
-    case 'forward':
-      return {
-        ...message,
-        requests: message.requests.map(({ id, command }) => ({ id, bytes: command.length })),
-      }
-    case 'forwardResp':
-      return {
-        ...message,
-        results: message.results.map(({ id, outcome }) => ({
-          id,
-          outcome: encodeOutcome(outcome),
-        })),
-      }
-    case 'snap':
-      return { ...message, piece: undefined }
-    case 'pullResp':
-      return { ...message, lines: undefined }
-  }
+  if (message.type === 'snap') return { ...message, piece: undefined }
+  if (message.type === 'pullResp') return { ...message, lines: undefined }
   return message
 }

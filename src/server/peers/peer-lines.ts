@@ -9,9 +9,8 @@
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index>
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
- *     runs <term> <session> <heard> <again: 0 or 1> [<id> <bytes>]…         likewise, in a session
- *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…   the same since version 10; `how` is the sum
- *                                                   of 1 (sent again) and 2 (outcomes are to have values)
+ *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…   likewise, in a session; `how` is the sum
+ *                                                   of 1 (sent again) and 2 (outcomes must include values)
  *     forwardResp, and a line for each: <id> <index> <reply>, or <id> <JSON of another outcome>
  *     runsResp <session>, and the same lines
  *     reads <id> [<key's bytes>]…                                         the keys are the payload
@@ -19,12 +18,11 @@
  *                                                                       the values are the payload
  *     notRead <id> <why>
  *
- * Peers of an earlier version speak JSON. That would be a tenth of a server's work when clients ask
- * any server. A line does not say who speaks to whom. What does not verify becomes null.
+ * JSON would take a tenth of a server's CPU time when clients use all servers. A line does not name
+ * its sender and receiver. An invalid line decodes to null.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
-import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { ServerId } from '../raft/types.ts'
 import type {
   Forward,
@@ -56,7 +54,7 @@ const NINE = 57
 const BRACE = 123
 
 /** @returns null for a message that has no line. */
-export function lineOf(message: PeerMessage, protocol = PROTOCOL): string | null {
+export function lineOf(message: PeerMessage): string | null {
   switch (message.type) {
     case 'append': {
       const { term, prev, commitIndex } = message
@@ -85,10 +83,7 @@ export function lineOf(message: PeerMessage, protocol = PROTOCOL): string | null
       if (session) {
         const { id, heard, isAgain, needsValues, epoch } = session
         const how = (isAgain ? AGAIN : 0) + (needsValues ? NEEDS_VALUES : 0)
-        line =
-          protocol < SINCE.shards
-            ? `runs ${term} ${id} ${heard} ${how & AGAIN}`
-            : `runsAt ${term} ${id} ${heard} ${how} ${epoch}`
+        line = `runsAt ${term} ${id} ${heard} ${how} ${epoch}`
       }
       for (const { id, command } of message.requests) line += ` ${id} ${command.length}`
       return line
@@ -183,10 +178,8 @@ function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): Peer
       return { type, from, to, term, id: words.count(), index: words.count() }
     case 'forward':
       return readForward(words, { type, from, to, term }, payload)
-    case 'runs':
     case 'runsAt': {
-      const [id, heard, how] = [words.count(), words.count(), words.count()]
-      const epoch = type === 'runs' ? 0 : words.count()
+      const [id, heard, how, epoch] = [words.count(), words.count(), words.count(), words.count()]
       const isAgain = (how & AGAIN) !== 0
       const session = { id, heard, isAgain, needsValues: (how & NEEDS_VALUES) !== 0, epoch }
       return readForward(words, { type: 'forward', from, to, term, session }, payload)

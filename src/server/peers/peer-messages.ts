@@ -4,30 +4,22 @@ import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { Condition } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { EntryId, Member, Message, ServerId } from '../raft/types.ts'
 import type { Verdict } from './duplicates.ts'
 
-/**
- * Messages that came with a later version than the first, and with which. A peer of an earlier
- * version could not read them.
- */
-const FRAMES_SINCE: Readonly<Record<string, number>> = {
-  snap: SINCE.snapshots,
-  snapResp: SINCE.snapshots,
-  confirm: SINCE.confirm,
-  confirmResp: SINCE.confirm,
-  reads: SINCE.shards,
-  readsResp: SINCE.shards,
-  list: SINCE.shards,
-  listResp: SINCE.shards,
-  pull: SINCE.shards,
-  release: SINCE.shards,
-  pullResp: SINCE.shards,
-}
+/** Messages that a peer without shards can't read. */
+const SINCE_SHARDS = new Set([
+  'reads',
+  'readsResp',
+  'list',
+  'listResp',
+  'pull',
+  'pullResp',
+  'release',
+])
 
 /** What a server may say to one of another shard, after its hello. */
 const BETWEEN_SHARDS = new Set([
@@ -39,8 +31,8 @@ export function isBetweenShards({ type }: PeerMessage): boolean {
   return BETWEEN_SHARDS.has(type)
 }
 
-export function protocolOf({ type }: PeerMessage): number {
-  return FRAMES_SINCE[type] ?? 1
+export function needsShards({ type }: PeerMessage): boolean {
+  return SINCE_SHARDS.has(type)
 }
 
 /** What a server may have too little of for a write. */

@@ -7,9 +7,8 @@
  * (`onOutgoingLost`). Datagrams that are not from this cluster or not for this server are dropped
  * and counted, and streams that begin like that, or bring a message without sense, are closed.
  *
- * Both sides say in their hello which version of the protocol they speak. Messages that came with a
- * later version than the lower of the two are not sent. So servers of two versions can be in one
- * cluster while it is upgraded, one server at a time.
+ * Each hello names the sender's protocol version (versions.ts). A peer whose version is not supported
+ * is refused.
  *
  * When a peer that was silent is heard again, the stream to it is replaced: after a network failure
  * TCP waits ever longer before it tries again, and may be silent for seconds after datagrams
@@ -42,7 +41,7 @@ import {
 } from '../../protocol/cluster/frames.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
 import type { DropReason } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
+import { isSupportedPeer, OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { RecordReader } from '../log/record.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Twins } from './duplicates.ts'
@@ -53,8 +52,8 @@ import {
   type Hello,
   isBetweenShards,
   type Notice,
+  needsShards,
   type PeerMessage,
-  protocolOf,
 } from './peer-messages.ts'
 import type { Refusal } from './validate.ts'
 
@@ -226,19 +225,15 @@ export class Peers {
     const { to } = message
     const address = this.#addresses.get(to) ?? this.#introduced.get(to)
     if (!this.#codec || this.#isStopped || !address) return null
-    // A peer whose version is not known counts as one of the first. Its hello will come, in answer
-    // to ours.
-    const least = this.#neighbours.has(to) ? SINCE.shards : 1
-    const protocol = Math.min(this.#advertised.protocol, this.#protocols.get(to) ?? least)
     if (isDatagram(message)) {
-      this.#socket?.send(this.#codec.encodeDatagram(message, protocol), address)
+      this.#socket?.send(this.#codec.encodeDatagram(message, this.#protocols.has(to)), address)
       return 0
     }
     const outgoing = this.#streamTo(to, address)
-    if (protocolOf(message) > protocol) return null
+    if (needsShards(message) && !this.#speaksShards(to)) return null
     if (!outgoing) return null
     if (outgoing.stream.bufferedBytes + outgoing.pendingBytes > STREAM_BYTES_MAX) return null
-    for (const piece of this.#codec.encodeFrame(message, protocol)) {
+    for (const piece of this.#codec.encodeFrame(message)) {
       outgoing.pending.push(piece)
       outgoing.pendingBytes += piece.length
     }
@@ -247,6 +242,12 @@ export class Peers {
       this.#io.timers.soon(this.#flushDue)
     }
     return outgoing.number
+  }
+
+  /** Until its hello has arrived, only a member of another shard is known to speak shards. */
+  #speaksShards(id: ServerId): boolean {
+    const assumed = this.#neighbours.has(id) ? SINCE.shards : OLDEST_PEER_PROTOCOL
+    return Math.min(this.#advertised.protocol, this.#protocols.get(id) ?? assumed) >= SINCE.shards
   }
 
   /** Opens a stream to a peer unless there is one. The peer answers with a hello of its own. */
@@ -281,7 +282,7 @@ export class Peers {
 
   sendNotice(notice: Notice, to: Address): void {
     if (!this.#codec || this.#isStopped) return
-    this.#socket?.send(this.#codec.encodeDatagram(notice, this.#advertised.protocol), to)
+    this.#socket?.send(this.#codec.encodeDatagram(notice), to)
   }
 
   /** Another process is that server now, at `address`: closes the streams of the one before. */
@@ -390,7 +391,7 @@ export class Peers {
       stream: number,
       admits: this.#advertised.admits?.(),
     }
-    stream.writeAll(this.#codec?.encodeFrame(hello, protocol) ?? [])
+    stream.writeAll(this.#codec?.encodeFrame(hello) ?? [])
     return outgoing
   }
 
@@ -419,7 +420,11 @@ export class Peers {
 
   /** Counts the message if it is not to be taken. */
   #refusalOf(message: PeerMessage, from: Address): Refusal | null {
-    const refusal = this.#handler.refusalOf(message, this.protocolOf(message.from))
+    const protocol = this.protocolOf(message.from)
+    const refusal =
+      protocol === null || isSupportedPeer(protocol)
+        ? this.#handler.refusalOf(message, protocol)
+        : unsupported(message.from, protocol)
     if (refusal) this.#gate.dropped.add(refusal.reason, from, refusal.why)
     return refusal
   }
@@ -563,8 +568,8 @@ export class Peers {
 
   /**
    * Takes a peer's hello.
-   * @returns false if the stream was closed, because the peer has opened a newer one, or is not the
-   * process that counts.
+   * @returns false if the stream was closed, because the peer has opened a newer one, has been
+   * superseded, or speaks an unsupported version.
    */
   #welcome(hello: Hello, stream: Stream): boolean {
     const { from, sip, sport, life, stream: number, protocol } = hello
@@ -576,11 +581,16 @@ export class Peers {
       stream.destroy()
       return false
     }
+    this.#introduce(from, { host: sip, port: sport })
+    this.#protocols.set(from, protocol)
+    if (!isSupportedPeer(protocol)) {
+      this.#refusalOf(hello, stream.remote)
+      stream.destroy()
+      return false
+    }
     const before = this.#incoming.get(from)
     this.#incoming.set(from, stream)
     before?.destroy()
-    this.#introduce(from, { host: sip, port: sport })
-    this.#protocols.set(from, protocol)
     if (!this.#outgoing.has(from)) {
       this.#retryAtMs.delete(from) // it takes streams by now, and may wait for an answer
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })
@@ -590,6 +600,11 @@ export class Peers {
     this.#handler.onHello?.(hello)
     return true
   }
+}
+
+function unsupported(id: ServerId, protocol: number): Refusal {
+  const why = `server ${id} speaks unsupported peer protocol ${protocol}; upgrade it to a release`
+  return { reason: 'senseless', why }
 }
 
 function isSame(a: Address, b: Address): boolean {

@@ -9,14 +9,9 @@ export function configProtocol({ protocol = FIRST_PROTOCOL }: Config): number {
   return protocol
 }
 
-/** Whether all members understand entries with several commands. */
+/** Whether an entry may hold several commands. */
 export function mayGroup(config: Config): boolean {
   return configProtocol(config) >= SINCE.groups
-}
-
-/** Whether all members understand the message `confirm` (see Heartbeat). */
-export function mayConfirm(config: Config): boolean {
-  return configProtocol(config) >= SINCE.confirm
 }
 
 export function voterIds(config: Config): ServerId[] {

@@ -28,7 +28,6 @@ import {
   EMPTY_CONFIG,
   isQuorum,
   isSingleChange,
-  mayConfirm,
   memberOf,
   quorumSize,
   quorumValue,
@@ -1244,8 +1243,7 @@ export class Raft<E extends Entry> {
       .sort(([, a], [, b]) => b.round - a.round || b.contactMs - a.contactMs)
     for (const [to, progress] of peers.slice(0, quorumSize(voters.length) - 1)) {
       // A voter whose stream was lost is being probed, and is asked by a datagram.
-      const isConfirm = progress.state === 'replicate' && mayConfirm(this.config)
-      this.#sendHeartbeat(to, progress, isConfirm ? 'confirm' : 'heartbeat')
+      this.#sendHeartbeat(to, progress, progress.state === 'replicate' ? 'confirm' : 'heartbeat')
     }
     const patientUntilMs = this.#nowMs + this.#timing.roundPatienceMs
     this.#heartbeatDueMs = Math.min(this.#heartbeatDueMs, patientUntilMs)

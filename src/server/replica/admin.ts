@@ -1,5 +1,5 @@
 import type { ReadMode } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import type { LogEntry } from '../log/record.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
@@ -17,8 +17,6 @@ export interface Changed {
 interface SettingChange {
   readonly isCurrent: boolean
   readonly value: string
-  /** The protocol version that the configuration must record for this change. */
-  readonly protocol: number
   readonly next: Config
   readonly logMessage: string
 }
@@ -68,7 +66,6 @@ export class Admin {
     return this.#changeSetting({
       isCurrent: (config.itemSizeMax ?? ITEM_SIZE_MAX) === bytes,
       value: `${bytes} bytes`,
-      protocol: SINCE.commands,
       next: { ...config, itemSizeMax: bytes },
       logMessage: `values may have ${bytes} bytes from now on`,
     })
@@ -79,18 +76,17 @@ export class Admin {
     return this.#changeSetting({
       isCurrent: reads === mode,
       value: mode,
-      protocol: SINCE.leases,
       next: mode === 'lease' ? { ...rest, reads: mode } : rest,
       logMessage: `the read mode is ${mode} from now on`,
     })
   }
 
-  #changeSetting({ isCurrent, value, protocol, next, logMessage }: SettingChange): Changed {
+  #changeSetting({ isCurrent, value, next, logMessage }: SettingChange): Changed {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
     if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
-    if (configProtocol(raft.config) < protocol) return { isDone: false, why: WHY_OLDER }
+    if (configProtocol(raft.config) < OLDEST_PEER_PROTOCOL) return { isDone: false, why: WHY_OLDER }
     const proposed = raft.proposeConfig(next)
     if ('refused' in proposed) return { isDone: false, why: refusalText(proposed.refused) }
     this.#parts.options.logger.info({ term: raft.term }, logMessage)

@@ -5,10 +5,18 @@ import { configProtocol } from '../../../src/server/raft/config.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import { CONFIG, createDisks, IDS, World, write } from '../../support/server/three-nodes.ts'
 
-async function start(config = CONFIG, old: readonly string[] = [], spoken = 2): Promise<World> {
+async function start(config = CONFIG, old: readonly string[] = [], spoken = 6): Promise<World> {
   const world = new World(await createDisks(config))
   for (const id of old) world.protocols.set(id, spoken)
   for (const id of IDS) await world.start(id)
+  await world.until(() => world.leader !== undefined)
+  return world
+}
+
+/** The configuration keeps its protocol version as long as member `c` is down. */
+async function startWithMemberDown(config: typeof CONFIG): Promise<World> {
+  const world = new World(await createDisks(config))
+  for (const id of ['a', 'b']) await world.start(id)
   await world.until(() => world.leader !== undefined)
   return world
 }
@@ -104,10 +112,9 @@ describe('writes that come together', () => {
     expect(new Set(outcomes.map((one) => one.kind === 'applied' && one.index)).size).toBe(20)
   })
 
-  test('are an entry each while a member knows no others', async () => {
-    const { protocol: _, ...old } = CONFIG
-    const world = await start({ ...old, protocol: 4 }, ['c'], 4)
-    const id = IDS.find((one) => world.node(one) === world.leader) as string
+  test('are an entry each while the configuration allows no others', async () => {
+    const world = await startWithMemberDown({ ...CONFIG, protocol: 4 })
+    const id = leader(world).raft.id
     const before = leader(world).raft.log.lastIndex
     const outcomes = await writeAll(world, Array(5).fill(id))
     expect(outcomes.map((one) => one.kind === 'applied' && one.index - before)).toEqual([
@@ -120,9 +127,9 @@ describe('a server of an older version among the members', () => {
   const { protocol: _, ...OLD } = CONFIG
   const WHY = /^the cluster has servers of an older version that do not know this/
 
-  test('keeps the cluster from what it does not know, until it is upgraded', async () => {
-    const world = await start(OLD, ['c'])
-    for (const id of IDS) {
+  test('keeps the first configuration from later commands while it is down', async () => {
+    const world = await startWithMemberDown(OLD)
+    for (const id of ['a', 'b']) {
       expect(await write(world, id, 'set n 0 0 1\r\n1\r\n')).toMatchObject({ reply: 'STORED' })
       expect(await write(world, id, 'cas n 0 0 1 0\r\n2\r\n')).toMatchObject({ reply: 'EXISTS' })
       for (const command of ['incr n 1', 'delete n stale', 'get n exptime=5', 'flush_all 0']) {
@@ -138,10 +145,8 @@ describe('a server of an older version among the members', () => {
     expect(leader(world).admin.changeReadMode('quorum')).toEqual({ isDone: true, why: 'quorum' })
     await world.advance(2_000)
     expect(configProtocol(leader(world).raft.config)).toBe(2)
-    expect(await valuesAt(world, 'n')).toEqual(['1', '1', '1'])
+    expect(leader(world).machine.get('n')?.value.toString()).toBe('1')
 
-    await world.stop('c')
-    world.protocols.delete('c')
     await world.start('c')
     await world.until(() => world.leader !== undefined)
     await world.until(() =>
@@ -153,20 +158,7 @@ describe('a server of an older version among the members', () => {
     expect(await valuesAt(world, 'n')).toEqual(['4', '4', '4'])
   })
 
-  test('keeps it from leases, not from commands, where it knows those', async () => {
-    const world = await start({ ...OLD, protocol: 3 }, ['c'], 3)
-    await world.until(() => leader(world).admin.changeItemSizeMax(2_048).isDone)
-    expect(await write(world, 'a', 'incr n 1\r\n')).toMatchObject({ reply: 'NOT_FOUND' })
-    expect(leader(world).admin.changeReadMode('lease').why).toMatch(WHY)
-
-    await world.stop('c')
-    world.protocols.delete('c')
-    await world.start('c')
-    await world.until(() => world.leader?.admin.changeReadMode('lease').isDone === true)
-    expect(leader(world).raft.config.itemSizeMax).toBe(2_048)
-  })
-
-  test('keeps it from what came later than those, whoever is asked', async () => {
+  test('keeps the cluster from what it does not know, whoever is asked', async () => {
     const world = await start({ ...OLD, protocol: 6 }, ['c'], 6)
     await write(world, 'a', 'set k 0 30 1\r\nx\r\n')
     for (const id of IDS) {
@@ -182,7 +174,7 @@ describe('a server of an older version among the members', () => {
   test('once all spoke the later one, the configuration says so for good', async () => {
     const world = await start(OLD)
     await world.until(() => configProtocol(leader(world).raft.config) === PROTOCOL)
-    world.protocols.set('c', 2)
+    world.protocols.set('c', 6)
     await world.advance(2_000)
     expect(await write(world, 'a', 'incr n 1\r\n')).toMatchObject({ reply: 'NOT_FOUND' })
   })

@@ -89,7 +89,7 @@ longTest.each([[8, 1_000_000, 100, 0]])(
   '%d clients that write %d bytes at %d Mbit/s, with syncs of %d ms, get as far as without sessions',
   { timeout: 120_000 },
   async (...load) => {
-    const before = await setsMade({ oldRatio: 1, oldProtocol: 7 }, ...load)
+    const before = await setsMade({ oldRatio: 1, oldProtocol: 6 }, ...load)
     const now = await setsMade({}, ...load)
     expect(now.unknown).toBeLessThanOrEqual(before.unknown)
     expect(now.applied).toBeGreaterThan(0.8 * before.applied)

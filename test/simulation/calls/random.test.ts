@@ -43,7 +43,7 @@ function planOf(seed: number): Plan {
       }),
     settings: {
       segmentBytes: seed % 2 === 0 ? 4_000 : 1_000_000,
-      ...(isOld ? { oldRatio: 0.5, oldProtocol: 7 - (seed % 3) } : {}),
+      ...(isOld ? { oldRatio: 0.5, oldProtocol: 6 } : {}),
     },
   }
 }

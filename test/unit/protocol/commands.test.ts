@@ -267,8 +267,8 @@ describe('the protocol that all members have to speak', () => {
     ['flush_all 0\r\n', 3],
     ['set keep 0 0 1\r\nx\r\n', 2],
     ['touch keep 1\r\n', 3],
-    ['cas k 0 0 1 7 keep\r\nx\r\n', 7],
-    ['set YSBi 0 0 1 unique=5 keep base64\r\nx\r\n', 7],
+    ['cas k 0 0 1 7 keep\r\nx\r\n', 10],
+    ['set YSBi 0 0 1 unique=5 keep base64\r\nx\r\n', 10],
     ['set k 0 0 1 replaced\r\nx\r\n', 10],
     ['set YSBi 0 0 1 keep replaced base64\r\nx\r\n', 10],
     ['open client\r\n', 8],
@@ -284,7 +284,7 @@ describe('the protocol that all members have to speak', () => {
         const isPlain = made.options.length === 0 && !needsBase64(made.key)
         const isOld = ['set', 'add', 'cas', 'delete'].includes(made.verb)
         const has = (option: OptionName) => made.options.some(([name]) => name === option)
-        const since = has('replaced') ? 10 : has('keep') ? 7 : null
+        const since = has('replaced') || has('keep') ? 10 : null
         const protocol = since ?? (isPlain && isOld ? 2 : 3)
         expect(protocolFor(spell(made).bytes)).toBe(protocol)
       }),

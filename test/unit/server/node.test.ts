@@ -5,7 +5,7 @@
  * was a race once.
  */
 import { describe, expect, test } from 'vitest'
-import { SINCE } from '../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands/commands.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
 import { LogStore } from '../../../src/server/log/log-store.ts'
@@ -33,7 +33,7 @@ describe('writes of one connection, to members that know no sessions', () => {
   async function firstForwarded() {
     const member = await Member.start()
     const lane = new ClientState()
-    await member.joinVoters('b', 2, SINCE.sessions - 1)
+    await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL)
     member.write(lane, 'first')
     await member.machine.advance()
     expect(member.forwards()).toEqual(['b in term 2: first'])
@@ -123,7 +123,7 @@ describe('writes of one connection, to members that know no sessions', () => {
 
   test('a leader takes none that was meant for an earlier term of its own', async () => {
     const member = await Member.start()
-    await member.joinVoters('b', 2, SINCE.sessions - 1)
+    await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL)
     await member.becomeLeader(3, 'c')
     await member.hearForward('b', 2, 'first', 'second')
     const results = member.sent('forwardResp').flatMap((answer) => answer.results)

@@ -44,7 +44,7 @@ function followerOf(world: World): string {
   return IDS.find((id) => world.node(id) !== world.leader) ?? ''
 }
 
-test.each([7, 8])(
+test.each([6, 10])(
   'deletes of a follower make room on full disks, protocol %d',
   async (protocol) => {
     const world = await filled(1.5 * RESERVE, protocol)
@@ -56,22 +56,25 @@ test.each([7, 8])(
   },
 )
 
-test.each([7, 8])('what is refused for lack of space takes none, protocol %d', async (protocol) => {
-  const world = await filled(1.5 * RESERVE, protocol)
-  await write(world, followerOf(world), 'delete key1\r\n')
-  await world.advance(2_000)
-  const lastIndex = world.leader?.raft.log.lastIndex
-  for (let at = 0; at < 10; at++) {
-    expect(await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')).toMatchObject({
-      lacks: 'disk',
-    })
-    await world.advance(20)
-  }
-  // the first one of a follower may take the place of its number
-  expect(world.leader?.raft.log.lastIndex).toBeLessThanOrEqual((lastIndex ?? 0) + 1)
-})
+test.each([6, 10])(
+  'what is refused for lack of space takes none, protocol %d',
+  async (protocol) => {
+    const world = await filled(1.5 * RESERVE, protocol)
+    await write(world, followerOf(world), 'delete key1\r\n')
+    await world.advance(2_000)
+    const lastIndex = world.leader?.raft.log.lastIndex
+    for (let at = 0; at < 10; at++) {
+      expect(await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')).toMatchObject({
+        lacks: 'disk',
+      })
+      await world.advance(20)
+    }
+    // the first one of a follower may take the place of its number
+    expect(world.leader?.raft.log.lastIndex).toBeLessThanOrEqual((lastIndex ?? 0) + 1)
+  },
+)
 
-test.each([7, 8])(
+test.each([6, 10])(
   'what was refused does not keep deletes and reads away, protocol %d',
   async (protocol) => {
     const world = await filled(1.5 * RESERVE, protocol)

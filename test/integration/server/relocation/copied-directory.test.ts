@@ -21,7 +21,7 @@ const SETTINGS: Settings = {
   segmentBytes: 1_000_000,
   snapshotPieceBytes: 100_000,
   oldRatio: 0,
-  oldProtocol: 2,
+  oldProtocol: 6,
   scrubIntervalMs: 1_000_000,
   gatherBytes: 0,
 }

@@ -50,6 +50,6 @@ async function heldAfter(protocol: number): Promise<number> {
   return (await heldBytes()) - before
 }
 
-test.each([7, 8])('writes whose time is over take no memory, protocol %d', async (protocol) => {
+test.each([6, 10])('writes whose time is over take no memory, protocol %d', async (protocol) => {
   expect(await heldAfter(protocol)).toBeLessThan(10 * BYTES)
 })

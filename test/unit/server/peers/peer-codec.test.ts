@@ -1,8 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type Frame, FrameDecoder } from '../../../../src/protocol/cluster/frames.ts'
+import { encodeFrame, type Frame, FrameDecoder } from '../../../../src/protocol/cluster/frames.ts'
 import { parseObject } from '../../../../src/protocol/cluster/shape.ts'
-import { PROTOCOL, SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import type { ItemReply } from '../../../../src/protocol/memcached/replies.ts'
 import { LogEntry, RecordReader, RecordWriter } from '../../../../src/server/log/record.ts'
 import { isDatagram, PeerCodec } from '../../../../src/server/peers/peer-codec.ts'
@@ -12,14 +11,38 @@ import type {
   Notice,
   PeerMessage,
 } from '../../../../src/server/peers/peer-messages.ts'
+import { encodeOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import type { Append, Config } from '../../../../src/server/raft/types.ts'
 
 const CLUSTER = 'c0ffee'
 const GROUP = 0
-/** The last one that has JSON only. */
-const JSON_PROTOCOL = SINCE.lines - 1
 
-const codec = codecOf(CLUSTER, GROUP)
+/** Can also encode frames as the releases do until they have their peer's hello: all in JSON. */
+class TestCodec extends PeerCodec {
+  readonly #envelope: object
+
+  constructor(cluster: string, group: number) {
+    super(cluster, group, new RecordReader(cluster))
+    this.#envelope = { cluster, group }
+  }
+
+  frameOf(message: PeerMessage, hasLines: boolean): Buffer[] {
+    const frame = this.encodeFrame(message)
+    if (hasLines || lineOf(message) === null) return frame
+    const header: Record<string, unknown> = { ...this.#envelope, ...message, entries: undefined }
+    if (message.type === 'forward') {
+      header.requests = message.requests.map(({ id, command }) => ({ id, bytes: command.length }))
+    } else if (message.type === 'forwardResp') {
+      header.results = message.results.map(({ id, outcome }) => ({
+        id,
+        outcome: encodeOutcome(outcome),
+      }))
+    }
+    return encodeFrame(JSON.stringify(header), frame.slice(1))
+  }
+}
+
+const codec = new TestCodec(CLUSTER, GROUP)
 const writer = new RecordWriter(CLUSTER)
 
 const CONFIG: Config = {
@@ -81,7 +104,7 @@ const FRAMES: readonly PeerMessage[] = [
     type: 'hello',
     from: 'a',
     to: 'b',
-    protocol: 1,
+    protocol: 6,
     sip: '10.0.0.1',
     sport: 7_000,
     life: 'ab',
@@ -168,29 +191,29 @@ test('runs of a session, and the answers to them', () => {
         : Buffer.alloc(0)
     expect(messageIn(lineOf(message) ?? '', { from: 'b', to: 'a' }, payload)).toEqual(message)
   }
-  for (const line of ['runs 3 25600 3', 'runs 3 25600 x 1', 'runsResp x', 'runsResp 1 2']) {
+  for (const line of ['runsAt 3 25600 3 1', 'runsAt 3 25600 x 1 0', 'runsResp x', 'runsResp 1 2']) {
     expect(messageIn(line, { from: 'b', to: 'a' }, Buffer.alloc(0))).toBeNull()
   }
 })
 
 describe.each([
-  ['JSON', JSON_PROTOCOL],
-  ['lines', PROTOCOL],
-])('in %s', (_title, protocol) => {
+  ['JSON', false],
+  ['lines', true],
+])('in %s', (_title, hasLines) => {
   describe('round trips', () => {
     test.each(DATAGRAMS)('datagram $type', (message) => {
       expect(isDatagram(message)).toBe(true)
-      expect(decodeDatagram(codec.encodeDatagram(message, protocol))).toMatchObject(plain(message))
+      expect(decodeDatagram(codec.encodeDatagram(message, hasLines))).toMatchObject(plain(message))
     })
 
     test.each(FRAMES)('frame $type', (message) => {
       expect(isDatagram(message)).toBe(false)
-      expect(plain(decodeFrame(codec.encodeFrame(message, protocol)))).toMatchObject(plain(message))
+      expect(plain(decodeFrame(codec.frameOf(message, hasLines)))).toMatchObject(plain(message))
     })
 
     test('entries come back byte for byte, with their configuration', () => {
       const entries = allKinds()
-      const decoded = decodeFrame(codec.encodeFrame(append(entries), protocol)) as Append<LogEntry>
+      const decoded = decodeFrame(codec.frameOf(append(entries), hasLines)) as Append<LogEntry>
       expect(decoded.entries.map((entry) => entry.record.toString('latin1'))).toEqual(
         entries.map((entry) => entry.record.toString('latin1')),
       )
@@ -217,9 +240,7 @@ describe.each([
             to: 'a',
             requests: list,
           }
-          expect(plain(decodeFrame(codec.encodeFrame(message, protocol)))).toMatchObject(
-            plain(message),
-          )
+          expect(plain(decodeFrame(codec.frameOf(message, hasLines)))).toMatchObject(plain(message))
         }),
       )
     })
@@ -248,7 +269,7 @@ describe.each([
       fc.assert(
         fc.property(results, (list) => {
           const message: PeerMessage = { type: 'forwardResp', from: 'a', to: 'b', results: list }
-          const decoded = decodeFrame(codec.encodeFrame(message, protocol)) as ForwardResp
+          const decoded = decodeFrame(codec.frameOf(message, hasLines)) as ForwardResp
           expect(decoded.results).toEqual(list)
         }),
       )
@@ -282,13 +303,13 @@ describe.each([
       const outcome = { kind: 'applied', reply: 'VALUE', index: 1, item } as const
       const results = [{ id: 1, outcome }]
       const message: PeerMessage = { type: 'forwardResp', from: 'a', to: 'b', results }
-      const decoded = decodeFrame(codec.encodeFrame(message, protocol)) as ForwardResp
+      const decoded = decodeFrame(codec.frameOf(message, hasLines)) as ForwardResp
       expect(decoded.results).toEqual([
         {
           id: 1,
           outcome: {
             ...outcome,
-            item: protocol === PROTOCOL ? item : { ...item, value: undefined },
+            item: hasLines ? item : { ...item, value: undefined },
           },
         },
       ])
@@ -296,20 +317,20 @@ describe.each([
   })
 
   describe('what belongs elsewhere is null', () => {
-    const isLine = (message: PeerMessage) => protocol === PROTOCOL && lineOf(message) !== null
-    const others: readonly [string, PeerCodec][] = [
-      ['another cluster', codecOf('decaf', GROUP)],
-      ['another group', codecOf(CLUSTER, 1)],
+    const isLine = (message: PeerMessage) => hasLines && lineOf(message) !== null
+    const others: readonly [string, TestCodec][] = [
+      ['another cluster', new TestCodec('decaf', GROUP)],
+      ['another group', new TestCodec(CLUSTER, 1)],
     ]
     for (const [title, other] of others) {
       test.each(DATAGRAMS)(`${title}: datagram $type`, (message) => {
-        expect(decodeDatagram(other.encodeDatagram(message, protocol))).toBeNull()
+        expect(decodeDatagram(other.encodeDatagram(message, hasLines))).toBeNull()
       })
       // A line says nothing of it: the stream's hello has.
       test.each(FRAMES.filter((message) => !isLine(message)))(
         `${title}: frame $type`,
         (message) => {
-          expect(decodeFrame(other.encodeFrame(message, protocol))).toBeNull()
+          expect(decodeFrame(other.frameOf(message, hasLines))).toBeNull()
         },
       )
     }
@@ -318,15 +339,15 @@ describe.each([
       const entry = new RecordWriter('decaf').createEntry({ term: 6, index: 42 }, 5, {
         kind: 'noop',
       })
-      expect(decodeFrame(codec.encodeFrame(append([entry], 41), protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append([entry], 41), hasLines))).toBeNull()
     })
 
     test.each(DATAGRAMS)('a datagram is no frame: $type', (message) => {
-      expect(decodeFrame(codec.encodeFrame(message, protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(message, hasLines))).toBeNull()
     })
 
     test.each(FRAMES)('a frame is no datagram: $type', (message) => {
-      expect(decodeDatagram(codec.encodeDatagram(message, protocol))).toBeNull()
+      expect(decodeDatagram(codec.encodeDatagram(message, hasLines))).toBeNull()
     })
   })
 
@@ -334,7 +355,7 @@ describe.each([
     test('a record with any byte changed', () => {
       const entries = entriesFrom(42, 2)
       const bytes = Buffer.concat(entries.map(({ record }) => record))
-      const header = headerOf(append(entries, 41), protocol)
+      const header = headerOf(append(entries, 41), hasLines)
       expect(decode({ header, payload: bytes })).not.toBeNull()
       for (let at = 0; at < bytes.length; at++) {
         const payload = Buffer.from(bytes)
@@ -347,7 +368,7 @@ describe.each([
       const entries = entriesFrom(42, 2)
       const bytes = Buffer.concat(entries.map(({ record }) => record))
       const firstEnd = entries[0]?.record.length ?? 0
-      const header = headerOf(append(entries, 41), protocol)
+      const header = headerOf(append(entries, 41), hasLines)
       for (let end = 0; end < bytes.length; end++) {
         const isBetween = end === 0 || end === firstEnd
         const message = decode({ header, payload: bytes.subarray(0, end) })
@@ -356,33 +377,33 @@ describe.each([
     })
 
     test('bytes behind the last record', () => {
-      const header = headerOf(append([], 41), protocol)
+      const header = headerOf(append([], 41), hasLines)
       expect(decode({ header, payload: Buffer.from('x') })).toBeNull()
       expect(decode({ header, payload: Buffer.from('\n') })).toBeNull()
     })
 
     test('a seal among the records', () => {
       const payload = writer.seal({ index: 42, term: 1, commitIndex: 42, offset: 0 })
-      expect(decode({ header: headerOf(append([], 41), protocol), payload })).toBeNull()
+      expect(decode({ header: headerOf(append([], 41), hasLines), payload })).toBeNull()
     })
 
     test('a gap before the first entry', () => {
-      expect(decodeFrame(codec.encodeFrame(append(entriesFrom(43, 1), 41), protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append(entriesFrom(43, 1), 41), hasLines))).toBeNull()
     })
 
     test('a first entry that is not after prev', () => {
-      expect(decodeFrame(codec.encodeFrame(append(entriesFrom(41, 1), 41), protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append(entriesFrom(41, 1), 41), hasLines))).toBeNull()
     })
 
     test('a gap between entries', () => {
       const entries = [...entriesFrom(42, 2), ...entriesFrom(45, 1)]
-      expect(decodeFrame(codec.encodeFrame(append(entries, 41), protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append(entries, 41), hasLines))).toBeNull()
     })
 
     test('an entry twice, and entries the wrong way round', () => {
       const [first, second] = entriesFrom(42, 2) as [LogEntry, LogEntry]
-      expect(decodeFrame(codec.encodeFrame(append([first, first], 41), protocol))).toBeNull()
-      expect(decodeFrame(codec.encodeFrame(append([second, first], 41), protocol))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append([first, first], 41), hasLines))).toBeNull()
+      expect(decodeFrame(codec.frameOf(append([second, first], 41), hasLines))).toBeNull()
     })
 
     test('forwarded commands that are more or less than announced', () => {
@@ -393,7 +414,7 @@ describe.each([
         to: 'a',
         requests: [{ id: 1, command: SET }],
       }
-      const header = headerOf(message, protocol)
+      const header = headerOf(message, hasLines)
       expect(decode({ header, payload: SET })).not.toBeNull()
       expect(decode({ header, payload: SET.subarray(1) })).toBeNull()
       expect(decode({ header, payload: Buffer.concat([SET, SET]) })).toBeNull()
@@ -429,11 +450,9 @@ describe('lines', () => {
   test.each(lined)('$type with a word more, less, or of a wrong kind', (message) => {
     const isDatagramLine = isDatagram(message)
     const text = isDatagramLine
-      ? codec.encodeDatagram(message, PROTOCOL).toString()
-      : headerOf(message, PROTOCOL)
-    const payload = Buffer.concat(
-      isDatagramLine ? [] : codec.encodeFrame(message, PROTOCOL).slice(1),
-    )
+      ? codec.encodeDatagram(message, true).toString()
+      : headerOf(message, true)
+    const payload = Buffer.concat(isDatagramLine ? [] : codec.frameOf(message, true).slice(1))
     const take = (line: string) =>
       isDatagramLine ? codec.decodeDatagram(line) : decode({ header: line, payload })
     expect(take(text)).not.toBeNull()
@@ -476,10 +495,10 @@ describe('lines', () => {
 })
 
 describe('junk is null', () => {
-  const protocol = JSON_PROTOCOL
+  const hasLines = false
 
   for (const message of DATAGRAMS) {
-    const object = parseObject(codec.encodeDatagram(message, protocol).toString()) ?? {}
+    const object = parseObject(codec.encodeDatagram(message, hasLines).toString()) ?? {}
     test.each(Object.keys(object))(`datagram ${message.type} without %s`, (field) => {
       expect(codec.decodeDatagram(JSON.stringify(without(object, field)))).toBeNull()
     })
@@ -493,8 +512,8 @@ describe('junk is null', () => {
   }
 
   for (const message of FRAMES) {
-    const object = parseObject(headerOf(message, protocol)) ?? {}
-    const payload = Buffer.concat(codec.encodeFrame(message, protocol).slice(1))
+    const object = parseObject(headerOf(message, hasLines)) ?? {}
+    const payload = Buffer.concat(codec.frameOf(message, hasLines).slice(1))
     const needed = Object.keys(object).filter((field) => field !== 'reject')
     test.each(needed)(`frame ${message.type} without %s`, (field) => {
       const header = JSON.stringify(without(object, field))
@@ -532,7 +551,7 @@ describe('junk is null', () => {
     { index: -1, hint: last },
   ])('a rejection that is none: %j', (reject) => {
     const object = {
-      ...parseObject(headerOf({ type: 'appendResp', ...route, matchIndex: 1 }, protocol)),
+      ...parseObject(headerOf({ type: 'appendResp', ...route, matchIndex: 1 }, hasLines)),
     }
     const payload = Buffer.alloc(0)
     expect(decode({ header: JSON.stringify(object), payload })).not.toBeNull()
@@ -550,7 +569,7 @@ describe('junk is null', () => {
   })
 
   test('random headers and payloads never throw', () => {
-    const header = fc.oneof(fc.string(), fc.json(), fc.constant(headerOf(append([], 41), protocol)))
+    const header = fc.oneof(fc.string(), fc.json(), fc.constant(headerOf(append([], 41), hasLines)))
     fc.assert(
       fc.property(header, fc.uint8Array({ minLength: 1, maxLength: 60 }), (text, bytes) => {
         expect(decode({ header: text, payload: Buffer.from(bytes) })).toBeNull()
@@ -560,10 +579,6 @@ describe('junk is null', () => {
     expect(codec.decodeDatagram('null')).toBeNull()
   })
 })
-
-function codecOf(cluster: string, group: number): PeerCodec {
-  return new PeerCodec(cluster, group, new RecordReader(cluster))
-}
 
 function append(
   entries: readonly LogEntry[],
@@ -591,8 +606,8 @@ function allKinds(): LogEntry[] {
   ]
 }
 
-function headerOf(message: PeerMessage, protocol: number): string {
-  return new Frames(codec.encodeFrame(message, protocol)).only().header
+function headerOf(message: PeerMessage, hasLines: boolean): string {
+  return new Frames(codec.frameOf(message, hasLines)).only().header
 }
 
 function decodeDatagram(bytes: Buffer): PeerMessage | Notice | null {

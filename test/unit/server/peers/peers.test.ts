@@ -22,11 +22,16 @@ async function start(...protocols: number[]) {
   const closed: string[] = []
   const lost: string[] = []
   const receiving: string[] = []
+  const warnings: string[] = []
   const peers = ['a', 'b'].map((id, at) => {
     const host = new Host(world, network, id)
     const bind = { host: id, port: PORT }
     const io = host.boot()
-    const gate = new Gate(io, { info: () => {}, warn: () => {}, error: () => {} })
+    const gate = new Gate(io, {
+      info: () => {},
+      warn: (_, text) => void warnings.push(text),
+      error: () => {},
+    })
     const one = new Peers(
       { io, gate },
       bind,
@@ -60,6 +65,7 @@ async function start(...protocols: number[]) {
     closed,
     lost,
     receiving,
+    warnings,
     run: (ms: number) => world.runUntil(world.nowMs + ms),
     take: () => received.splice(0),
   }
@@ -146,9 +152,9 @@ test('a stream whose hello comes later than that of a newer one is not taken', a
       { host: 'b', port: PORT },
       { onData: () => {}, onEnd: () => {}, onClose: () => {} },
     )
-    const hello = { type: 'hello', from: 'x', to: 'b', protocol: 1, sip: 'x', sport: 1 } as const
-    one.writeAll(codec.encodeFrame({ ...hello, life: 'one', stream }, 1))
-    one.writeAll(codec.encodeFrame({ ...ack, from: 'x', term: stream }, 1))
+    const hello = { type: 'hello', from: 'x', to: 'b', protocol: 6, sip: 'x', sport: 1 } as const
+    one.writeAll(codec.encodeFrame({ ...hello, life: 'one', stream }))
+    one.writeAll(codec.encodeFrame({ ...ack, from: 'x', term: stream }))
     return one
   }
   expect(b).toBeDefined()
@@ -165,32 +171,48 @@ test('a stream whose hello comes later than that of a newer one is not taken', a
   expect(closed).toEqual([])
 })
 
-test('what the older of two peers does not know is not sent, by either', async () => {
-  for (const protocols of [
-    [1, 2],
-    [2, 1],
-  ]) {
+const pull = { type: 'pull', gift: 1, after: null } as const
+
+test.each([
+  [6, PROTOCOL],
+  [PROTOCOL, 6],
+])(
+  'what the older of two peers does not know is not sent, by either: %d and %d',
+  async (...protocols) => {
     const { a, b, run, take } = await start(...protocols)
     a.send(ack)
     b.send({ ...ack, from: 'b', to: 'a' })
     await run(100)
     expect(take().sort()).toEqual(['a appendResp', 'b appendResp'])
-    const snap = { type: 'snapResp', term: 1, id: 'x', state: 'more', offset: 0 } as const
-    expect(a.send({ ...snap, from: 'a', to: 'b' })).toBe(null)
-    expect(b.send({ ...snap, from: 'b', to: 'a' })).toBe(null)
-  }
-})
+    expect(a.send({ ...pull, from: 'a', to: 'b' })).toBe(null)
+    expect(b.send({ ...pull, from: 'b', to: 'a' })).toBe(null)
+  },
+)
 
 test('a message of a later version leaves once the peer has said that it knows it', async () => {
-  const { a, b, run, take } = await start()
-  const snap = { type: 'snapResp', term: 1, id: 'x', state: 'more', offset: 0 } as const
-  expect(a.send({ ...snap, from: 'a', to: 'b' })).toBe(null)
+  const { a, b, run, take } = await start(PROTOCOL, 10)
+  expect(a.send({ ...pull, from: 'a', to: 'b' })).toBe(null)
   b.send({ ...ack, from: 'b', to: 'a' })
   await run(100)
-  expect(a.send({ ...snap, from: 'a', to: 'b' })).toBeGreaterThan(0)
+  expect(a.send({ ...pull, from: 'a', to: 'b' })).toBeGreaterThan(0)
   await run(100)
-  expect(take()).toEqual(['a appendResp', 'b snapResp'])
+  expect(take()).toEqual(['a appendResp', 'b pull'])
 })
+
+test.each([2, 3, 4, 5, 7, 8, 9])(
+  'a peer of protocol %d is refused, with a warning',
+  async (protocol) => {
+    const { a, run, take, warnings } = await start(protocol)
+    a.send(ack)
+    await run(100)
+    a.send(beat('a', 'b'))
+    await run(100)
+    expect(take()).toEqual([])
+    expect(warnings).toEqual([
+      expect.stringContaining(`server a speaks unsupported peer protocol ${protocol}; upgrade it`),
+    ])
+  },
+)
 
 test('a server that knows nobody can answer who speaks to it', async () => {
   const { a, b, run, take } = await start()

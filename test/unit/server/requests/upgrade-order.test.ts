@@ -5,11 +5,11 @@ import { Member, SELF } from '../../../support/server/node-harness.ts'
 
 test('a write does not overtake one that waits for a session which the next leader knows nothing of', async () => {
   const member = await Member.start()
-  await member.joinVoters('b', 1, 7)
+  await member.joinVoters('b', 1, 6)
   const members = [SELF, 'b', 'c'].map((id) => {
     return { id, voter: true, cip: id, cport: 7001, sip: id, sport: 6001 }
   })
-  const config = { members, floor: 2, protocol: 8 }
+  const config = { members, floor: 2, protocol: 10 }
   const upgrade = member.entry(1, 2, { kind: 'config', config })
   await member.hearAppend('b', 1, { term: 1, index: 1 }, [upgrade])
   const lane = new ClientState()

@@ -1,23 +1,12 @@
-/** What keeps servers and load balancers of version 9 safe from keys that move, of which they know nothing. */
+/** Older logs, servers and load balancers, which know nothing of key migration. */
 import { expect, test } from 'vitest'
 import { decodeToServer, encodeDatagram } from '../../../../src/protocol/cluster/balancer.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { shardOfSession } from '../../../../src/protocol/commands/session-lines.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
-import { lineOf, messageIn } from '../../../../src/server/peers/peer-lines.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { leaderOf } from '../../../simulation/shards/dividing.ts'
 import { SmallCluster } from '../../../simulation/small-cluster.ts'
-
-test('runs go to a server of version 9 as it reads them, and its own are understood', () => {
-  const command = Buffer.from('delete a\r\n')
-  const session = { id: 256, heard: 2, isAgain: true, needsValues: false, epoch: 0 }
-  const route = { from: 'b', to: 'a' }
-  const requests = [{ id: 768, command }]
-  const message = { type: 'forward', ...route, term: 3, session, requests } as const
-  expect(lineOf(message, 9)).toBe('runs 3 256 2 1 768 10')
-  expect(messageIn('runs 3 256 2 1 768 10', route, command)).toEqual(message)
-})
 
 /** @returns the replies. */
 function applyAll(machine: StateMachine, config: Config, commands: readonly string[]): string[] {
@@ -43,7 +32,7 @@ test("sessions that are opened at the same time in one shard stay the first shar
 })
 
 test('a second shard is refused while a server is older, and the reason names it', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 9 }, 1, 1, 4)
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 6 }, 1, 1, 4)
   const [old, ...others] = cluster.servers
   for (const server of others) server.upgrade()
   await cluster.pass(6_000)
