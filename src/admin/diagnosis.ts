@@ -9,7 +9,9 @@ import { addressText } from '../io/io.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
-import { describeAgo, describeLag, listed, sizeText } from './format.ts'
+import { describeUnusedData, type MemberStatus } from '../protocol/cluster/status.ts'
+import { accessOf } from './differences.ts'
+import { describeAgo, describeLag, describeSpan, listed, sizeText, uptimeText } from './format.ts'
 import {
   connectionsOf,
   isDiskFull,
@@ -42,12 +44,21 @@ import {
   problem,
 } from './problems.ts'
 
+const CERTIFICATE_WARNING_S = 14 * 86_400
+/** Servers learn of a new leader of another shard within a second. */
+const UNREACHABLE_MS = 2_000
+const STALLED_MS = 60_000
+
 /** @returns the problems, the most serious first; none for a healthy cluster. */
 export function diagnose(observation: Observation): Problem[] {
   const shards = observedShards(observation)
   const members = shards.flatMap((shard) => shard.members).filter(isMember)
   return [
     ...shards.flatMap(shardProblems),
+    ...shards.flatMap((shard) => unreachableShard(shard, observation, members)),
+    ...stalledMigration(observation, shards),
+    ...unusedData(observation, shards),
+    ...certificateProblems(observation),
     ...reportedProblems(observation, shards),
     ...unheardSenders(gatesOf(observation)).map((text) => problem('clusterKeyMismatch', text)),
     ...balancerProblems(observation, members),
@@ -72,9 +83,8 @@ function leaderless(observed: ObservedShard): Problem {
   const found = (code: ProblemCode, details?: Details): Problem =>
     problem(code, text, { shard, kind: 'noLeader', ...details })
   if (observed.ranges?.length === 0) return found('shardNotReady')
-  if (shard === null && status.cluster === null) {
-    return found('noCluster')
-  }
+  if (isDataMissing(observed)) return found('dataMissing')
+  if (shard === null && status.cluster === null) return found('noCluster')
   const { voters, live, spare } = quorumOf(observed)
   if (voters.length === 0) return found('votersUnknown')
   if (spare < 0) return found('noQuorum', lostQuorum(observed))
@@ -82,6 +92,16 @@ function leaderless(observed: ObservedShard): Problem {
   return isStuck
     ? found('noDiskQuorum', { impact: PROBLEMS.noLeader.impact ?? null })
     : found('noLeader')
+}
+
+/** Whether servers register with a load balancer, but none of them has this shard's data. */
+function isDataMissing({ shard, status, members, observation }: ObservedShard): boolean {
+  const registered = observation.balancers.flatMap((each) => each.status?.members ?? [])
+  const hasData = ({ alive, lastIndex }: MemberStatus) => alive === true && lastIndex !== 0
+  // Without shard 0 the cluster has no ID, and the shards are not observed separately.
+  if (shard === null && status.cluster === null) return !!status.shards && registered.some(hasData)
+  const isKnown = members.some((member) => member.voter || hasData(member))
+  return !isKnown && registered.some(({ alive }) => alive)
 }
 
 /** Others report a server as alive for 3 s after its death, so a leader may still be named. */
@@ -130,6 +150,35 @@ function startAgain(servers: readonly MemberOverview[], some = ''): string {
   const names = servers.map((server) => `${server.id} at ${addressOf(server)}`)
   const running = servers.length === 1 ? 'it is running' : 'they are running'
   return `Start ${some}${listed(names)} again; if ${running}, check the network.`
+}
+
+/** A shard whose leader is running, but out of reach of servers of other shards. */
+function unreachableShard(
+  { shard, status: { leader }, ranges }: ObservedShard,
+  { told }: Observation,
+  members: readonly MemberOverview[],
+): Problem[] {
+  if (shard === null || leader === null || ranges?.length === 0) return []
+  const seenBy = (id: string) => told.get(id)?.shards?.[shard]
+  const cutOff = members.filter(({ id }) => (seenBy(id)?.unreachableMs ?? 0) >= UNREACHABLE_MS)
+  if (cutOff.length === 0 || seenBy(leader)?.leader !== leader) return []
+  const text = `the leader of shard ${shard}, server ${leader}, cannot be reached from ${listed(cutOff.map(({ id }) => id))}`
+  return [problem('shardUnreachable', text, { shard })]
+}
+
+/** The leader of shard 0 makes the plan; a server that is cut off would miss the progress. */
+function stalledMigration({ told }: Observation, [first]: readonly ObservedShard[]): Problem[] {
+  const { moving, stalledMs = 0 } = told.get(first?.status.leader ?? '') ?? {}
+  const text = `the migration has made no progress for ${describeSpan(stalledMs)}: ${moving}`
+  return stalledMs < STALLED_MS ? [] : [problem('migrationStalled', text)]
+}
+
+/** While every shard has a leader, unused data is merely that of servers which have left. */
+function unusedData({ status }: Observation, shards: readonly ObservedShard[]): Problem[] {
+  const isUsed = (port: number) => status.members.some((each) => each.alive && each.cport === port)
+  const ports = status.unusedDataPorts?.filter((port) => !isUsed(port)) ?? []
+  if (ports.length === 0 || shards.every((shard) => shard.status.leader !== null)) return []
+  return [problem('unusedData', describeUnusedData(ports))]
 }
 
 // ---------------------------------------------------------------- members
@@ -204,6 +253,21 @@ function reportedProblems(observation: Observation, shards: readonly ObservedSha
     }
   }
   return [...problems.values()]
+}
+
+/** Processes usually share a certificate, so there is one problem for all of them. */
+function certificateProblems(observation: Observation): Problem[] {
+  const due = accessOf(observation).flatMap(({ name, certificateLeftS: leftS }) => {
+    return leftS !== undefined && leftS < CERTIFICATE_WARNING_S ? { name, leftS } : []
+  })
+  return [true, false].flatMap((isExpired) => {
+    const those = due.filter(({ leftS }) => leftS < 0 === isExpired)
+    if (those.length === 0) return []
+    const whose = `the TLS certificate of ${listed(those.map(({ name }) => name))}`
+    if (isExpired) return problem('certificateExpired', `${whose} has expired`)
+    const left = uptimeText(Math.min(...those.map(({ leftS }) => leftS)))
+    return problem('certificateExpiring', `${whose} expires in ${left}`)
+  })
 }
 
 /** Load balancers that do not answer, or that do not hear a member that is running. */

@@ -30,7 +30,7 @@ export function differencesOf(
 }
 
 /** Load balancers also report the access settings of servers that refused the login. */
-function accessOf({ status, told, balancers }: Observation): NamedAccess[] {
+export function accessOf({ status, told, balancers }: Observation): NamedAccess[] {
   const live = status.members.filter(({ id, alive }) => alive !== false || told.has(id))
   return [
     ...live.map(({ id, access }) => [id, told.get(id)?.access ?? access] as const),

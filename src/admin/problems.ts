@@ -42,6 +42,7 @@ const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
 const AWAIT_ELECTION = 'An election takes a moment. If it lasts, check the network between servers.'
 const READ_LOG = 'Its log says what to do.'
+const RENEW = 'Replace the files of --tls-cert and --tls-key; no restart is needed.'
 const NO_ROOM = 'reads go on, writes that need room are refused'
 
 /** The most serious first. */
@@ -50,6 +51,11 @@ const DEFINITIONS = {
     ...LEADERLESS,
     summary: 'There is no cluster yet',
     advice: 'Start its servers with store addsrv.',
+  },
+  dataMissing: {
+    ...LEADERLESS,
+    summary: 'No running server{shard} has the data',
+    advice: 'Start the servers that have it, including every one that store restore created.',
   },
   noQuorum: { ...LEADERLESS, summary: 'Too few voters{shard} answer', advice: START_SERVERS },
   noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
@@ -71,6 +77,18 @@ const DEFINITIONS = {
     impact: 'reads and writes of those fail',
     advice: 'It has to reach the leaders of all other shards: start them.',
   },
+  shardUnreachable: {
+    ...REFUSING,
+    summary: 'Servers of other shards cannot reach the leader{shard}',
+    impact: 'reads and writes{keys} fail on those servers',
+    advice: 'Check the network: every server must reach the --sport of every other, in all shards.',
+  },
+  certificateExpired: {
+    ...REFUSING,
+    summary: 'A TLS certificate has expired',
+    impact: 'clients cannot open new connections',
+    advice: RENEW,
+  },
   memoryFull: { ...REFUSING, summary: 'Memory is full', impact: NO_ROOM, advice: ADD_MEMORY },
   diskRefusals: { ...REFUSING, summary: 'A disk is full', impact: NO_ROOM, advice: ADD_DISK },
   votersUnknown: {
@@ -82,6 +100,11 @@ const DEFINITIONS = {
     ...UNCERTAIN,
     summary: 'The leader{shard} does not answer',
     advice: AWAIT_ELECTION,
+  },
+  unusedData: {
+    ...WARNING,
+    summary: 'There is server data under another port',
+    advice: 'Restart store up with its previous --cport and --servers.',
   },
   serverUnreachable: {
     ...DEGRADED,
@@ -158,6 +181,12 @@ const DEFINITIONS = {
     summary: 'A shard declines the keys that move to it',
     advice: 'Give it more memory or disk space, or stop the migration.',
   },
+  migrationStalled: {
+    ...WARNING,
+    summary: 'A migration is making no progress',
+    advice: 'store shards shows what it is waiting for.',
+  },
+  certificateExpiring: { ...WARNING, summary: 'A TLS certificate expires soon', advice: RENEW },
   balancerUnreachable: {
     ...WARNING,
     kind: 'balancer',

@@ -1,42 +1,47 @@
-/** Conditions of a sharded cluster that only its servers can detect, in simulated time. */
+/** Problems of a sharded cluster that only its servers can detect, in simulated time. */
 import { expect, test } from 'vitest'
+import { diagnose } from '../../../src/admin/diagnosis.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import type { ServerProcess } from '../../simulation/cluster.ts'
 import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
+import { observation } from '../../support/bin/sightings.ts'
 
-async function statusOf(cluster: TwoShards, server?: ServerProcess): Promise<ClusterStatus> {
-  const reply = await cluster.ask('status\r\n', server, 'end\r\n')
-  return JSON.parse(reply.split('\r\n')[0] ?? '')
+/** The codes of the problems that the servers' statuses reveal. */
+async function problemsOf(cluster: TwoShards): Promise<string[]> {
+  const told = new Map<string, ClusterStatus>()
+  for (const server of [...cluster.shard(0), ...cluster.shard(1)]) {
+    const [line = ''] = (await cluster.ask('status\r\n', server, 'end\r\n')).split('\r\n')
+    told.set(server.node?.raft.id ?? '', JSON.parse(line))
+  }
+  const [status] = [...told.values()] as [ClusterStatus]
+  const answering = new Set(told.keys())
+  return diagnose(observation({ status, told, answering, balancers: [] })).map(({ code }) => code)
 }
 
-test('servers report for how long another shard has been unreachable', async () => {
+test('shards that cannot reach each other', async () => {
   const cluster = new TwoShards()
   await cluster.settle()
-  const unreachableMs = async () =>
-    (await statusOf(cluster, cluster.shard(0)[1])).shards?.[1]?.unreachableMs
-  expect(await unreachableMs()).toBeUndefined()
+  expect(await problemsOf(cluster)).toEqual([])
   cluster.cut(cluster.shard(0), cluster.shard(1))
-  await cluster.pass(10_000)
-  expect(await unreachableMs()).toBeGreaterThan(3_000)
+  await cluster.pass(8_000)
+  expect(await problemsOf(cluster)).toEqual(['shardUnreachable', 'shardUnreachable'])
   cluster.network.cuts.clear()
   await cluster.pass(10_000)
-  expect(await unreachableMs()).toBeUndefined()
+  expect(await problemsOf(cluster)).toEqual([])
 })
 
-test('a migration whose target shard is full is reported as stalled', async () => {
+test('a migration to a shard that is full', async () => {
   const cluster = new TwoShards({ limits: { memoryBytes: 200_000, diskReserveBytes: 0 } })
   await cluster.settle()
   for (let at = 0; at < 30; at++) {
     const request = `set ${keyOf(at % 2, `key${at}`)} 0 0 10000\r\n${'x'.repeat(10_000)}\r\n`
     expect(await cluster.ask(request)).toBe('STORED\r\n')
   }
-  const [leader] = cluster.shard(0)
-  leader?.server?.gateway.divide(1)
-  await cluster.pass(1_000)
-  expect((await statusOf(cluster, leader)).stalledMs).toBeLessThan(1_500)
-  await cluster.pass(75_000)
-  expect((await statusOf(cluster, leader)).stalledMs).toBeGreaterThan(60_000)
+  cluster.shard(0)[0]?.server?.gateway.divide(1)
+  await cluster.pass(50_000)
+  expect(await problemsOf(cluster)).not.toContain('migrationStalled')
+  await cluster.pass(25_000)
+  expect(await problemsOf(cluster)).toContain('migrationStalled')
   expect(await cluster.ask('flush_all\r\n')).toBe('OK\r\n')
   await cluster.pass(20_000)
-  expect((await statusOf(cluster, leader)).stalledMs).toBeUndefined()
+  expect(await problemsOf(cluster)).toEqual([])
 })
