@@ -1,37 +1,20 @@
 /**
- * Reads keys of any shards: its own shard's are confirmed to be readable here, and the others' items are
- * fetched.
+ * One read of keys in any shards: confirms this server's own shard, and prefetches items from the others.
  *
- * The first key always has its item, or a reason why it can't be read, before anybody is told. So who asks
- * again for what is missing comes further each time. While a key is on its way to another shard, the read
- * waits for it.
+ * It ends only when the first key is readable or has failed, so a reader that repeats it for the
+ * remaining keys always makes progress. It waits for a first key that is migrating.
  */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { SentItem } from '../../peers/peer-messages.ts'
-import type { Replica } from '../../replica/replica.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
 import { readerOf } from '../../requests/reads.ts'
+import type { RouterOptions } from './destinations.ts'
 import type { FoundItems } from './remote-reads.ts'
-import type { Routes } from './routes.ts'
 
-export interface AnyReadsOptions {
-  readonly node: Replica
-  /** Whether this server has the shard's data itself. */
-  readonly isHere: (shard: number) => boolean
-  readonly routes: Routes
-  /** Reads keys of another shard. */
-  readonly readFrom: (
-    shard: number,
-    keys: readonly string[],
-    nowMs: number,
-    done: (items: FoundItems | string) => void,
-  ) => void
-  /** Calls back soon, or once keys have arrived at another shard. */
-  readonly later: (goOn: () => void) => void
-  /** Then nobody can be asked any more. */
-  readonly isStopped: () => boolean
-  readonly nowMs: () => number
-  readonly requestTimeoutMs: number
+export interface AnyReadsOptions extends RouterOptions {
+  /** Reads of migrating keys add their retries here. */
+  readonly retries: (() => void)[]
+  isStopped: boolean
 }
 
 export class AnyRead {
@@ -44,17 +27,17 @@ export class AnyRead {
   readonly #pace: ClientPace
   readonly #startedMs: number
   readonly #done: (failure: string | null) => void
-  /** Whether this server has all that its own shard had committed when this began. */
+  /** Whether this server has applied all that its own shard had committed when the read began. */
   isOwnRead = false
-  /** Is called when it begins anew. */
+  /** Called when the read starts again. */
   onAgain = () => {}
-  /** That of the routes when its items were asked for last. */
+  /** The version of the routes when the read last started. */
   version = 0
   #leftCount = 0
 
   /**
-   * @param keys None, if anything of this server's own shard will be read.
-   * @param done Is told why no key can be read; null if some can.
+   * @param keys If empty, only this server's own shard is confirmed.
+   * @param done Gets the reason why no key can be read; null if some can.
    */
   constructor(
     options: AnyReadsOptions,
@@ -71,13 +54,13 @@ export class AnyRead {
   }
 
   start(): void {
-    if (this.#options.isStopped()) return this.#done('this server is stopping')
+    const { node, destinations, isStopped } = this.#options
+    if (isStopped) return this.#done('this server is stopping')
     // What was found before may be older by now than what the client has read meanwhile.
     this.found.clear()
     this.failures.clear()
     this.isOwnRead = false
-    this.version = this.#options.routes.version
-    const { node, isHere, readFrom } = this.#options
+    this.version = destinations.routes.version
     const confirmOwn = (done: (failure: string | null) => void) => {
       const confirmed = (failure: string | null) => {
         this.isOwnRead = failure === null
@@ -90,15 +73,16 @@ export class AnyRead {
     this.#leftCount = keysOf.size
     if (keysOf.size === 0) return this.#finish()
     for (const [shard, keys] of keysOf) {
-      if (isHere(shard)) confirmOwn((failure) => this.#answered(keys, failure ?? new Map()))
-      else readFrom(shard, keys, this.#startedMs, (items) => this.#answered(keys, items))
+      const remote = destinations.remoteOf(shard)
+      if (remote) remote.read(keys, this.#startedMs, (items) => this.#answered(keys, items))
+      else confirmOwn((failure) => this.#answered(keys, failure ?? new Map()))
     }
   }
 
   #keysByShard(): Map<number, string[]> {
     const keysOf = new Map<number, string[]>()
     for (const key of this.#keys) {
-      const shard = this.#options.routes.shardOf(hashOf(key))
+      const shard = this.#options.destinations.routes.shardOf(hashOf(key))
       if (shard === null) continue
       const same = keysOf.get(shard)
       if (same) same.push(key)
@@ -114,22 +98,21 @@ export class AnyRead {
   }
 
   #finish(): void {
-    const { node, routes, nowMs, requestTimeoutMs, later } = this.#options
+    const { io, node, destinations, requestTimeoutMs, retries, retrySoon } = this.#options
     const [first = ''] = this.#keys
     const why = this.failures.get(first) ?? null
     const isAllLost = why !== null && this.#keys.every((key) => this.failures.has(key))
     if (isAllLost) return this.#done(why)
     const hash = hashOf(first)
-    const isSame = !routes.hasChanged(hash, this.version)
+    const isSame = !destinations.routes.hasChanged(hash, this.version)
     const isHere = this.isOwnRead && node.hasHash(hash)
     if (why !== null || (isSame && (this.found.has(first) || isHere))) return this.#done(null)
-    const isLate = nowMs() >= this.#startedMs + requestTimeoutMs
-    if (isLate) this.#done('its key did not arrive at another shard in time')
-    else {
-      later(() => {
-        this.onAgain()
-        this.start()
-      })
-    }
+    const isLate = io.clock.monotonicMs() >= this.#startedMs + requestTimeoutMs
+    if (isLate) return this.#done('its key did not arrive at another shard in time')
+    retries.push(() => {
+      this.onAgain()
+      this.start()
+    })
+    retrySoon()
   }
 }

@@ -18,7 +18,7 @@ export class PrefetchedView implements ReadView, Items {
     const { timeMs } = options.node.machine // lifetimes are reported in this shard's log time
     for (const [key, sent] of isOvertaken ? [] : read.found) {
       // If the key has migrated since, the client may have read it in its new shard.
-      if (options.routes.hasChanged(hashOf(key), read.version)) continue
+      if (options.destinations.routes.hasChanged(hashOf(key), read.version)) continue
       if (!sent) this.#items.set(key, null)
       else {
         const { leftMs, ...item } = sent
@@ -35,12 +35,13 @@ export class PrefetchedView implements ReadView, Items {
 
   itemsFor(key: string): Items | null {
     if (this.#items.has(key)) return this
-    const { node, routes, isStopped } = this.#options
+    const { node, destinations, isStopped } = this.#options
     const { isOwnRead, version } = this.#read
-    if (!isOwnRead || node.isLoadingSnapshot || isStopped()) return null
+    if (!isOwnRead || node.isLoadingSnapshot || isStopped) return null
     const hash = hashOf(key)
     // A key that has arrived since the barrier may have writes that are not applied here yet.
-    return node.hasHash(hash) && !routes.hasChanged(hash, version) ? node.machine : null
+    if (destinations.routes.hasChanged(hash, version)) return null
+    return node.hasHash(hash) ? node.machine : null
   }
 
   failureOf(key: string): string | null {

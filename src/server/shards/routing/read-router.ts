@@ -8,28 +8,12 @@ import { InOrder } from './in-order.ts'
 import { PrefetchedView } from './prefetched-view.ts'
 
 export class ReadRouter {
-  readonly #options: RouterOptions
-  readonly #anyReads: AnyReadsOptions
+  readonly #options: AnyReadsOptions
   /** By client, because shards may answer in any order. */
   readonly #queues = new WeakMap<ClientPace, InOrder>()
-  /** Reads of migrating keys. */
-  readonly #waiting: (() => void)[] = []
-  #isStopped = false
 
   constructor(options: RouterOptions) {
-    const { io, node, destinations, requestTimeoutMs, retrySoon } = options
-    this.#options = options
-    this.#anyReads = {
-      ...{ node, routes: destinations.routes, requestTimeoutMs },
-      isHere: (shard) => destinations.isHere(shard),
-      readFrom: (shard, keys, nowMs, done) => destinations.remoteOf(shard)?.read(keys, nowMs, done),
-      later: (retry) => {
-        this.#waiting.push(retry)
-        retrySoon()
-      },
-      isStopped: () => this.#isStopped,
-      nowMs: () => io.clock.monotonicMs(),
-    }
+    this.#options = { ...options, retries: [], isStopped: false }
   }
 
   /** Whether this server has the key's data. */
@@ -58,7 +42,7 @@ export class ReadRouter {
     throttle.clientCame()
     const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
     let failure: string | null = null
-    const read = new AnyRead(this.#anyReads, keys, pace, node.clientCame(pace), (why) => {
+    const read = new AnyRead(this.#options, keys, pace, node.clientCame(pace), (why) => {
       failure = why
       node.clientAnswered(pace)
       queued.ready()
@@ -67,7 +51,7 @@ export class ReadRouter {
     if (!this.#queues.has(pace)) this.#queues.set(pace, new InOrder())
     const queued = (this.#queues.get(pace) as InOrder).add((isOvertaken) => {
       if (failure !== null) return reader.done(failure)
-      const view = new PrefetchedView(this.#anyReads, read, isOvertaken)
+      const view = new PrefetchedView(this.#options, read, isOvertaken)
       reader.done(null, view)
       view.release()
     }, reader.turn)
@@ -76,15 +60,15 @@ export class ReadRouter {
   }
 
   get isAnyHeld(): boolean {
-    return this.#waiting.length > 0
+    return this.#options.retries.length > 0
   }
 
   retry(): void {
-    for (const retry of this.#waiting.splice(0)) retry()
+    for (const retry of this.#options.retries.splice(0)) retry()
   }
 
   stop(): void {
-    this.#isStopped = true
+    this.#options.isStopped = true
     this.retry()
   }
 }

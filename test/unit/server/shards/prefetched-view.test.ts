@@ -8,10 +8,10 @@ import { Routes } from '../../../../src/server/shards/routing/routes.ts'
 /** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
 function finishedRead(isOvertaken = false) {
   const node = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
-  const options = { node, routes: new Routes(), isStopped: () => false }
+  const options = { node, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
   const read = new AnyRead(typed, [], new ClientPace(), 0, () => {})
-  read.version = options.routes.version
+  read.version = options.destinations.routes.version
   read.found.set('remote', { leftMs: 50 } as SentItem).set('missing', null)
   return { options, read, view: new PrefetchedView(typed, read, isOvertaken) }
 }
@@ -35,11 +35,8 @@ test.each<[string, (finished: ReturnType<typeof finishedRead>) => unknown]>([
     ({ options }) => Object.assign(options.node, { isLoadingSnapshot: true }),
   ],
   ['the key has left', ({ options }) => Object.assign(options.node, { hasHash: () => false })],
-  ['its route has changed', ({ options }) => options.routes.allChanged()],
-  [
-    'the server has left the shard',
-    ({ options }) => Object.assign(options, { isStopped: () => true }),
-  ],
+  ['its route has changed', ({ options }) => options.destinations.routes.allChanged()],
+  ['the server has left the shard', ({ options }) => Object.assign(options, { isStopped: true })],
 ])('a local key is not readable if %s', (_, change) => {
   const finished = finishedRead()
   finished.read.isOwnRead = true
