@@ -669,9 +669,9 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'protocol/memcached/binary-replies.js',
-        'export function failurePacket(packet, line) {',
-        `export function failurePacket(packet, line) {
-    if (packet.opcode === OPCODE.get && line !== 'NOT_FOUND') return missPacket(packet);`,
+        'export function failurePacket(packet, failure) {',
+        `export function failurePacket(packet, failure) {
+    if (packet.opcode === OPCODE.get && failure !== 'NOT_FOUND') return missPacket(packet);`,
       ],
     ],
   },

@@ -11,7 +11,7 @@
 
 import { KEY_BYTES_MAX } from '../bounds.ts'
 import { type CasUnique, highWordOf, lowWordOf, parseCas } from '../cas-unique.ts'
-import { DENIED } from './replies.ts'
+import { errorLine, type ReplyError } from './replies.ts'
 
 export const HEADER_BYTES = 24
 /** What stands before the value of a get: the item's flags. */
@@ -212,7 +212,7 @@ export function storedPackets(packets: readonly Packet[], lastUnique: number): s
 
 /**
  * The reply to a write.
- * @param line What the text protocol answers.
+ * @param line The state machine's reply, if that is not an error.
  * @param cas The item's CAS unique, if it was stored.
  */
 export function writePacket(packet: Packet, line: string, cas: CasUnique): string {
@@ -233,33 +233,39 @@ function numberText(number: CasUnique): string {
   return header.toString('latin1', 0, 8)
 }
 
-/** @param line The error that the text protocol answers, without its line end. */
-export function failurePacket(packet: Packet, line: string): string {
-  const [status, why] = failureOf(packet.opcode, line)
+/** @param failure An error, or the reply of a command whose condition did not hold. */
+export function failurePacket(packet: Packet, failure: ReplyError | string): string {
+  const [status, why] =
+    typeof failure === 'string' ? unmet(packet.opcode, failure) : failed(failure)
   return errorPacket(packet, status, why)
 }
 
-const NOT_FOUND = [STATUS.notFound, 'Not found'] as const
-const EXISTS = [STATUS.exists, 'Data exists for key.'] as const
+/** Takes the place of a request that is refused before it is executed. */
+export function refusal(packet: Packet, error: ReplyError) {
+  return { kind: 'answer', line: errorLine(error), bytes: failurePacket(packet, error) } as const
+}
 
-function failureOf(opcode: number, line: string): readonly [Status, string] {
-  switch (line) {
-    case 'NOT_FOUND':
-      return NOT_FOUND
-    case 'EXISTS':
-      return EXISTS
-    case 'NOT_STORED':
-      if (opcode === OPCODE.add) return EXISTS
-      return opcode === OPCODE.replace ? NOT_FOUND : [STATUS.notStored, 'Not stored.']
-  }
-  const [, kind, why = line] = /^(CLIENT|SERVER)_ERROR (.*)/.exec(line) ?? []
-  if (line.startsWith(DENIED)) return [STATUS.denied, why]
-  if (kind !== 'SERVER') {
-    const isNumeric = !why.startsWith('cannot increment')
-    if (isNumeric) return [STATUS.invalid, why]
-    return [STATUS.notNumeric, 'Non-numeric server-side value for incr or decr']
-  }
-  if (why.startsWith('object too large')) return [STATUS.tooLarge, 'Too large.']
-  if (why.startsWith('out of ')) return [STATUS.outOfMemory, why]
-  return [why.startsWith('outcome unknown') ? STATUS.outcomeUnknown : STATUS.notDone, why]
+function unmet(opcode: number, line: string): readonly [Status, string] {
+  const isUnstored = line === 'NOT_STORED'
+  if (isUnstored ? opcode === OPCODE.add : line === 'EXISTS')
+    return [STATUS.exists, 'Data exists for key.']
+  if (isUnstored ? opcode === OPCODE.replace : line === 'NOT_FOUND')
+    return [STATUS.notFound, 'Not found']
+  return [STATUS.notStored, 'Not stored.']
+}
+
+/** Each error's status, and memcached's own message where that differs from the text protocol's. */
+const ERRORS: Readonly<Record<ReplyError['code'], readonly [Status, string?]>> = {
+  denied: [STATUS.denied],
+  notNumber: [STATUS.notNumeric, 'Non-numeric server-side value for incr or decr'],
+  tooLarge: [STATUS.tooLarge, 'Too large.'],
+  noRoom: [STATUS.outOfMemory],
+  notRead: [STATUS.notDone],
+  notStored: [STATUS.notDone],
+  unknown: [STATUS.outcomeUnknown],
+}
+
+function failed({ code, message }: ReplyError): readonly [Status, string] {
+  const [status, why = message] = ERRORS[code]
+  return [status, why]
 }

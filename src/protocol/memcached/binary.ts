@@ -28,16 +28,17 @@ import type { StoreVerb, Verb } from '../commands/table.ts'
 import {
   errorPacket,
   FLAGS_BYTES,
-  failurePacket,
   HEADER_BYTES,
   OPCODE,
   type Packet,
+  refusal,
   STATUS,
   successPacket,
 } from './binary-replies.ts'
+import { NO_MEMORY, TOO_LARGE } from './replies.ts'
 import { PROTOCOL_VERSION, type Request } from './requests.ts'
 import { SetsText } from './sets-text.ts'
-import { type DecoderLimits, NO_MEMORY_FOR_ITEM, TOO_LARGE } from './text.ts'
+import type { DecoderLimits } from './text.ts'
 
 export const REQUEST_MAGIC = 0x80
 const STORE_EXTRAS_BYTES = 8
@@ -189,7 +190,7 @@ export class BinaryDecoder {
     const left = this.#unfinishedBytes
     if (left === 0) return
     // its key may not be here, and the reply does not need it
-    this.#swallow = { left, request: refusal(this.#packet(''), NO_MEMORY_FOR_ITEM) }
+    this.#swallow = { left, request: refusal(this.#packet(''), NO_MEMORY) }
     this.next() // drops what is here
   }
 
@@ -491,10 +492,6 @@ function wordsOf(key: string): string[] {
 /** The option of a command that does nothing if the item has another CAS unique. */
 function comparing({ cas }: Head): string[] {
   return cas === 0 ? [] : [`compare=${cas}`]
-}
-
-function refusal(packet: Packet, line: string): Request {
-  return { kind: 'answer', line, bytes: failurePacket(packet, line) }
 }
 
 function reply(bytes: string): Request {

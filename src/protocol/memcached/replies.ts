@@ -53,6 +53,9 @@ export interface ReplyError {
   readonly message: string
 }
 
+export const TOO_LARGE: ReplyError = { code: 'tooLarge', message: 'object too large for cache' }
+export const NO_MEMORY: ReplyError = { code: 'noRoom', message: 'out of memory storing object' }
+
 /** The reply of the text and meta protocols, without its line end. */
 export function errorLine({ code, message }: ReplyError): string {
   return `${code === 'denied' || code === 'notNumber' ? 'CLIENT' : 'SERVER'}_ERROR ${message}`

@@ -26,7 +26,7 @@ import {
 } from '../numbers.ts'
 import { isKeyLine, KeyLine } from './key-line.ts'
 import { areFlags, type MetaRequest, parseMetaSet } from './meta.ts'
-import { FORMAT_ERROR } from './replies.ts'
+import { errorLine, FORMAT_ERROR, NO_MEMORY, TOO_LARGE } from './replies.ts'
 import { answer, parseLine, parseOther, type Request } from './requests.ts'
 
 export type { Request } from './requests.ts'
@@ -51,8 +51,7 @@ const AUTH_BYTES_MAX = 16_384
 export const SETS_BYTES_MAX = 16 * 1024
 
 const BAD_CHUNK = 'CLIENT_ERROR bad data chunk'
-export const TOO_LARGE = 'SERVER_ERROR object too large for cache'
-export const NO_MEMORY_FOR_ITEM = 'SERVER_ERROR out of memory storing object'
+export const TOO_LARGE_LINE = errorLine(TOO_LARGE)
 const NO_MEMORY_FOR_LINE = 'SERVER_ERROR out of memory reading request'
 
 /** The length of `get `, with the space. */
@@ -213,7 +212,7 @@ export class RequestDecoder {
       const { valueStart, valueBytes, noreply } = pending
       this.#pending = null
       this.#advance(valueStart)
-      this.#refuseBlock(valueBytes, noreply ? '' : NO_MEMORY_FOR_ITEM)
+      this.#refuseBlock(valueBytes, noreply ? '' : errorLine(NO_MEMORY))
     } else this.#isLineDropped = true
     this.next() // drops what is here
   }
@@ -420,7 +419,7 @@ export class RequestDecoder {
       return this.#refuseBlock(valueBytes, noreply ? '' : FORMAT_ERROR)
     }
     if (valueBytes > this.#limits.itemSizeMax)
-      return this.#refuseBlock(valueBytes, noreply ? '' : TOO_LARGE)
+      return this.#refuseBlock(valueBytes, noreply ? '' : TOO_LARGE_LINE)
     // append and prepend keep the item's own flags and exptime.
     const isJoin = verb === 'append' || verb === 'prepend'
     const header = isJoin
@@ -448,7 +447,7 @@ export class RequestDecoder {
     if (valueBytes === null || !areFlags(words.slice(3))) return answer(FORMAT_ERROR)
     const parsed = parseMetaSet(words, valueBytes)
     if ('error' in parsed) return this.#refuseBlock(valueBytes, parsed.error)
-    if (valueBytes > this.#limits.itemSizeMax) return this.#refuseBlock(valueBytes, TOO_LARGE)
+    if (valueBytes > this.#limits.itemSizeMax) return this.#refuseBlock(valueBytes, TOO_LARGE_LINE)
     const { header, meta } = parsed
     const [lineStart, valueStart] = [-1, this.#start]
     this.#pending = { lineStart, valueStart, valueBytes, header, noreply: false, meta }

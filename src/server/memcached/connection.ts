@@ -14,7 +14,7 @@ import { commandsIn } from '../../protocol/commands/commands.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
-import { RequestDecoder, TOO_LARGE } from '../../protocol/memcached/text.ts'
+import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { ClientState } from '../requests/writes.ts'
 import { BackupReply } from '../service/backup.ts'
@@ -37,7 +37,7 @@ import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
 const SETS_MAX = 64
 /** How long a reply to `stats` may be. */
 const STATS_BYTES = 256 * 1024
-const TOO_MANY_LOGINS = 'SERVER_ERROR too many passwords wait to be checked: try again\r\n'
+const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
 const LOWER_G = 103
 const LOWER_S = 115
 const PLAIN_TEXT: Framing = {}
@@ -318,7 +318,7 @@ export class Connection implements StreamHandler, Context {
       case 'backup':
         return this.#sendBackup()
       case 'answer':
-        if (request.line === TOO_LARGE) this.store.stats.add('store_too_large')
+        if (request.line === TOO_LARGE_LINE) this.store.stats.add('store_too_large')
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
       case 'stats':
         return answerStats(this.#readQueue(), request)
@@ -356,7 +356,7 @@ export class Connection implements StreamHandler, Context {
           this.#takeRequests()
         })
       } else if (verdict === 'busy') {
-        replies.add(encoder.failure(login, TOO_MANY_LOGINS))
+        replies.add(encoder.failure(login, { code: 'notRead', message: TOO_MANY_LOGINS }))
         this.#dispatch(this.#decoder.close())
       } else {
         this.#decoder.needsAuth = false

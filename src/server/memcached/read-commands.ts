@@ -210,10 +210,8 @@ function packetTouch(
   const { packet, options } = request
   const keys = new Keys([packet.key])
   const parts = touchingParts(store, view, keys, options, queue.context.nowS(), PART_BYTES)
-  queue.change(parts, (failure) => {
-    if (failure === null) replies.fill(slot, touchPacket(packet, parts))
-    else replies.fill(slot, encoderOf(request).failure(request, failure))
-  })
+  const done = (failure: string | null) => replies.fill(slot, failure ?? touchPacket(packet, parts))
+  queue.change(parts, done, request)
 }
 
 export function answerStats(queue: ReadQueue, request: RequestOf<'stats'>): void {

@@ -11,7 +11,7 @@ import { failureOf } from '../service/outcome-lines.ts'
 import type { Items, ReadView } from '../service/read-view.ts'
 import type { Context } from './context.ts'
 import type { Keys } from './keys.ts'
-import { encoderOf } from './reply-encoders.ts'
+import { encoderOf, type Framing } from './reply-encoders.ts'
 import type { Reply, Slot } from './slots.ts'
 import { StreamedReply, type StreamOptions } from './streamed-reply.ts'
 import type { Part } from './touching-reads.ts'
@@ -146,7 +146,11 @@ export class ReadQueue {
         if (items === null) return this.#confirm(batch)
         batch.executedCount++
         if (typeof items !== 'string') this.#execute(read, items, view)
-        else replies.fill(read.slot, encoderOf(read).failure(read, `SERVER_ERROR ${items}\r\n`))
+        else
+          replies.fill(
+            read.slot,
+            encoderOf(read).failure(read, { code: 'notRead', message: items }),
+          )
       }
       if (this.#batches?.length === 1) this.#batches = null
       else this.#batches?.shift()
@@ -179,9 +183,14 @@ export class ReadQueue {
 
   /**
    * Logs what a read changes, so that its reply can be built from the outcome.
-   * @param done Must fill the read's slot or stream its reply. Called at once if nothing changes.
+   * @param done Gets the encoded error, if any. Must fill the read's slot or stream its reply.
+   *   Called at once if nothing changes.
    */
-  change(parts: readonly Part[], done: (failure: string | null) => void): void {
+  change(
+    parts: readonly Part[],
+    done: (failure: string | null) => void,
+    request: Framing = {},
+  ): void {
     const { store, client, replies, budget } = this.context
     const changed = parts.filter(({ change }) => change !== null)
     if (changed.length === 0) return done(null)
@@ -198,7 +207,7 @@ export class ReadQueue {
         this.isChanging = false
         budget.changingBytes = 0
         const failure = failureOf(outcomes)
-        done(failure === null ? null : `${failure}\r\n`)
+        done(failure && encoderOf(request).failure(request, failure))
         this.resume()
         replies.scheduleFlush()
       }

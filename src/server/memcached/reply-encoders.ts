@@ -1,9 +1,11 @@
 /** Encodes results in the text, meta and binary protocols. The encoders have no state. */
+
 import * as binary from '../../protocol/memcached/binary-replies.ts'
 import { type MetaRequest, metaWriteReply } from '../../protocol/memcached/meta.ts'
+import { errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
-import { replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
+import { errorOf, replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
 import type { Items } from '../service/read-view.ts'
 import { isShort, Values } from './get-reply.ts'
 import type { ReplyBuffer } from './reply-buffer.ts'
@@ -21,8 +23,8 @@ interface ReplyEncoder<R extends Framing = Framing> {
   written(request: R, outcome: WriteOutcome, line: string): string
   /** @param found What `items` has just found for the key. */
   value(request: R, items: Items, key: string, found: FoundItem | null, scratch: ReplyBuffer): Reply
-  /** This and the `stats` methods take the reply of the text protocol. */
-  failure(request: R, text: string): string
+  failure(request: R, error: ReplyError): string
+  /** The `stats` methods take the reply of the text protocol. */
   stats(request: R, text: string): string
   statsPart(request: R, text: string): string
   statsEnd(request: R, text: string): string
@@ -41,7 +43,7 @@ const TEXT: ReplyEncoder = {
     if (found) values.addFound(items, key, found)
     return values.take()
   },
-  failure: unchanged,
+  failure: (_request, error) => `${errorLine(error)}\r\n`,
   stats: unchanged,
   statsPart: unchanged,
   statsEnd: unchanged,
@@ -59,6 +61,8 @@ const META: ReplyEncoder<Framing & { readonly meta: MetaRequest }> = {
 
 const BINARY: ReplyEncoder<{ readonly packet: binary.Packet }> = {
   written({ packet }, outcome, line) {
+    const error = errorOf(outcome)
+    if (error) return binary.failurePacket(packet, error)
     const cas = outcome.kind === 'applied' ? (outcome.item?.casUnique ?? outcome.index) : 0
     return binary.writePacket(packet, line, cas)
   },
@@ -70,7 +74,7 @@ const BINARY: ReplyEncoder<{ readonly packet: binary.Packet }> = {
     scratch.addPacket(packet, found)
     return scratch.takeText()
   },
-  failure: ({ packet }, text) => binary.failurePacket(packet, text),
+  failure: ({ packet }, error) => binary.failurePacket(packet, error),
   stats: ({ packet }, text) => binary.statsPackets(packet, text),
   statsPart: ({ packet }, text) => binary.statPackets(packet, text),
   statsEnd: ({ packet }) => binary.endPacket(packet),

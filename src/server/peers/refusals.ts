@@ -1,7 +1,7 @@
 /** The texts that tell clients and operators why something was not done. Pure. */
 
 import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
-import { OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
+import { NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
 import type { Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Lack, WriteOutcome } from './peer-messages.ts'
@@ -11,9 +11,18 @@ export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every se
 export const WHY_UNSURE =
   'shard 0 was recovered, and has not heard from all other shards yet: store shards says which it waits for'
 
-/** The sender compares this text to decide whether to retry. */
 export const WHY_UNAWARE =
   'this server does not know yet that keys have moved between shards: try again, or ask another server'
+
+/**
+ * The code of a refusal after which the sender retries. Released versions send only the text, and
+ * compare it too, so these two texts must not change.
+ */
+export function retryCode(outcome: WriteOutcome): 'unaware' | 'tooFewVoters' | null {
+  if (outcome.kind !== 'notStored') return null
+  if (outcome.why === WHY_UNAWARE) return 'unaware'
+  return outcome.why === refusalText('tooFewVoters') ? 'tooFewVoters' : null
+}
 
 /** Its key has left this shard: another one has to be asked. Clients hear that only if none answers in time. */
 export const MOVED_OUTCOME: WriteOutcome = {
@@ -24,7 +33,7 @@ export const MOVED_OUTCOME: WriteOutcome = {
 
 /** The outcome of a write for which there is no room, in memcached's own words. */
 export function lackOutcome(lacks: Lack): WriteOutcome {
-  const why = lacks === 'disk' ? 'out of disk space' : 'out of memory storing object'
+  const why = lacks === 'disk' ? 'out of disk space' : NO_MEMORY.message
   return { kind: 'notStored', why, lacks }
 }
 

@@ -4,10 +4,12 @@
  * A write waits while no leader is known. It takes effect once, however many leaders receive it
  * (outbox.ts), and it never overtakes another write of its connection.
  */
+
 import type { Clock } from '../../io/io.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { goalOf } from '../../protocol/commands/command-shard.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
@@ -31,8 +33,6 @@ const WAITING_MAX = 65_536
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 /** How long a lack of disk space is assumed to last. */
 const DISK_LACK_MS = 1_000
-/** `get` is the only command that begins with this letter. */
-const LOWER_G = 103
 const NO_BYTES = Buffer.alloc(0)
 
 /** The replica on this server, when the writes are for its own group. */
@@ -154,7 +154,7 @@ export class Forwarder {
       whyNotTaken: 'no leader is known',
       sentTo: null,
       stream: 0,
-      isGet: command[0] === LOWER_G,
+      isGet: hasVerb(command, 'get'),
       isDone: false,
     }
     this.#writes.set(write.number, write)

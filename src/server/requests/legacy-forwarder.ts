@@ -1,7 +1,7 @@
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { PeerMessage, WriteOutcome } from '../peers/peer-messages.ts'
-import { refusalText } from '../peers/refusals.ts'
+import { retryCode } from '../peers/refusals.ts'
 import { voterCount } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -11,7 +11,6 @@ import type { ClientState, Write } from './writes.ts'
 
 /** How many bytes of values are kept for gets that are with the leader. */
 const GET_VALUES_BYTES_MAX = 64 * 1024 * 1024
-const TOO_FEW_VOTERS = refusalText('tooFewVoters')
 
 /** The leader's answer to a forwarded get. The value is still missing. */
 interface Valueless {
@@ -128,7 +127,7 @@ export class LegacyForwarder {
     const write = this.#forwarded.get(id)
     if (!write || write.sentTo === null) return
     if (outcome.kind === 'refused') return this.#options.wait(write, outcome.why)
-    if (outcome.kind !== 'notStored' || outcome.why !== TOO_FEW_VOTERS) {
+    if (outcome.kind !== 'notStored' || retryCode(outcome) !== 'tooFewVoters') {
       this.#hasSeenEnoughVoters = true
     } else if (write.waiter.client.forwardedCount === 1)
       return this.#options.wait(write, outcome.why)

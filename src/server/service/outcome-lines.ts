@@ -15,15 +15,15 @@ export function replyLine(outcome: WriteOutcome): string {
   return outcome.kind === 'applied' ? outcome.reply : errorLine(errorOf(outcome) as ReplyError)
 }
 
-/** The error line for a request that made several writes; null if all were applied. */
-export function failureOf(outcomes: readonly WriteOutcome[]): string | null {
+/** The error of a request that made several writes; null if all were applied. */
+export function failureOf(outcomes: readonly WriteOutcome[]): ReplyError | null {
   const failures = outcomes.filter((outcome) => outcome.kind !== 'applied')
   const unknown = failures.find(({ kind }) => kind === 'unknown')
   const first = unknown ?? failures[0]
   if (!first) return null
   // A request that was applied in part must not be reported as not stored.
-  if (first === unknown || failures.length === outcomes.length) return replyLine(first)
-  return `SERVER_ERROR outcome unknown: not all keys were touched: ${first.why}`
+  if (first === unknown || failures.length === outcomes.length) return errorOf(first)
+  return errorOf({ kind: 'unknown', why: `not all keys were touched: ${first.why}` })
 }
 
 export const STORED_REPLY = 'STORED\r\n'

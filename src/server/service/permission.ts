@@ -4,8 +4,8 @@ import { type Right, type User, whyNotAllowed, whyNotOwn } from '../../auth/perm
 import { NO_OPTIONS, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen, withOwner } from '../../protocol/commands/session-lines.ts'
 import { specAt } from '../../protocol/commands/table.ts'
-import { failurePacket } from '../../protocol/memcached/binary-replies.ts'
-import { DENIED } from '../../protocol/memcached/replies.ts'
+import { refusal } from '../../protocol/memcached/binary-replies.ts'
+import { errorLine } from '../../protocol/memcached/replies.ts'
 import { answer, type Request } from '../../protocol/memcached/requests.ts'
 import { isAboutOthers } from './stats-reply.ts'
 
@@ -69,10 +69,11 @@ export function confined(user: User, owner: number, request: Request): Request {
 
 /** The answer to a request that is not allowed, in the form that its client waits for. */
 export function denial(request: Request, why: string): Request {
-  const line = `${DENIED}: ${why}`
+  const error = { code: 'denied', message: `access denied: ${why}` } as const
+  const line = errorLine(error)
   const packet =
     request.kind === 'sets' ? request.packets?.[0] : 'packet' in request && request.packet
-  if (packet) return { kind: 'answer', line, bytes: failurePacket(packet, line) }
+  if (packet) return refusal(packet, error)
   if ('noreply' in request) return answer(request.noreply ? '' : line)
   return answer(ENDS_WITH_A_LINE.includes(request.kind) ? line : `${line}\r\nend`)
 }

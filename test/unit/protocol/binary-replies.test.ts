@@ -1,7 +1,8 @@
 // Goal: what memcached answers in its binary protocol, byte by byte.
 // Method: replies are read by code that shares nothing with what makes them. Statuses and sentences
 // are those that a real memcached gave to the same requests.
-import { describe, expect, test } from 'vitest'
+
+import { assert, describe, expect, test } from 'vitest'
 import {
   endPacket,
   errorPacket,
@@ -17,6 +18,9 @@ import {
   valueHeadPacket,
   writePacket,
 } from '../../../src/protocol/memcached/binary-replies.ts'
+import { errorLine, type ReplyError, TOO_LARGE } from '../../../src/protocol/memcached/replies.ts'
+import { lackOutcome } from '../../../src/server/peers/refusals.ts'
+import { errorOf } from '../../../src/server/service/outcome-lines.ts'
 import { longWord, replyPackets, word } from '../../support/protocol/packets.ts'
 
 const UINT64_MAX = 2n ** 64n - 1n
@@ -110,26 +114,54 @@ describe('the reply to a write', () => {
     [OPCODE.append, 'EXISTS', 2, 'Data exists for key.'],
     [OPCODE.delete, 'NOT_FOUND', 1, 'Not found'],
     [OPCODE.increment, 'NOT_FOUND', 1, 'Not found'],
-    [
-      ...([
-        OPCODE.increment,
-        'CLIENT_ERROR cannot increment or decrement non-numeric value',
-      ] as const),
-      ...([6, 'Non-numeric server-side value for incr or decr'] as const),
-    ],
-    [OPCODE.set, 'SERVER_ERROR object too large for cache', 3, 'Too large.'],
-    [OPCODE.set, 'SERVER_ERROR out of memory storing object', 0x82, 'out of memory storing object'],
-    [OPCODE.set, 'SERVER_ERROR out of disk space', 0x82, 'out of disk space'],
-    [OPCODE.set, 'SERVER_ERROR not stored: no leader', 0x86, 'not stored: no leader'],
-    [OPCODE.set, 'SERVER_ERROR outcome unknown: late', 0x84, 'outcome unknown: late'],
-    // of a read, with its line end
-    [OPCODE.get, 'SERVER_ERROR no leader\r\n', 0x86, 'no leader'],
   ])('of opcode %i that failed: %s', (opcode, line, status, value) => {
     const failed = { ...BARE, status, value }
     expect(replyPackets(writePacket(packet(opcode), line, 9))).toEqual([{ ...failed, opcode }])
     expect(replyPackets(failurePacket(packet(opcode), line))).toEqual([{ ...failed, opcode }])
     const reply = writePacket(quiet(opcode, 0x7f), line, 9)
     expect(replyPackets(reply)).toEqual([{ ...failed, opcode: 0x7f }])
+  })
+
+  const NOT_A_NUMBER = 'CLIENT_ERROR cannot increment or decrement non-numeric value'
+  test.each<[ReplyError | null, string, number, string]>([
+    [
+      errorOf({ kind: 'applied', reply: NOT_A_NUMBER, index: 9 }),
+      NOT_A_NUMBER,
+      6,
+      'Non-numeric server-side value for incr or decr',
+    ],
+    [TOO_LARGE, 'SERVER_ERROR object too large for cache', 3, 'Too large.'],
+    [
+      errorOf(lackOutcome('memory')),
+      'SERVER_ERROR out of memory storing object',
+      0x82,
+      'out of memory storing object',
+    ],
+    [errorOf(lackOutcome('disk')), 'SERVER_ERROR out of disk space', 0x82, 'out of disk space'],
+    [
+      errorOf({ kind: 'notStored', why: 'no leader' }),
+      'SERVER_ERROR not stored: no leader',
+      0x86,
+      'not stored: no leader',
+    ],
+    [
+      errorOf({ kind: 'unknown', why: 'late' }),
+      'SERVER_ERROR outcome unknown: late',
+      0x84,
+      'outcome unknown: late',
+    ],
+    [{ code: 'notRead', message: 'no leader' }, 'SERVER_ERROR no leader', 0x86, 'no leader'],
+    // The code decides, whatever the message begins with.
+    [{ code: 'notRead', message: 'out of time' }, 'SERVER_ERROR out of time', 0x86, 'out of time'],
+  ])('that ends in the error %j', (error, line, status, value) => {
+    assert(error)
+    expect(errorLine(error)).toBe(line)
+    for (const request of [packet(OPCODE.set), quiet(OPCODE.set, 0x11)]) {
+      const opcode = request.isQuiet ? 0x11 : OPCODE.set
+      expect(replyPackets(failurePacket(request, error))).toEqual([
+        { ...BARE, opcode, status, value },
+      ])
+    }
   })
 })
 

@@ -13,7 +13,7 @@ import { ALL_HASHES, difference, type HashRange } from '../../../protocol/cluste
 import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import { withoutNumber } from '../../../protocol/commands/session-lines.ts'
 import type { ShardView, WriteOutcome } from '../../peers/peer-messages.ts'
-import { WHY_UNAWARE } from '../../peers/refusals.ts'
+import { retryCode } from '../../peers/refusals.ts'
 import { ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
 
 /** How often shards are asked for their state while a flush is unconfirmed. */
@@ -78,7 +78,7 @@ export class FlushAll {
           waiter.done(failure === null ? outcome : { kind: 'unknown', why })
         })
       }
-      const isEarly = outcome.kind === 'notStored' && outcome.why === WHY_UNAWARE
+      const isEarly = retryCode(outcome) === 'unaware'
       const hasTime = io.clock.monotonicMs() + POLL_MS < deadlineMs
       if (!isEarly || !hasTime || this.#isStopped) return waiter.done(outcome)
       this.#retries.push(() => {
