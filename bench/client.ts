@@ -9,7 +9,6 @@
  * alike. What is printed are medians over the rounds, of ratios too.
  */
 import { Command } from 'commander'
-import { runCommand } from '../bin/lib/errors.ts'
 import { parseCount } from '../bin/lib/flags.ts'
 import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { atEnd, endOnSignals } from './ending.ts'
@@ -18,6 +17,7 @@ import { LibraryProgram } from './libraries/program.ts'
 import type { Endpoint } from './load/job.ts'
 import { say } from './measure.ts'
 import { median, medianRatio } from './results.ts'
+import { runCommand } from './run-command.ts'
 import { alignRight } from './table.ts'
 
 const KEY_COUNT = 1_000

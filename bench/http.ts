@@ -10,7 +10,6 @@ import { fork } from 'node:child_process'
 import http from 'node:http'
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { runCommand } from '../bin/lib/errors.ts'
 import { READ_MODES } from '../src/protocol/cluster/status.ts'
 import { HttpCluster } from '../test/support/http/cluster.ts'
 import { freePorts } from '../test/support/ports.ts'
@@ -18,6 +17,7 @@ import { TextClient } from '../test/support/text-client.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 import { median, medianRatio } from './results.ts'
+import { runCommand } from './run-command.ts'
 
 const CONNECTIONS = 50
 const ROUNDS = 9

@@ -5,7 +5,7 @@
  */
 import type { Command } from 'commander'
 import { ignoreUnwritten } from './lib/output.ts'
-import { storeProgram } from './store/program.ts'
+import { runStore, storeProgram } from './store/program.ts'
 
 /** The help of both programs, for one screen of 80 by 24 characters. */
 const OVERVIEW = `\
@@ -61,5 +61,5 @@ if (typed[clientAt] === 'client') {
   const program = await storeProgram(typed[0])
   renameTo('raftcached', program)
   program.helpInformation = () => OVERVIEW
-  await program.parseAsync()
+  await runStore(program)
 }

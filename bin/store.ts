@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The `store` command. */
 import { ignoreUnwritten } from './lib/output.ts'
-import { storeProgram } from './store/program.ts'
+import { runStore, storeProgram } from './store/program.ts'
 
 ignoreUnwritten()
-await (await storeProgram(process.argv[2])).parseAsync()
+await runStore(await storeProgram(process.argv[2]))

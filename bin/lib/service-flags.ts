@@ -1,18 +1,31 @@
 import { type Command, Option } from 'commander'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
-import type { GuardFlags } from './credentials/security.ts'
 import {
   parseClientMemory,
   parseCount,
+  parseHost,
   parseHttpPort,
   parseMode,
   parseNames,
+  parsePort,
   parseSeconds,
   parseSocketPath,
 } from './flags.ts'
 
 /** The mode of a Unix socket, unless another one is given: as of memcached. */
 const SOCKET_MODE = 0o700
+
+export interface ClientsFlags {
+  readonly maxConnections: number
+  readonly idleTimeout: number
+  readonly clientMemory?: number
+  readonly socket?: string
+  readonly socketMode: number
+  readonly authFile?: string
+  readonly allowAnonymous?: boolean
+  readonly enableShutdown?: boolean
+  readonly verbose?: boolean
+}
 
 /** Adds the flags that say who may connect to a server, and what clients may do. */
 export function addClientsFlags(command: Command, socketHelp: string): Command {
@@ -49,12 +62,27 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
     .option('--verbose', 'servers log more, such as why they give or refuse a vote')
 }
 
-export interface BalancerFlags extends GuardFlags {
+export interface AddressFlags {
   readonly cip: string
   readonly cport: number
   readonly sip: string
   readonly sport: number
-  readonly data?: string
+  readonly advertiseCip?: string
+  readonly advertiseSip?: string
+}
+
+export function addAddressFlags(command: Command): Command {
+  return command
+    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
+    .option('--cport <port>', 'port for clients (TCP)', parsePort, 7001)
+    .option('--sip <host>', 'address for peers (TCP and UDP)', parseHost, '127.0.0.1')
+    .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
+    .option(
+      '--advertise-cip <host>',
+      'what clients are told, where it differs from --cip',
+      parseHost,
+    )
+    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
 }
 
 export function addHttpFlags(command: Command, usual: string): Command {

@@ -1,12 +1,16 @@
+import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
+import { EventLog } from '../../src/http/events.ts'
 import { isEveryAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { STARTED } from '../store/up/supervisor.ts'
+import { type GuardFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
-import { runCommand } from './errors.ts'
-import { machineMemoryBytes, openFilesMax } from './io.ts'
+import { io, machineMemoryBytes, openFilesMax } from './io.ts'
 import { LossyOutput } from './lossy-output.ts'
+import { readPageFiles } from './page-files.ts'
+import type { AddressFlags } from './service-flags.ts'
 import { exit, onStopSignal } from './signals.ts'
 
 /**
@@ -16,10 +20,14 @@ import { exit, onStopSignal } from './signals.ts'
 const complain = (text: string) => new LossyOutput(2).write(text)
 
 /** Runs a long-running command. Windows cannot sync a directory, which durability depends on. */
-export function runService(name: string, run: () => Promise<void>): Promise<void> {
-  const refuse = () =>
-    Promise.reject(new Error('Windows is not supported: use WSL (wsl --install), and run it there'))
-  return runCommand(name, process.platform === 'win32' ? refuse : run, complain)
+export async function runService(name: string, run: () => Promise<void>): Promise<void> {
+  try {
+    if (process.platform !== 'win32') return await run()
+    throw new Error('Windows is not supported: use WSL (wsl --install), and run it there')
+  } catch (error) {
+    complain(`${name}: ${explain(error)}\n`)
+    process.exitCode = 1
+  }
 }
 
 /**
@@ -92,6 +100,28 @@ export function failWith(log: Logger, directory: string): (error: Error) => neve
   return (error) => {
     log.error({ directory }, `stopping: ${explain(explainData(directory, error))}`)
     process.exit(1)
+  }
+}
+
+export interface ServiceFlags extends GuardFlags, HttpFlags, AddressFlags {
+  readonly data?: string
+  readonly maxConnections: number
+  readonly verbose?: boolean
+}
+
+/** Opens what servers and load balancers both need, and returns the options that they share. */
+export async function prepareService(name: string, flags: ServiceFlags) {
+  const directory = resolve(flags.data ?? `./data/${name}`)
+  const logger = new EventLog(await createLogger(name, flags.verbose), io.clock)
+  const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+  const keys = await watchKeys(io, logger, flags)
+  const { tls, io: clientIo } = await watchTls(io, logger, flags)
+  const shared = { logger, tls, client: { host: flags.cip, port: flags.cport } }
+  const onFailure = failWith(logger, directory)
+  const pageFiles = readPageFiles()
+  return {
+    options: { ...shared, io, directory, keys, connectionsMax, onFailure },
+    http: { ...shared, io: clientIo, events: logger, flags, httpConnectionsMax, pageFiles },
   }
 }
 

@@ -1,28 +1,17 @@
 /** `store addlb`: its flags, help and action. */
 
-import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { type HttpFlags, withBalancerHttp } from '../../src/http/app.ts'
-import { EventLog } from '../../src/http/events.ts'
+import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
-import { addGuardFlags, watchKeys, watchTls } from '../lib/credentials/security.ts'
+import { addGuardFlags } from '../lib/credentials/security.ts'
 import { parseCount, parseHost, parsePort, parseShards } from '../lib/flags.ts'
-import { io } from '../lib/io.ts'
-import { readPageFiles } from '../lib/page-files.ts'
-import {
-  connectionsFor,
-  createLogger,
-  failWith,
-  runService,
-  runUntilStopped,
-} from '../lib/service.ts'
-import { addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
+import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
+import { addHttpFlags } from '../lib/service-flags.ts'
 
-interface AddlbFlags extends BalancerFlags, HttpFlags {
+interface AddlbFlags extends ServiceFlags {
   readonly discover: DiscoverPolicy
-  readonly maxConnections: number
   readonly unusedDataPorts?: readonly number[]
   readonly shards?: number
   readonly singleCopy?: boolean
@@ -57,42 +46,24 @@ export function register(program: Command): void {
     .addHelpText('after', '\nExample:\n  store addlb --cip 0.0.0.0 --sip 0.0.0.0')
     .action((flags: AddlbFlags) =>
       runService('store addlb', async () => {
-        const { cip, cport, sip, sport } = flags
-        const directory = resolve(flags.data ?? `./data/lb-${cport}`)
-        const logger = new EventLog(await createLogger(`lb-${cport}`), io.clock)
-        const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
-        const client = { host: cip, port: cport }
-        const keys = await watchKeys(io, logger, flags)
-        const secured = await watchTls(io, logger, flags)
-        const start = () =>
-          Balancer.start({
-            keys,
-            tls: secured.tls,
-            io,
-            logger,
-            client,
-            server: { host: sip, port: sport },
-            directory,
-            discover: flags.discover,
-            ...(flags.shards === undefined ? {} : { shards: flags.shards }),
-            isSingle: flags.singleCopy ?? false,
-            unusedDataPorts: flags.unusedDataPorts,
-            connectionsMax,
-            onFailure: failWith(logger, directory),
+        const { options, http } = await prepareService(`lb-${flags.cport}`, flags)
+        const { logger, directory, client } = options
+        const server = { host: flags.sip, port: flags.sport }
+        const { discover, shards, singleCopy: isSingle = false, unusedDataPorts } = flags
+        await runUntilStopped(directory, async () => {
+          const balancer = await Balancer.start({
+            ...options,
+            server,
+            discover,
+            isSingle,
+            unusedDataPorts,
+            ...(shards === undefined ? {} : { shards }),
           })
-        const parts = {
-          ...secured,
-          logger,
-          events: logger,
-          client,
-          flags,
-          httpConnectionsMax,
-          pageFiles: readPageFiles(),
-        }
-        await runUntilStopped(directory, async () => withBalancerHttp(await start(), parts))
+          return withBalancerHttp(balancer, http)
+        })
         logger.info(
           { directory },
-          `load balancer for clients at ${addressText({ host: cip, port: cport })}, for servers at ${addressText({ host: sip, port: sport })}`,
+          `load balancer for clients at ${addressText(client)}, for servers at ${addressText(server)}`,
         )
       }),
     )

@@ -1,15 +1,13 @@
 /** `store addsrv`: its flags, help and action. */
 
-import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import { type HttpFlags, withHttp } from '../../src/http/app.ts'
-import { EventLog } from '../../src/http/events.ts'
+import { withHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
 import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
 import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
 import { moveCommandFor } from '../lib/command-line.ts'
-import { addGuardFlags, watchKeys, watchTls, watchUsers } from '../lib/credentials/security.ts'
+import { addGuardFlags, watchUsers } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
 import {
   addBalancersFlags,
@@ -18,28 +16,28 @@ import {
   parseCapacity,
   parseCount,
   parseEvictAfter,
-  parseHost,
-  parsePort,
   parseSegmentBytes,
   parseVoters,
   parseZone,
 } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { readPageFiles } from '../lib/page-files.ts'
 import {
   advertised,
-  connectionsFor,
-  createLogger,
   defaultMemoryLimit,
-  failWith,
+  prepareService,
   runService,
   runUntilStopped,
+  type ServiceFlags,
 } from '../lib/service.ts'
-import { addClientsFlags, addHttpFlags, type BalancerFlags } from '../lib/service-flags.ts'
+import {
+  type AddressFlags,
+  addAddressFlags,
+  addClientsFlags,
+  addHttpFlags,
+  type ClientsFlags,
+} from '../lib/service-flags.ts'
 
-interface ServerFlags extends BalancerFlags, BalancersFlags, HttpFlags {
-  readonly advertiseCip?: string
-  readonly advertiseSip?: string
+interface ServerFlags extends ServiceFlags, AddressFlags, BalancersFlags, ClientsFlags {
   readonly zone?: string
   readonly requestTimeout: number
   readonly evictAfter: number
@@ -48,37 +46,14 @@ interface ServerFlags extends BalancerFlags, BalancersFlags, HttpFlags {
   readonly scrubInterval: number
   readonly memoryLimit?: number
   readonly diskReserve?: number
-  readonly maxConnections: number
-  readonly idleTimeout: number
-  readonly clientMemory?: number
-  readonly socket?: string
-  readonly socketMode: number
-  readonly authFile?: string
-  readonly allowAnonymous?: boolean
-  readonly enableShutdown?: boolean
-  readonly verbose?: boolean
 }
 
 export function register(program: Command): void {
-  addHttpFlags(
-    addClientsFlags(
-      addBalancersFlags(addGuardFlags(program.command('addsrv')), 5001, 'servers'),
-      'a Unix socket for clients, besides TCP',
-    ),
-    '--cport plus 1000',
-  )
+  const command = addBalancersFlags(addGuardFlags(program.command('addsrv')), 5001, 'servers')
+  addClientsFlags(command, 'a Unix socket for clients, besides TCP')
+  addAddressFlags(addHttpFlags(command, '--cport plus 1000'))
     .description('start a server, in the foreground')
-    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
-    .option('--cport <port>', 'port for clients (TCP)', parsePort, 7001)
-    .option('--sip <host>', 'address for peers (TCP and UDP)', parseHost, '127.0.0.1')
-    .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
     .option('--data <dir>', 'directory for its data (default: ./data/srv-<cport>)')
-    .option(
-      '--advertise-cip <host>',
-      'what clients are told, where it differs from --cip',
-      parseHost,
-    )
-    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
     .option(
       '--zone <name>',
       'what fails together, such as a rack: servers of a shard are spread over zones (default: the host)',
@@ -120,25 +95,19 @@ export function register(program: Command): void {
     )
     .action((flags: ServerFlags) =>
       runService('store addsrv', async () => {
-        const { cip, cport, sip, sport } = flags
-        const directory = resolve(flags.data ?? `./data/srv-${cport}`)
-        const logger = new EventLog(await createLogger(`srv-${cport}`, flags.verbose), io.clock)
-        const { authFile, socket, socketMode } = flags
+        const { cip, sip, authFile, socket, socketMode } = flags
+        const { options, http } = await prepareService(`srv-${flags.cport}`, flags)
+        const { logger, directory, client } = options
+        const peer = { host: sip, port: flags.sport }
         const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
-        const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
-        const keys = await watchKeys(io, logger, flags)
-        const secured = await watchTls(io, logger, flags)
         const stop = () => process.kill(process.pid, 'SIGTERM')
         const { server } = await runUntilStopped(directory, async () => {
           const server = await Server.start({
-            io,
-            logger,
+            ...options,
             version: VERSION,
-            directory,
             moveCommand: moveCommandFor(directory),
-            client: { host: cip, port: cport },
             ...(socket === undefined ? {} : { socket: { path: socket, mode: socketMode } }),
-            peer: { host: sip, port: sport },
+            peer,
             advertiseCip: advertised('cip', cip, flags.advertiseCip),
             advertiseSip: advertised('sip', sip, flags.advertiseSip),
             ...(flags.zone === undefined ? {} : { zone: flags.zone }),
@@ -151,10 +120,10 @@ export function register(program: Command): void {
               memoryBytes: (flags.memoryLimit ?? defaultMemoryLimit(1)) || Number.POSITIVE_INFINITY,
               diskReserveBytes: flags.diskReserve ?? null,
             },
-            connectionsMax,
             idleTimeoutMs: flags.idleTimeout * 1000,
             ...(flags.clientMemory === undefined ? {} : { clientMemoryBytes: flags.clientMemory }),
-            ...{ users, allowAnonymous: flags.allowAnonymous, keys, tls: secured.tls },
+            users,
+            allowAnonymous: flags.allowAnonymous,
             ...(flags.enableShutdown ? { onShutdown: stop } : {}),
             onLeave: () => {
               logger.info(
@@ -163,18 +132,12 @@ export function register(program: Command): void {
               )
               stop()
             },
-            onFailure: failWith(logger, directory),
           })
-          return withHttp(server, {
-            ...{ ...secured, logger, events: logger, client: { host: cip, port: cport }, flags },
-            httpConnectionsMax,
-            clientMemoryBytes: flags.clientMemory,
-            pageFiles: readPageFiles(),
-          })
+          return withHttp(server, { ...http, clientMemoryBytes: flags.clientMemory })
         })
         logger.info(
           { directory },
-          `server ${server.id} for clients at ${addressText({ host: cip, port: cport })}${socket === undefined ? '' : ` and ${socket}`}, for peers at ${addressText({ host: sip, port: sport })}`,
+          `server ${server.id} for clients at ${addressText(client)}${socket === undefined ? '' : ` and ${socket}`}, for peers at ${addressText(peer)}`,
         )
       }),
     )

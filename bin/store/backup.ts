@@ -7,7 +7,6 @@ import { addressText } from '../../src/io/io.ts'
 import { cantWrite } from '../client/outcome.ts'
 import { takeBackup } from '../lib/backup.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -24,10 +23,8 @@ store keystore prints it, store verify checks it again, store restore makes a cl
 Example:
   store backup ./backup-$(date +%F)`,
     )
-    .action((path: string, flags: ClusterFlags & { force?: boolean }) =>
-      runCommand('store backup', async () =>
-        backUp(await clusterOf(io, flags), path, flags.force === true),
-      ),
+    .action(async (path: string, flags: ClusterFlags & { force?: boolean }) =>
+      backUp(await clusterOf(io, flags), path, flags.force === true),
     )
 }
 

@@ -8,7 +8,6 @@ import type { Cluster } from '../../src/admin/cluster.ts'
 import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/errors.ts'
 import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
@@ -36,16 +35,15 @@ Examples:
   store config reads lease`,
     )
     .action(
-      (
+      async (
         setting: SettingName | undefined,
         value: string | undefined,
         flags: ClusterFlags & { timeout: number },
-      ) =>
-        runCommand('store config', async () => {
-          const cluster = await clusterOf(io, flags)
-          if (setting === undefined || value === undefined) await printConfig(cluster, setting)
-          else await changeConfig(cluster, setting, value, flags.timeout)
-        }),
+      ) => {
+        const cluster = await clusterOf(io, flags)
+        if (setting === undefined || value === undefined) await printConfig(cluster, setting)
+        else await changeConfig(cluster, setting, value, flags.timeout)
+      },
     )
 }
 

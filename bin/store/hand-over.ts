@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import { handOver } from '../../src/admin/transfer-leadership.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/errors.ts'
 import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printProgress } from '../lib/output.ts'
@@ -12,10 +11,8 @@ export function register(program: Command): void {
     .description('let another voter lead; the server that led stays, and follows')
     .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
     .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
-    .action((id: string | undefined, flags: ClusterFlags & { timeout: number }) =>
-      runCommand('store hand-over', async () => {
-        const cluster = await clusterOf(io, flags)
-        process.stdout.write(`${await handOver(cluster, id, flags.timeout, printProgress)}\n`)
-      }),
-    )
+    .action(async (id: string | undefined, flags: ClusterFlags & { timeout: number }) => {
+      const cluster = await clusterOf(io, flags)
+      process.stdout.write(`${await handOver(cluster, id, flags.timeout, printProgress)}\n`)
+    })
 }

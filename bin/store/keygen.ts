@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addKey } from '../lib/credentials/key-file.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -18,9 +17,7 @@ old one. store status shows when all have taken a step.
 Example:
   store keygen /etc/raftcached/cluster.key`,
     )
-    .action((path: string) =>
-      runCommand('store keygen', async () => {
-        process.stdout.write(`${printableMessage(await addKey(io, path))}\n`)
-      }),
-    )
+    .action(async (path: string) => {
+      process.stdout.write(`${printableMessage(await addKey(io, path))}\n`)
+    })
 }

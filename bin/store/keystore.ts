@@ -10,7 +10,6 @@ import {
   wallTimeOf,
 } from '../../src/server/keystore/keystore-file.ts'
 import { KEYSTORE, SNAPSHOT } from '../../src/server/snapshots/restore.ts'
-import { runCommand } from '../lib/errors.ts'
 import { ESCAPES, isoTime, printableKey } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
 import { printing } from '../lib/output.ts'
@@ -39,9 +38,7 @@ Examples:
   store keystore ./data/srv-7001 | grep '^user:'
   diff <(store keystore ./data/srv-7001 | sort) <(store keystore ./data/srv-7002 | sort)`,
     )
-    .action((path: string, flags: { full?: boolean }) =>
-      runCommand('store keystore', () => printKeystore(path, flags.full === true)),
-    )
+    .action((path: string, flags: { full?: boolean }) => printKeystore(path, flags.full === true))
 }
 
 /**

@@ -11,7 +11,6 @@ import { describeFinding } from '../../src/server/inspect/finding.ts'
 import { LogFollower } from '../../src/server/inspect/log-follower.ts'
 import { LogSurvey } from '../../src/server/inspect/log-survey.ts'
 import type { LogEntry } from '../../src/server/log/record.ts'
-import { runCommand } from '../lib/errors.ts'
 import { ESCAPES, isoTime, printableKey } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
 import { type Output, Progress, printing } from '../lib/output.ts'
@@ -39,9 +38,7 @@ Examples:
   store log --follow ./data/srv-7001 | grep greeting
   diff <(store log ./data/srv-7001) <(store log ./data/srv-7002)`,
     )
-    .action((directory: string, flags: LogFlags) =>
-      runCommand('store log', () => printLog(directory, flags)),
-    )
+    .action((directory: string, flags: LogFlags) => printLog(directory, flags))
 }
 
 interface LogFlags {

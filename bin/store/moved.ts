@@ -5,7 +5,6 @@
 
 import type { Command } from 'commander'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -23,7 +22,7 @@ may be lost that no majority of the others has: leave those to it, and start an 
 Example:
   store moved ./data/srv-7001`,
     )
-    .action((directory: string) => runCommand('store moved', () => confirmMove(directory)))
+    .action((directory: string) => confirmMove(directory))
 }
 
 async function confirmMove(directory: string): Promise<void> {

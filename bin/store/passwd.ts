@@ -10,7 +10,6 @@ import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
 import { changeSecretFile, printWarning, saysNothing } from '../lib/credentials/secret-file.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -34,12 +33,10 @@ Examples:
   store passwd ops /etc/raftcached/users --right admin
   store passwd shop /etc/raftcached/users --prefix sessions/ < password.txt`,
     )
-    .action((user: string, path: string | undefined, flags: PasswdFlags) =>
-      runCommand('store passwd', async () => {
-        const text = await passwd(user, path, flags)
-        process.stdout.write(`${path === undefined ? text : printableMessage(text)}\n`)
-      }),
-    )
+    .action(async (user: string, path: string | undefined, flags: PasswdFlags) => {
+      const text = await passwd(user, path, flags)
+      process.stdout.write(`${path === undefined ? text : printableMessage(text)}\n`)
+    })
 }
 
 /** A login has to fit into a short request. */

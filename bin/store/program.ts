@@ -1,6 +1,7 @@
 /** Builds the `store` program. Subcommands are loaded on demand, so that each starts quickly. */
 import type { Command } from 'commander'
 import { createProgram } from '../lib/environment.ts'
+import { reportFailure } from '../lib/errors.ts'
 
 /** In the order of `store --help`. */
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
@@ -36,4 +37,8 @@ export async function storeProgram(word = ''): Promise<Command> {
   const loaders = only ? [only] : [...SUBCOMMANDS.values()]
   for (const { register } of await Promise.all(loaders.map((load) => load()))) register(program)
   return program
+}
+
+export async function runStore(program: Command): Promise<void> {
+  await program.parseAsync().catch((error) => reportFailure(`store ${program.args[0]}`, error))
 }

@@ -7,7 +7,6 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 import { createLogger, throwOf } from '../lib/service.ts'
 
@@ -27,16 +26,14 @@ Examples:
   store recover --data ./data/srv-7001 --force
   store recover --lost 1 --data ./data/srv-7004 --force`,
     )
-    .action((flags: ClusterFlags & { data: string; lost?: string; force?: boolean }) =>
-      runCommand('store recover', async () => {
-        const { data, lost, force = false } = flags
-        const recovering =
-          lost === undefined
-            ? recoverServer(await createLogger('recover'), data, force)
-            : recoverShard(await clusterOf(io, flags), lost, data, force)
-        return recovering.catch(throwOf(data))
-      }),
-    )
+    .action(async (flags: ClusterFlags & { data: string; lost?: string; force?: boolean }) => {
+      const { data, lost, force = false } = flags
+      const recovering =
+        lost === undefined
+          ? recoverServer(await createLogger('recover'), data, force)
+          : recoverShard(await clusterOf(io, flags), lost, data, force)
+      return recovering.catch(throwOf(data))
+    })
 }
 
 /** Those that the server is started with take their place. */

@@ -7,7 +7,6 @@ import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { runCommand } from '../lib/errors.ts'
 import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printProgress } from '../lib/output.ts'
@@ -17,10 +16,8 @@ export function register(program: Command): void {
     .description('take a server out of the cluster; it stops, and its data stays where it is')
     .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
     .addHelpText('after', '\nExample:\n  store remove 4e1b20c7')
-    .action((id: string, flags: ClusterFlags & { timeout: number }) =>
-      runCommand('store remove', async () =>
-        removeServer(await clusterOf(io, flags), id, flags.timeout),
-      ),
+    .action(async (id: string, flags: ClusterFlags & { timeout: number }) =>
+      removeServer(await clusterOf(io, flags), id, flags.timeout),
     )
 }
 

@@ -7,40 +7,18 @@ import type { ServerAddress } from '../../src/protocol/cluster/status.ts'
 import { restoreBackup } from '../../src/server/offline/restore-backup.ts'
 import { commandLineOf, quoted } from '../lib/command-line.ts'
 import { explainData } from '../lib/data-errors.ts'
-import { runCommand } from '../lib/errors.ts'
-import { parseHost, parsePort } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { advertised } from '../lib/service.ts'
-
-interface RestoreFlags {
-  readonly data: readonly string[]
-  readonly cip: string
-  readonly cport: number
-  readonly sip: string
-  readonly sport: number
-  readonly advertiseCip?: string
-  readonly advertiseSip?: string
-}
+import { type AddressFlags, addAddressFlags } from '../lib/service-flags.ts'
 
 export function register(program: Command): void {
-  program
-    .command('restore <file>')
+  addAddressFlags(program.command('restore <file>'))
     .description('make a backup the data of the first server of a new cluster')
     .requiredOption(
       '--data <dir>',
       "the server's data directory: empty, or not there yet; given again, each is a shard's",
       (directory: string, before: readonly string[] = []) => [...before, directory],
     )
-    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
-    .option('--cport <port>', 'port for clients (TCP)', parsePort, 7001)
-    .option('--sip <host>', 'address for peers (TCP and UDP)', parseHost, '127.0.0.1')
-    .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
-    .option(
-      '--advertise-cip <host>',
-      'what clients are told, where it differs from --cip',
-      parseHost,
-    )
-    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
     .addHelpText(
       'after',
       `
@@ -55,19 +33,17 @@ Examples:
   store restore ./backup-2026-01-31 --data ./restored/srv-7001
   store restore ./backup-2026-01-31 --data ./restored/srv-7001 --data ./restored/srv-7002`,
     )
-    .action((path: string, flags: RestoreFlags) =>
-      runCommand('store restore', () => {
-        const { cip, cport, sip, sport } = flags
-        return restoreFrom(path, flags.data, {
-          cport,
-          sport,
-          cip: advertised('cip', cip, flags.advertiseCip),
-          sip: advertised('sip', sip, flags.advertiseSip),
-        }).catch((error) => {
-          throw flags.data.reduce((known, directory) => explainData(directory, known), error)
-        })
-      }),
-    )
+    .action((path: string, flags: AddressFlags & { data: readonly string[] }) => {
+      const { cip, cport, sip, sport } = flags
+      return restoreFrom(path, flags.data, {
+        cport,
+        sport,
+        cip: advertised('cip', cip, flags.advertiseCip),
+        sip: advertised('sip', sip, flags.advertiseSip),
+      }).catch((error) => {
+        throw flags.data.reduce((known, directory) => explainData(directory, known), error)
+      })
+    })
 }
 
 /**

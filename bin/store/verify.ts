@@ -8,7 +8,6 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { isFile } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding, type Finding } from '../../src/server/inspect/finding.ts'
 import { checkItems, type FileReport, verify } from '../../src/server/inspect/verify.ts'
-import { runCommand } from '../lib/errors.ts'
 import { io } from '../lib/io.ts'
 import { Progress, printing } from '../lib/output.ts'
 
@@ -31,7 +30,7 @@ in the next copy.
 Example:
   store verify ./data/srv-7001`,
     )
-    .action((path: string) => runCommand('store verify', () => verifyPath(path)))
+    .action((path: string) => verifyPath(path))
 }
 
 /**

@@ -1,15 +1,12 @@
 /** A real server that is started without --auth-file in a cluster with users. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
 import { writeSecret } from '../support/auth/guarded-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath, io } from '../support/processes.ts'
-
-const run = promisify(execFile)
+import { io } from '../support/processes.ts'
+import { tryCli } from '../support/run-cli.ts'
 
 test('it serves nobody, shows in the status, and serves with --allow-anonymous', async () => {
   const cluster = await TestCluster.prepare(2)
@@ -30,8 +27,8 @@ test('it serves nobody, shows in the status, and serves with --allow-anonymous',
 
   cluster.startServer(third, '--hport', hport)
   await untilReply(503, 'started without --auth-file')
-  const words = [commandPath('store'), 'status', '--json', '--lbport', String(cluster.lbcport)]
-  const { stdout } = await run(process.execPath, words).catch((failure) => failure)
+  const words = ['status', '--json', '--lbport', String(cluster.lbcport)]
+  const { stdout } = await tryCli('store', words)
   expect(stdout).toContain('not all servers require a login')
 
   await cluster.killServer(third)

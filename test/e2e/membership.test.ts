@@ -3,10 +3,9 @@
  * does anything but start and stop processes, and nothing that was acknowledged
  * is lost. Real processes.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import { afterEach, expect, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
@@ -17,7 +16,6 @@ import { freePorts } from '../support/ports.ts'
 import { commandPath, io, kill } from '../support/processes.ts'
 import { runCli } from '../support/run-cli.ts'
 
-const run = promisify(execFile)
 const EVICT_AFTER_MS = 5_000
 
 let cluster: TestCluster
@@ -221,10 +219,7 @@ test('with two of three servers lost a survivor goes on alone when forced, and t
   await Promise.all(cluster.servers.map((server) => cluster.killServer(server)))
 
   const recover = (...args: string[]) =>
-    run(process.execPath, [
-      ...[commandPath('store'), 'recover', '--data', survivor.directory],
-      ...args,
-    ])
+    runCli('store', ['recover', '--data', survivor.directory, ...args])
   await expect(recover()).rejects.toMatchObject({
     stdout: expect.stringContaining('are lost'),
     stderr: expect.stringContaining('nothing was changed'),

@@ -4,9 +4,7 @@
  * With LONG=1 there are a million keys, and after them 512 MiB of long values. Then the test prints how long
  * requests took for keys that moved, and for those that stayed.
  */
-import { execFile } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { shardOfHash } from '../../src/protocol/cluster/shard-map.ts'
@@ -15,7 +13,8 @@ import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { fill, Reader } from '../support/known-values.ts'
 import { longTest } from '../support/long.ts'
-import { commandPath, io } from '../support/processes.ts'
+import { io } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 
 const IS_LONG = Boolean(process.env.LONG)
 const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
@@ -93,8 +92,8 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
       }
     }
     let isDone = false
-    const args = [commandPath('store'), 'shards', `${count}`, '--lbport', `${cluster.lbcport}`]
-    const moving = promisify(execFile)(process.execPath, args).finally(() => {
+    const args = ['shards', `${count}`, '--lbport', `${cluster.lbcport}`]
+    const moving = runCli('store', args).finally(() => {
       isDone = true
     })
     const startMs = performance.now()

@@ -9,7 +9,7 @@ import { eventually } from '../support/eventually.ts'
 import { longTest } from '../support/long.ts'
 import { freePorts } from '../support/ports.ts'
 import { makeDirectory } from '../support/processes.ts'
-import { runCli } from '../support/run-cli.ts'
+import { tryCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
@@ -35,7 +35,9 @@ afterEach(async (context) => {
 
 /** @returns what it prints. */
 async function run(program: 'store' | 'client', ...args: (string | number)[]): Promise<string> {
-  return (await runCli(program, args, { cwd: directory })).stdout
+  const { code, stdout, stderr } = await tryCli(program, args, { cwd: directory })
+  if (code !== 0) throw new Error(stderr)
+  return stdout
 }
 
 async function launch(serverCount: number): Promise<TestCluster> {

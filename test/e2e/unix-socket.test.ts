@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath } from '../support/processes.ts'
+import { tryCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
@@ -93,10 +93,10 @@ test('--max-connections counts both kinds', async () => {
 
 test('a second server on the same path is refused, and the first one goes on', async () => {
   const port = await freePorts(2)
-  const second = await run(process.execPath, [
-    ...[commandPath('store'), 'addsrv', '--cport', `${port}`, '--sport', `${port + 1}`],
+  const second = await tryCli('store', [
+    ...['addsrv', '--cport', `${port}`, '--sport', `${port + 1}`],
     ...['--data', join(cluster.directory, 'second'), '--socket', path],
-  ]).catch((error) => error)
+  ])
   expect(second.code).toBe(1)
   expect(second.stderr).toBe(
     `store addsrv: another process listens at the Unix socket ${path}: stop it, or choose another path\n`,

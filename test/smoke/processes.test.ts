@@ -1,13 +1,11 @@
 /** Real processes, sockets and files, through each way in. test/e2e has the rest. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { connect } from '../../src/client/client.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
 
 let cluster: TestCluster
 
@@ -42,8 +40,7 @@ test('the library, the commands and HTTP see the same item', async () => {
   cluster.startServer(server, '--hport', String(hport))
   await cluster.ready()
   const run = async (name: 'store' | 'client', ...args: string[]) => {
-    const words = [commandPath(name), ...args, '--lbport', String(cluster.lbcport)]
-    return (await promisify(execFile)(process.execPath, words)).stdout
+    return (await runCli(name, [...args, '--lbport', cluster.lbcport])).stdout
   }
 
   const client = await connect(`127.0.0.1:${cluster.lbcport}`)

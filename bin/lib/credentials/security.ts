@@ -37,24 +37,6 @@ export function addGuardFlags(command: Command): Command {
     .option('--tls-optional', 'clients without TLS are served too, while it is brought in')
 }
 
-/** The same flags for another process. */
-export function guardArguments(flags: GuardFlags): string[] {
-  const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = flags
-  const paths = {
-    'cluster-key': clusterKey,
-    'tls-cert': tlsCert,
-    'tls-key': tlsKey,
-    'tls-ca': tlsCa,
-  }
-  return [
-    ...Object.entries(paths).flatMap(([name, path]) =>
-      path === undefined ? [] : [`--${name}`, path],
-    ),
-    ...(acceptPlain ? ['--accept-plain'] : []),
-    ...(tlsOptional ? ['--tls-optional'] : []),
-  ]
-}
-
 export async function watchKeys(
   { disk }: Io,
   logger: Logger,

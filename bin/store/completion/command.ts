@@ -1,6 +1,5 @@
 import { Argument, type Command } from 'commander'
 import { clientProgram } from '../../client/program.ts'
-import { runCommand } from '../../lib/errors.ts'
 import { printing } from '../../lib/output.ts'
 import { completionScript, SHELLS, type Shell } from './scripts.ts'
 import { wordsOf } from './words.ts'
@@ -21,11 +20,9 @@ Examples:
   source <(store completion zsh)       in ~/.zshrc, after compinit
   store completion fish | source       in ~/.config/fish/config.fish`,
     )
-    .action((shell: Shell) =>
-      runCommand('store completion', async () => {
-        const client = clientProgram()
-        const script = completionScript(shell, [wordsOf(program), wordsOf(client, 'prompt')])
-        await printing(async (out) => out.line(script.trimEnd()))
-      }),
-    )
+    .action(async (shell: Shell) => {
+      const client = clientProgram()
+      const script = completionScript(shell, [wordsOf(program), wordsOf(client, 'prompt')])
+      await printing(async (out) => out.line(script.trimEnd()))
+    })
 }

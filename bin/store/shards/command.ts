@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
 import { addClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { runCommand } from '../../lib/errors.ts'
 import { parseCount, parseShards } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { moveServer, reshard, stopReshard } from './reshard.ts'
@@ -29,8 +28,13 @@ Examples:
   store shards add 4e1b20c7 1
   store shards --json | jq '.shards[] | select(.problem) | .shard'`,
     )
-    .action((count: string | undefined, id: string | undefined, shard: string | undefined, flags) =>
-      runCommand('store shards', async () => {
+    .action(
+      async (
+        count: string | undefined,
+        id: string | undefined,
+        shard: string | undefined,
+        flags,
+      ) => {
         const cluster = await clusterOf(io, flags)
         if (flags.cancel) return stopReshard(cluster, flags.timeout)
         if (count === undefined) return showShards(cluster, flags)
@@ -39,6 +43,6 @@ Examples:
           throw new Error('name a server and a shard: store shards add 4e1b20c7 1')
         }
         return moveServer(cluster, id, Number(shard), flags.timeout)
-      }),
+      },
     )
 }

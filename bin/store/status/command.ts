@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { runCommand } from '../../lib/errors.ts'
 import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { type StatusFlags, showStatus } from './show.ts'
@@ -31,7 +30,7 @@ Examples:
   store status --json | jq '.problems[].text'
   for host in a b c; do ssh $host systemctl restart raftcached && store status --wait || break; done`,
     )
-    .action((flags: ClusterFlags & StatusFlags) =>
-      runCommand('store status', async () => showStatus(await clusterOf(io, flags), flags)),
+    .action(async (flags: ClusterFlags & StatusFlags) =>
+      showStatus(await clusterOf(io, flags), flags),
     )
 }

@@ -19,7 +19,7 @@ import type { Io } from '../../../src/io/io.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
 import { type ClusterFlags, clusterWith, readWayIn } from '../../lib/cluster-flags.ts'
-import { guardArguments, watchKeys, watchTls } from '../../lib/credentials/security.ts'
+import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
 import { environmentWithout } from '../../lib/environment.ts'
 import { LossyOutput } from '../../lib/lossy-output.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
@@ -206,57 +206,46 @@ function askBalancer(
   })
 }
 
-function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOptions[] {
-  const { servers, data, cip, cport, sport, lbcport, lbsport } = options
-  const { memoryLimit, diskReserve, maxConnections, clientMemory, idleTimeout } = options
-  const { authFile, socket, socketMode, hport, lbhport = hport === 0 ? 0 : undefined } = options
-  const { shards, copies } = divisionOf(options)
-  const votersMax = votersMaxOf(options)
-  const forHttp = (port: number | undefined) => (port === undefined ? [] : ['--hport', port])
-  const flags = [
-    // Clients that are told 0.0.0.0 use the host that they have asked.
-    ...['--advertise-cip', options.advertiseCip ?? cip],
-    ...(memoryLimit === undefined ? [] : ['--memory-limit', `${memoryLimit}b`]),
-    ...(diskReserve === undefined ? [] : ['--disk-reserve', `${diskReserve}b`]),
-    ...['--max-connections', maxConnections, '--idle-timeout', idleTimeout],
-    ...(clientMemory === undefined ? [] : ['--client-memory', clientMemory]),
-    ...(authFile === undefined ? [] : ['--auth-file', authFile]),
-    ...(options.allowAnonymous ? ['--allow-anonymous'] : []),
-    ...(options.enableShutdown ? ['--enable-shutdown'] : []),
-    ...(votersMax === null ? [] : ['--max-voters', votersMax]),
-    ...(options.verbose ? ['--verbose'] : []),
-  ]
-  const socketOf = (k: number) =>
-    socket === undefined
-      ? []
-      : [
-          '--socket',
-          k === 0 ? socket : `${socket}.${k + 1}`,
-          '--socket-mode',
-          socketMode.toString(8),
-        ]
-  const member = (name: string, args: (string | number)[]): MemberOptions => ({
-    name,
-    args: [...args.map(String), ...guardArguments(options)],
+type FlagValues = Readonly<Record<string, string | number | boolean | null | undefined>>
+
+/** `{ lbport: 1, singleCopy: true }` gives `--lbport 1 --single-copy`. Unset flags are left out. */
+function argumentsOf(flags: FlagValues): string[] {
+  return Object.entries(flags).flatMap(([name, value]) => {
+    if (value === undefined || value === null || value === false) return []
+    const flag = `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`
+    return value === true ? [flag] : [flag, String(value)]
   })
-  const balancer = member(`lb-${lbcport}`, [
-    'addlb',
-    ...['--cip', cip, '--cport', lbcport, '--sport', lbsport, '--data', `${data}/lb-${lbcport}`],
-    // Named only if somebody asked for it: then the load balancer says where it has no effect.
-    ...(options.shards === undefined && options.copies === undefined ? [] : ['--shards', shards]),
-    ...(copies === 1 ? ['--single-copy'] : []),
-    ...(unusedPorts.length > 0 ? ['--unused-data-ports', unusedPorts.join()] : []),
-    ...forHttp(lbhport),
-  ])
+}
+
+function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOptions[] {
+  const { servers, data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
+  const { maxConnections, clientMemory, idleTimeout, enableShutdown, verbose, socket } = options
+  const { authFile, allowAnonymous, hport, lbhport = hport === 0 ? 0 : undefined } = options
+  const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = options
+  const { shards, copies } = divisionOf(options)
+  const member = (name: string, command: string, flags: FlagValues): MemberOptions => {
+    const security = { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional }
+    const all = { cip, ...flags, data: `${data}/${name}`, ...security }
+    return { name, args: [command, ...argumentsOf(all)] }
+  }
+  const balancer = member(`lb-${lbcport}`, 'addlb', {
+    ...{ cport: lbcport, sport: lbsport, hport: lbhport, singleCopy: copies === 1 },
+    // Passed only if it was requested, because the load balancer warns when it has no effect.
+    shards: (options.shards ?? options.copies) && shards,
+    unusedDataPorts: unusedPorts.join() || null,
+  })
   const rest = Array.from({ length: servers }, (_, k) =>
-    member(`srv-${cport + k}`, [
-      'addsrv',
-      ...['--cip', cip, '--cport', cport + k, '--sport', sport + k],
-      ...['--lbport', lbsport, '--data', `${data}/srv-${cport + k}`],
-      ...forHttp(hport && hport + k),
-      ...socketOf(k),
-      ...flags,
-    ]),
+    member(`srv-${cport + k}`, 'addsrv', {
+      ...{ cport: cport + k, sport: sport + k, lbport: lbsport, hport: hport && hport + k },
+      ...{ maxConnections, idleTimeout, clientMemory, enableShutdown, verbose },
+      ...{ authFile, allowAnonymous, maxVoters: votersMaxOf(options) },
+      // A client that is given 0.0.0.0 uses the host that it asked.
+      advertiseCip: options.advertiseCip ?? cip,
+      memoryLimit: memoryLimit && `${memoryLimit}b`,
+      diskReserve: diskReserve && `${diskReserve}b`,
+      socket: socket && (k === 0 ? socket : `${socket}.${k + 1}`),
+      socketMode: socket && options.socketMode.toString(8),
+    }),
   )
   // A load balancer waits before it forms a cluster. Started first, it spends that time while the
   // servers start, and not while their first requests wait.

@@ -1,7 +1,8 @@
 /** The flags of `store up`. */
 import type { GuardFlags } from '../../lib/credentials/security.ts'
+import type { ClientsFlags } from '../../lib/service-flags.ts'
 
-export interface UpOptions extends GuardFlags {
+export interface UpOptions extends GuardFlags, ClientsFlags {
   readonly servers: number
   readonly shards?: number
   readonly copies?: number
@@ -19,15 +20,5 @@ export interface UpOptions extends GuardFlags {
   readonly lbhport?: number
   readonly memoryLimit?: number
   readonly diskReserve?: number
-  readonly maxConnections: number
-  readonly idleTimeout: number
-  readonly clientMemory?: number
-  /** The first server's Unix socket. The others' have a number behind that. */
-  readonly socket?: string
-  readonly socketMode: number
-  readonly authFile?: string
-  readonly allowAnonymous?: boolean
-  readonly enableShutdown?: boolean
-  readonly verbose?: boolean
   readonly restart: boolean
 }
