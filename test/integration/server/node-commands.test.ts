@@ -3,10 +3,14 @@ import { describe, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { configProtocol } from '../../../src/server/raft/config.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
-import { CONFIG, createDisks, IDS, World, write } from '../../support/server/three-nodes.ts'
+import { CONFIG, createDisks, IDS, ThreeNodes, write } from '../../support/server/three-nodes.ts'
 
-async function start(config = CONFIG, old: readonly string[] = [], spoken = 6): Promise<World> {
-  const world = new World(await createDisks(config))
+async function start(
+  config = CONFIG,
+  old: readonly string[] = [],
+  spoken = 6,
+): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks(config))
   for (const id of old) world.protocols.set(id, spoken)
   for (const id of IDS) await world.start(id)
   await world.until(() => world.leader !== undefined)
@@ -14,24 +18,24 @@ async function start(config = CONFIG, old: readonly string[] = [], spoken = 6): 
 }
 
 /** The configuration keeps its protocol version as long as member `c` is down. */
-async function startWithMemberDown(config: typeof CONFIG): Promise<World> {
-  const world = new World(await createDisks(config))
+async function startWithMemberDown(config: typeof CONFIG): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks(config))
   for (const id of ['a', 'b']) await world.start(id)
   await world.until(() => world.leader !== undefined)
   return world
 }
 
-function leader(world: World): Replica {
+function leader(world: ThreeNodes): Replica {
   if (!world.leader) throw new Error('nobody leads')
   return world.leader
 }
 
-function followerId(world: World): string {
+function followerId(world: ThreeNodes): string {
   return IDS.find((id) => world.node(id) !== world.leader) as string
 }
 
 /** What each server has under a key, once all have applied the same. */
-async function valuesAt(world: World, key: string): Promise<(string | undefined)[]> {
+async function valuesAt(world: ThreeNodes, key: string): Promise<(string | undefined)[]> {
   const { lastIndex } = leader(world).raft.log
   await world.until(() => IDS.every((id) => world.node(id).machine.appliedIndex >= lastIndex))
   return IDS.map((id) => world.node(id).machine.get(key)?.value.toString())
@@ -83,7 +87,7 @@ describe('a follower that is asked', () => {
 })
 
 describe('writes that come together', () => {
-  const writeAll = (world: World, ids: readonly string[]) =>
+  const writeAll = (world: ThreeNodes, ids: readonly string[]) =>
     Promise.all(ids.map((id, at) => write(world, id, `set k${at} 0 0 1\r\nx\r\n`)))
 
   test('are one entry, and each has its own outcome and CAS unique', async () => {

@@ -15,7 +15,7 @@ import {
   IDS,
   itemsAfter,
   itemsOf,
-  World,
+  ThreeNodes,
 } from '../../support/server/three-nodes.ts'
 
 const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
@@ -23,7 +23,7 @@ const POLICIES = process.env.LONG
   ? CRASH_POLICIES
   : CRASH_POLICIES.filter(({ contents, names }) => contents === names && names !== 'keep')
 
-async function run(world: World, client: CheckingClient): Promise<void> {
+async function run(world: ThreeNodes, client: CheckingClient): Promise<void> {
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
@@ -46,7 +46,7 @@ async function checkRestart(
   disks: Disks,
   { ackedCount, issuedCount }: CheckingClient,
 ): Promise<void> {
-  const world = new World(disks)
+  const world = new ThreeNodes(disks)
   for (const id of IDS) await world.start(id)
   for (const { raft } of world.nodes.values()) expect(raft.log.isOwing).toBe(false)
   await world.until(() => world.leader !== undefined)
@@ -73,7 +73,7 @@ test('a power cut at every change of any disk: what was acknowledged is there, a
   let snapshotCount = 0
   for (let cutAt = 1; ; cutAt++) {
     const disks = new Map([...first].map(([id, disk]) => [id, disk.crash(KEEP)]))
-    const world = new World(disks, { cutAt })
+    const world = new ThreeNodes(disks, { cutAt })
     const client = new CheckingClient()
     await Promise.race([run(world, client), world.cut])
     const isThrough = world.changeCount < cutAt

@@ -21,7 +21,7 @@ import {
   IDS,
   itemsAfter,
   itemsOf,
-  World,
+  ThreeNodes,
 } from '../../support/server/three-nodes.ts'
 
 const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
@@ -45,7 +45,7 @@ interface Scene {
 /** The last server has its keystore file, and behind that what the second one lacks. */
 async function createScene(): Promise<Scene> {
   const disks = await createDisks()
-  const world = new World(disks, { segmentBytes: SEGMENT_BYTES })
+  const world = new ThreeNodes(disks, { segmentBytes: SEGMENT_BYTES })
   const client = new CheckingClient()
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
@@ -78,7 +78,7 @@ function bitsOf(path: string, offset: number): readonly number[] {
 }
 
 /** Fails at the first thing that must never be. */
-function watch(world: World, { issuedCount, ackedCount }: CheckingClient): void {
+function watch(world: ThreeNodes, { issuedCount, ackedCount }: CheckingClient): void {
   const states = Array.from({ length: issuedCount + 2 }, (_, count) => itemsAfter(count))
   const seen = new Map<Replica, number>()
   world.onStep = () => {
@@ -95,7 +95,7 @@ function watch(world: World, { issuedCount, ackedCount }: CheckingClient): void 
 }
 
 /** What a client of this server reads. */
-async function read(world: World, id: string): Promise<string> {
+async function read(world: ThreeNodes, id: string): Promise<string> {
   let answer = ''
   const done = new Promise<void>((resolve, reject) => {
     const reader = readerOf((failure) => {
@@ -116,7 +116,7 @@ async function checkRepair(
   isFullLate: boolean,
 ): Promise<string> {
   const all = itemsAfter(client.ackedCount)
-  const world = new World(disks, { segmentBytes: SEGMENT_BYTES })
+  const world = new ThreeNodes(disks, { segmentBytes: SEGMENT_BYTES })
   watch(world, client)
   const { ackedCount, issuedCount } = client
   await world.start(ROTTEN)

@@ -54,7 +54,7 @@ export async function createDisks(config = CONFIG): Promise<Disks> {
 }
 
 /** Three machines from the moment they have power to the moment they lose it. */
-export class World {
+export class ThreeNodes {
   readonly disks: Map<string, MemoryDisk>
   readonly nodes = new Map<string, Replica>()
   /** What those speak that are not of this version. */
@@ -226,7 +226,7 @@ export class World {
 }
 
 /** How a write at this server ends. */
-export async function write(world: World, id: string, command: string): Promise<WriteOutcome> {
+export async function write(world: ThreeNodes, id: string, command: string): Promise<WriteOutcome> {
   const outcomes: WriteOutcome[] = []
   const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
   world.node(id).write(Buffer.from(command), waiterOf(new ClientState(), done))
@@ -241,7 +241,7 @@ export class CheckingClient {
   readonly #lane = new ClientState()
 
   /** Writes `count` at once. */
-  async write(world: World, id: string, count: number): Promise<void> {
+  async write(world: ThreeNodes, id: string, count: number): Promise<void> {
     for (let at = 0; at < count; at++) {
       this.issuedCount++
       const done = ({ kind }: WriteOutcome) => {

@@ -1,7 +1,7 @@
 // Goal: of two processes on copies of one data directory the later one ends, and no other process
 // ever does, however datagrams come and whatever else happens to machines.
 import { describe, expect, test } from 'vitest'
-import { BalancerNetwork } from '../../support/lb/town.ts'
+import { BalancerNetwork } from '../../support/lb/balancer-network.ts'
 import { seededRandom } from '../../support/random.ts'
 
 const SOON_MS = 3_000

@@ -1,7 +1,7 @@
 // Goal: whichever disks are new, no cluster is formed beside data that may come back; a text names
 // the data that would have to go; and once that is gone a cluster forms by itself.
 import { describe, expect, test } from 'vitest'
-import { BalancerNetwork } from '../../support/lb/town.ts'
+import { BalancerNetwork } from '../../support/lb/balancer-network.ts'
 
 const OLD = { cluster: 'old', formedBy: null }
 const HOSTS = ['a', 'b', 'c']

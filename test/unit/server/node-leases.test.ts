@@ -1,26 +1,26 @@
 /** Reads under a lease, at whole servers but for their sockets. */
 import { expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/requests/reads.ts'
-import { createDisks, IDS, World, write } from '../../support/server/three-nodes.ts'
+import { createDisks, IDS, ThreeNodes, write } from '../../support/server/three-nodes.ts'
 
 /** Longer than a lease, shorter than a leader without a quorum leads. */
 const LEASE_OVER_MS = 600
 
-async function start(): Promise<World> {
-  const world = new World(await createDisks())
+async function start(): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks())
   for (const id of IDS) await world.start(id)
   await world.until(() => world.leader?.admin.changeReadMode('lease').isDone === true)
   await world.until(() => world.leader?.canReadNow() === true)
   return world
 }
 
-function leaderOf(world: World) {
+function leaderOf(world: ThreeNodes) {
   if (!world.leader) throw new Error('nobody leads')
   return world.leader
 }
 
 /** What the others send and are sent is lost, and nobody notices. */
-function cutOff(world: World): void {
+function cutOff(world: ThreeNodes): void {
   const { id } = leaderOf(world).raft
   for (const other of IDS) if (other !== id) world.nodes.delete(other)
 }

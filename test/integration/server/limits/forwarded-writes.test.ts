@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { takesEntries } from '../../../../src/server/limits/capacity-rules.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
-import { CONFIG, createDisks, IDS, World, write } from '../../../support/server/three-nodes.ts'
+import { CONFIG, createDisks, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const VALUE = 'v'.repeat(4_000)
 const KEYS = 50
@@ -20,8 +20,10 @@ test.each(['', 'by 513 1 0 1\r\n', 'once 513 1 0\r\n', 'by 513 1 0 1\r\nonce 513
 )
 
 /** Three servers with items, whose disks then have as much free as is said. */
-async function filled(freeBytes: number, protocol: number): Promise<World> {
-  const world = new World(await createDisks({ ...CONFIG, protocol }), { segmentBytes: 1_000_000 })
+async function filled(freeBytes: number, protocol: number): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks({ ...CONFIG, protocol }), {
+    segmentBytes: 1_000_000,
+  })
   for (const id of IDS) {
     const disk = world.disks.get(id)
     if (!disk) throw new Error('no disk')
@@ -40,7 +42,7 @@ async function filled(freeBytes: number, protocol: number): Promise<World> {
   return world
 }
 
-function followerOf(world: World): string {
+function followerOf(world: ThreeNodes): string {
   return IDS.find((id) => world.node(id) !== world.leader) ?? ''
 }
 

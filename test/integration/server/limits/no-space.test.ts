@@ -13,7 +13,7 @@ import {
   IDS,
   itemsAfter,
   itemsOf,
-  World,
+  ThreeNodes,
   write,
 } from '../../../support/server/three-nodes.ts'
 
@@ -21,8 +21,12 @@ const RESERVE = `${DATA}/reserve`
 const SET = 'set other 0 0 1\r\nx\r\n'
 const NO_DISK = { kind: 'notStored', lacks: 'disk' }
 
-async function started(): Promise<{ world: World; client: CheckingClient; disks: MemoryDisk[] }> {
-  const world = new World(await createDisks(), { segmentBytes: 10_000 })
+async function started(): Promise<{
+  world: ThreeNodes
+  client: CheckingClient
+  disks: MemoryDisk[]
+}> {
+  const world = new ThreeNodes(await createDisks(), { segmentBytes: 10_000 })
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.leader !== undefined)
@@ -36,7 +40,7 @@ function fill(disk: MemoryDisk, leftBytes = 0): void {
   disk.quotaBytes = disk.usedBytes + leftBytes
 }
 
-async function read(world: World, id: string): Promise<string | null> {
+async function read(world: ThreeNodes, id: string): Promise<string | null> {
   const failures: (string | null)[] = []
   world.node(id).barrier(readerOf((failure) => void failures.push(failure)))
   await world.until(() => failures.length > 0)
@@ -110,7 +114,7 @@ test('a server that stops while it waits for room ends, and has all when it is b
 })
 
 test('the log is kept for a follower only as long as nobody is refused for that', async () => {
-  const world = new World(await createDisks(), { segmentBytes: 20_000 })
+  const world = new ThreeNodes(await createDisks(), { segmentBytes: 20_000 })
   world.returning = { ...DEFAULT_RETURNING, nearBytes: 50_000 }
   // Of this 2 MiB are the reserve.
   for (const disk of world.disks.values()) disk.freeBytes = async () => 2_600_000 - disk.usedBytes

@@ -6,7 +6,13 @@ import { expect, test } from 'vitest'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import type { CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
-import { createDisks, IDS, itemsOf, World, write } from '../../../support/server/three-nodes.ts'
+import {
+  createDisks,
+  IDS,
+  itemsOf,
+  ThreeNodes,
+  write,
+} from '../../../support/server/three-nodes.ts'
 
 const KEY_COUNT = 50
 const VALUE = 'v'.repeat(4_000)
@@ -20,8 +26,8 @@ function resize(disk: MemoryDisk, bytes: number): void {
   disk.sizeBytes = async () => 2.5 * DATA_BYTES // by which the reserve goes
 }
 
-async function started(diskBytes: number, segmentBytes = SEGMENT_BYTES): Promise<World> {
-  const world = new World(await createDisks(), { segmentBytes })
+async function started(diskBytes: number, segmentBytes = SEGMENT_BYTES): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks(), { segmentBytes })
   for (const disk of world.disks.values()) resize(disk, diskBytes)
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
@@ -30,7 +36,7 @@ async function started(diskBytes: number, segmentBytes = SEGMENT_BYTES): Promise
 }
 
 /** Values are replaced one after the other. @returns how many were not stored. */
-async function overwrite(world: World, count: number, first = 0): Promise<number> {
+async function overwrite(world: ThreeNodes, count: number, first = 0): Promise<number> {
   let refusedCount = 0
   for (let at = first; at < first + count; at++) {
     const command = `set key${at % KEY_COUNT} 0 0 ${VALUE.length}\r\n${VALUE}\r\n`
@@ -41,7 +47,7 @@ async function overwrite(world: World, count: number, first = 0): Promise<number
   return refusedCount
 }
 
-const areSame = (world: World) =>
+const areSame = (world: ThreeNodes) =>
   IDS.every((id) => itemsOf(world.node(id)) === itemsOf(world.node('a')))
 
 test('disks of 2.7 times the data take any number of writes', async () => {
@@ -59,8 +65,8 @@ async function stuck(): Promise<ReadonlyMap<string, MemoryDisk>> {
 }
 
 /** The machines start once more, that of `c` on a small disk. */
-async function startedAgain(disks: ReadonlyMap<string, MemoryDisk>): Promise<World> {
-  const world = new World(
+async function startedAgain(disks: ReadonlyMap<string, MemoryDisk>): Promise<ThreeNodes> {
+  const world = new ThreeNodes(
     new Map([...disks].map(([id, disk]) => [id, disk.crash({ contents: 'keep', names: 'keep' })])),
     { segmentBytes: SEGMENT_BYTES },
   )

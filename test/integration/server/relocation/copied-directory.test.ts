@@ -26,7 +26,7 @@ const SETTINGS: Settings = {
   gatherBytes: 0,
 }
 
-class Cluster {
+class RelocationCluster {
   readonly world = new World(1)
   readonly network = new SimNetwork(this.world)
   readonly balancer = new BalancerProcess(this.world, this.network, 'lb')
@@ -34,8 +34,8 @@ class Cluster {
   /** What processes said as they ended. */
   readonly ends: string[] = []
 
-  static async start(count: number): Promise<Cluster> {
-    const cluster = new Cluster()
+  static async start(count: number): Promise<RelocationCluster> {
+    const cluster = new RelocationCluster()
     const { world } = cluster
     // Few things happen here, and promises would wait for the next.
     world.onEvent = () => {
@@ -110,7 +110,7 @@ const NEVER_MS = 1e9
 test.each([false, true])(
   'a copy beside its original ends and says where that is (a clone: %s)',
   async (isClone) => {
-    const cluster = await Cluster.start(3)
+    const cluster = await RelocationCluster.start(3)
     const { follower } = cluster
     const copy = cluster.copy(follower, isClone)
     copy.startAfter(0)
@@ -124,7 +124,7 @@ test.each([false, true])(
 )
 
 test('a directory that was moved is a voter again soon, and its original has to end then', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   follower.kill(NEVER_MS)
   const moved = cluster.copy(follower)
@@ -142,7 +142,7 @@ test('a directory that was moved is a voter again soon, and its original has to 
 })
 
 test('where a voter is gone a moved one waits, says so, and a person lets it go on', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const [gone, server] = cluster.servers.filter((each) => each !== cluster.leader)
   if (!gone || !server) throw new Error('three expected')
   gone.kill(NEVER_MS)
@@ -163,7 +163,7 @@ test('where a voter is gone a moved one waits, says so, and a person lets it go 
 })
 
 test.each([2, 3])('%i servers that were all moved at once confirm each other', async (count) => {
-  const cluster = await Cluster.start(count)
+  const cluster = await RelocationCluster.start(count)
   const before = [...cluster.servers]
   for (const server of before) server.kill(NEVER_MS)
   const moved = before.map((server) => cluster.copy(server))
@@ -174,7 +174,7 @@ test.each([2, 3])('%i servers that were all moved at once confirm each other', a
 })
 
 test('a server that comes back elsewhere tells the others, where no load balancer lives', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   cluster.balancer.kill(NEVER_MS)
   follower.kill(NEVER_MS)
@@ -186,7 +186,7 @@ test('a server that comes back elsewhere tells the others, where no load balance
 })
 
 test('of two that can not tell that they are copies the later one is stopped', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   cluster.balancer.kill(NEVER_MS)
   const copy = cluster.copy(follower)
@@ -206,7 +206,7 @@ test('of two that can not tell that they are copies the later one is stopped', a
 })
 
 test('a person confirms an older copy after the clocks were ahead: at its second start it is a voter', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   const older = cluster.copy(follower)
   follower.kill(NEVER_MS)
@@ -226,7 +226,7 @@ test('a person confirms an older copy after the clocks were ahead: at its second
 })
 
 test('one that is stopped before it has read its data ends, though nobody could confirm it', async () => {
-  const cluster = await Cluster.start(3)
+  const cluster = await RelocationCluster.start(3)
   const [server] = cluster.servers
   if (!server) throw new Error('three expected')
   for (const each of cluster.servers) each.kill(NEVER_MS)
@@ -243,7 +243,7 @@ test.each([
 ])(
   'an original that %s is not that server after a power cut, before the others say so',
   async (_, isBack) => {
-    const cluster = await Cluster.start(3)
+    const cluster = await RelocationCluster.start(3)
     const { follower: original, leader } = cluster
     const third = cluster.servers.find((each) => each !== original && each !== leader)
     if (!leader || !third) throw new Error('three expected')

@@ -7,19 +7,19 @@ import {
   type ClientGatewayOptions,
 } from '../../../../src/server/service/client-gateway.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
-import { createDisks, GROUP, IDS, World, write } from '../../../support/server/three-nodes.ts'
+import { createDisks, GROUP, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const KEY_COUNT = 20
 
-async function setAll(world: World, value: string): Promise<void> {
+async function setAll(world: ThreeNodes, value: string): Promise<void> {
   for (let at = 0; at < KEY_COUNT; at++) {
     await write(world, 'a', `set key${at} 0 0 ${value.length}\r\n${value}\r\n`)
   }
 }
 
 /** Server c is down with old values, and the log that it lacks is compacted. */
-async function withServerBehind(): Promise<World> {
-  const world = new World(await createDisks())
+async function withServerBehind(): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks())
   for (const id of IDS) await world.start(id)
   world.node('a').admin.campaign()
   await world.until(() => world.node('a').raft.role === 'leader')
@@ -51,7 +51,7 @@ function watchItems(): () => number {
 }
 
 /** Starts c, and stalls it where it opens the complete snapshot. @returns what lets it continue. */
-async function startLoading(world: World): Promise<() => void> {
+async function startLoading(world: ThreeNodes): Promise<() => void> {
   const disk = world.disks.get('c') as MemoryDisk
   const open = disk.open.bind(disk)
   let release = (): void => {}
@@ -67,7 +67,7 @@ async function startLoading(world: World): Promise<() => void> {
   return release
 }
 
-function valuesOf(world: World): string[] {
+function valuesOf(world: ThreeNodes): string[] {
   return [...world.node('c').machine.items].map(([, { value }]) => `${value}`)
 }
 
