@@ -133,10 +133,10 @@ function writeRequests(out: Exposition, { tally, info }: Replica): void {
   out.add('counter', 'raftcached_refused_total', help, refused)
 }
 
-function writeSpace(out: Exposition, { machine, limits, info }: Replica): void {
+function writeSpace(out: Exposition, { machine, proposer, info }: Replica): void {
   const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
   out.gauge('raftcached_memory_bytes', 'What the items take.', machine.items.bytes)
-  out.gauge('raftcached_memory_limit_bytes', 'What the items may take.', limits.memoryBytes)
+  out.gauge('raftcached_memory_limit_bytes', 'What the items may take.', proposer.memoryLimitBytes)
   out.gauge('raftcached_disk_free_bytes', 'Free space of the disk.', freeBytes ?? undefined)
   out.gauge('raftcached_disk_kept_bytes', 'With less free space, writes end.', keptBytes)
   out.gauge('raftcached_log_bytes', 'Entries that the keystore file lacks.', logBytes)

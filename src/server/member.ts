@@ -382,7 +382,7 @@ export class Seat {
     this.#sense = new Sense()
     this.#findShards(node)
     this.#gateway.node = node
-    node.limits.memoryBytes = this.#gateway.memoryLimitBytes
+    node.proposer.memoryLimitBytes = this.#gateway.memoryLimitBytes
     this.#peers.join(cluster, GROUP, settledMs)
     this.#tellNode()
     node.start()

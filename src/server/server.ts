@@ -14,7 +14,7 @@ import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
 import { UNSETTLED } from './relocation/fingerprint.ts'
-import type { Node } from './replica/replica.ts'
+import type { Replica } from './replica/replica.ts'
 import { Admission } from './service/admission.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { Shards } from './shards/shards.ts'
@@ -138,7 +138,7 @@ export class Server {
     return this.#gateway
   }
 
-  get node(): Node | null {
+  get node(): Replica | null {
     return this.#seat.node
   }
 
@@ -190,7 +190,7 @@ export class Server {
     const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
     this.#gateway.leave()
-    before.node?.abandon()
+    before.node?.keystore.abandon()
     await before.stop()
     await before.close()
     if (this.#isStopped) return
@@ -209,9 +209,9 @@ export class Server {
     this.#isStopped = true
     await this.#clients.close()
     await this.#moving
-    await this.#seat.node?.transferVote()
+    await this.#seat.node?.admin.transferVote()
     await this.#seat.retire()
-    await this.#seat.node?.handOver()
+    await this.#seat.node?.admin.handOver()
     await Promise.all([this.#clients.drain(), this.drainOthers()])
     await this.#seat.stop()
     this.#clients.destroy()

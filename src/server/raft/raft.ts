@@ -8,7 +8,7 @@
  *
  * It does elections (PreVote, CheckQuorum), replication, the commit rule, configuration changes of
  * one server at a time, handing over leadership, ReadIndex, and reads under a lease. It has no
- * socket, file, timer, clock or random numbers: its driver (`Node` in node.ts) supplies time and
+ * socket, file, timer, clock or random numbers: its driver (`Replica`) supplies time and
  * randomness, so equal inputs in equal order give equal outputs.
  *
  * The driver must carry out each `Ready` in the order that its type says. Otherwise a server may

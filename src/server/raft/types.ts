@@ -1,6 +1,6 @@
 /**
  * The values that the Raft core takes and returns: entries, configurations, messages, and `Ready`,
- * the work that the core's driver (`Node` in node.ts) has to do.
+ * the work that the core's driver (`Replica`) has to do.
  */
 
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'

@@ -1,11 +1,13 @@
 /** A read-only view of a replica, for status reports and metrics. */
 import type { Durations } from '../../io/durations.ts'
 import type { Division, Report } from '../../protocol/cluster/balancer.ts'
+import { noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-map.ts'
-import type { ClusterStatus, ReadMode } from '../../protocol/cluster/status.ts'
+import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
+import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
-import { clusterStatus } from '../members/cluster-status.ts'
 import { Reigns } from '../members/leader-history.ts'
+import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
 
 export class ReplicaInfo {
@@ -78,12 +80,60 @@ export class ReplicaInfo {
   }
 
   status(): ClusterStatus {
-    const { raft, members, conditions, options } = this.#parts
-    const { clusterId, io } = options
-    const nowMs = io.clock.monotonicMs()
-    const { readMode } = this
-    const report = this.report()
-    return clusterStatus({ raft, members, conditions, clusterId, readMode, nowMs, report })
+    const parts = this.#parts
+    const { raft, members } = parts
+    const cluster = parts.options.clusterId
+    const { leaderId } = raft
+    return {
+      cluster,
+      leader: leaderId,
+      whyNoLeader: leaderId === null ? 'none is known here' : null,
+      membership: raft.role === 'leader' ? members.why : null,
+      reads: this.readMode,
+      members: raft.config.members.map(({ id, cip, cport, sip, sport, voter }): MemberStatus => {
+        const place = { id, cip, cport, sip, sport, voter, cluster }
+        return id === raft.id
+          ? { ...place, ...ownStatus(parts) }
+          : { ...place, ...peerStatus(parts, id) }
+      }),
+      ...(raft.config.floor === 1 ? { isSingle: true } : {}),
+    }
+  }
+}
+
+type Standing = Omit<MemberStatus, 'id' | 'cip' | 'cport' | 'sip' | 'sport' | 'voter' | 'cluster'>
+
+function ownStatus({ raft, machine, members, conditions }: Parts): Standing {
+  const isLeader = raft.role === 'leader'
+  return {
+    role: raft.role,
+    term: raft.term,
+    lastTerm: raft.log.last.term,
+    lastIndex: raft.log.last.index,
+    commitIndex: raft.log.commitIndex,
+    appliedIndex: machine.appliedIndex,
+    lastHeardMsAgo: 0,
+    alive: true,
+    ...(isLeader ? { ...members.noteOf(raft.id), lagBytes: 0 } : noted(diskFaults(conditions.own))),
+  }
+}
+
+/** Only a leader knows more about the other servers than their addresses. */
+function peerStatus({ raft, members, options }: Parts, id: string): Standing {
+  const progress = raft.progressOf(id)
+  const silentMs = progress ? options.io.clock.monotonicMs() - progress.contactMs : null
+  return {
+    role: id === raft.leaderId ? 'leader' : null,
+    term: null,
+    lastTerm: null,
+    commitIndex: null,
+    appliedIndex: null,
+    lastIndex: progress?.matchIndex ?? null,
+    lastHeardMsAgo: silentMs === null ? null : Math.round(silentMs),
+    alive: silentMs === null ? null : silentMs < SILENT_MS,
+    ...(raft.role === 'leader'
+      ? { ...members.noteOf(id), lagBytes: members.lagBytesOf(id) }
+      : noted([])),
   }
 }
 

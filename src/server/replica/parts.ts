@@ -1,7 +1,7 @@
 import { asError } from '../../io/io.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
-import { DEFAULT_LIMITS, DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
+import { DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import { logTimeAt, readingOf } from '../log/clock-file.ts'
 import { LogMemory, PIECE_BYTES } from '../log/log-memory.ts'
@@ -18,7 +18,6 @@ import { VoteTransfer } from '../members/vote-transfer.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
 import { mayGroup } from '../raft/config.ts'
 import { DEFAULT_TIMING, Raft } from '../raft/raft.ts'
-import { ProposalLimits } from '../requests/proposal-limits.ts'
 import { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_PIECE_BYTES } from '../snapshots/snapshot-chunks.ts'
@@ -31,8 +30,6 @@ export interface Loop {
   readonly wake: () => void
   readonly fail: (error: Error) => void
   readonly receive: (message: PeerMessage) => void
-  /** How many proposed commands have no outcome yet. */
-  readonly proposedCount: () => number
 }
 
 export class Parts {
@@ -53,7 +50,6 @@ export class Parts {
   readonly members: Members
   readonly voteTransfer: VoteTransfer
   readonly keystore: KeystoreFiles
-  readonly limits: ProposalLimits
   readonly snapshots: SnapshotExchange
   readonly scrubber: Scrubber
 
@@ -154,14 +150,6 @@ export class Parts {
     store.withRoom = (write) => disk.withRoom(write)
     store.hasRoomAhead = () => disk.room === 'enough'
     voteFile.withRoom = store.withRoom
-    this.limits = new ProposalLimits({
-      limits: options.limits ?? DEFAULT_LIMITS,
-      raft,
-      disk,
-      conditions: this.conditions,
-      machine: () => this.machine,
-      proposedCount: loop.proposedCount,
-    })
     this.snapshots = new SnapshotExchange({
       io,
       logger,

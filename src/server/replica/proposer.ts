@@ -13,8 +13,10 @@ import {
   runLine,
   VOID,
 } from '../../protocol/commands/session-lines.ts'
+import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
+import { DEFAULT_LIMITS, lacksMemory, makesRoom, surelyFit } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { Lack, WriteOutcome } from '../peers/peer-messages.ts'
 import {
   lackOutcome,
   MOVED_OUTCOME,
@@ -30,20 +32,26 @@ import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Parts } from './parts.ts'
 
 export class Proposer {
+  /** The memory limit for items. */
+  memoryLimitBytes: number
   readonly #parts: Parts
+  readonly #proposedCount: () => number
   readonly #raft: Raft<LogEntry>
 
-  constructor(parts: Parts) {
+  /** @param proposedCount Returns how many proposed commands have no outcome yet. */
+  constructor(parts: Parts, proposedCount: () => number) {
+    this.memoryLimitBytes = (parts.options.limits ?? DEFAULT_LIMITS).memoryBytes
+    this.#proposedCount = proposedCount
     this.#parts = parts
     this.#raft = parts.raft
   }
 
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
   proposeSets(commands: Buffer, count: number): EntryId | null {
-    const { raft, clocks, limits } = this.#parts
+    const { raft, clocks } = this.#parts
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (!limits.surelyTakes(commands, count) || this.#isThrottled()) return null
+    if (!this.hasRoomFor(commands, count) || this.#isThrottled()) return null
     const id = raft.propose({ kind: 'command', command: commands, count })
     return 'refused' in id ? null : id
   }
@@ -111,7 +119,7 @@ export class Proposer {
     }
     const timed = this.#parts.clocks.byLogTime(command)
     // While this leader hands over, a lack of space is no reason: the next leader may have some.
-    const lacks = this.#raft.isHandingOver ? null : this.#parts.limits.lackFor(timed)
+    const lacks = this.#raft.isHandingOver ? null : this.#lackFor(timed)
     return lacks ? lackOutcome(lacks) : timed
   }
 
@@ -122,5 +130,51 @@ export class Proposer {
     if (this.#parts.machine.sessions.isApplied(once)) return bytes
     const ready = this.#prepare(bytes.subarray(once.end), epoch)
     return 'kind' in ready ? ready : Buffer.concat([bytes.subarray(0, once.end), ready])
+  }
+
+  /** Returns the resource that is too low for this command; null if it may be proposed. */
+  #lackFor(command: Buffer): Lack | null {
+    if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return 'disk'
+    const freeBytes = this.#freeBytes
+    if (surelyFit(command, 1, freeBytes)) return null
+    const { machine } = this.#parts
+    const isLacking = lacksMemory(command, {
+      roomBytes: freeBytes,
+      isAnyInFlight: this.#inFlightBytes > 0,
+      valueBytes: (key) => machine.get(key)?.value.length,
+    })
+    return isLacking ? 'memory' : null
+  }
+
+  /** Whether there is enough memory and disk space for these plain sets, whatever they replace. */
+  hasRoomFor(sets: Buffer, count: number): boolean {
+    return !this.#lacksDisk && surelyFit(sets, count, this.#freeBytes)
+  }
+
+  get #lacksDisk(): boolean {
+    const { disk, conditions } = this.#parts
+    return disk.room !== 'enough' || conditions.isQuorumShort
+  }
+
+  /** Whether commands that make room, such as deletes, may use the reserve. */
+  get #mayMakeRoom(): boolean {
+    const { disk, conditions } = this.#parts
+    return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
+  }
+
+  /** The memory that is left besides the items held and what is proposed. */
+  get #freeBytes(): number {
+    const { bytes, smallBytes } = this.#parts.machine.items
+    const freeBytes = Math.min(this.memoryLimitBytes - bytes, SMALL_BYTES_MAX - smallBytes)
+    return freeBytes - this.#inFlightBytes
+  }
+
+  /** The most memory that proposed commands can take once they are applied. */
+  get #inFlightBytes(): number {
+    const { raft, machine } = this.#parts
+    // The records' bytes include keys and values. Each command might also create an item, which has
+    // a fixed cost.
+    const commandCount = this.#proposedCount() + raft.log.lastIndex - machine.appliedIndex
+    return raft.unappliedBytes + commandCount * itemBytes(0, 0)
   }
 }

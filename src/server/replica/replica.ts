@@ -15,7 +15,6 @@ import { Batching } from '../requests/batching.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
 import { Tally } from '../requests/metrics.ts'
-import type { ProposalLimits } from '../requests/proposal-limits.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
@@ -52,7 +51,7 @@ export class Replica {
   readonly info: ReplicaInfo
   readonly members: Members
   readonly keystore: KeystoreFiles
-  readonly limits: ProposalLimits
+  readonly proposer: Proposer
   readonly clocks: GroupClocks
   readonly batching: Batching
   readonly tally = new Tally()
@@ -62,7 +61,6 @@ export class Replica {
   readonly #options: ReplicaOptions
   readonly #io: Io
   readonly #parts: Parts
-  readonly #proposer: Proposer
   readonly #maintenance: Maintenance
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
@@ -88,7 +86,6 @@ export class Replica {
       wake,
       fail: (error) => this.#fail(error),
       receive: (message) => this.receive(message),
-      proposedCount: () => this.#proposals.count,
     })
     const { raft } = parts
     const machine = (): StateMachine => parts.machine
@@ -98,11 +95,10 @@ export class Replica {
     this.raft = raft
     this.members = parts.members
     this.keystore = parts.keystore
-    this.limits = parts.limits
     this.clocks = parts.clocks
     this.admin = new Admin(parts)
     this.info = new ReplicaInfo(parts)
-    const proposer = new Proposer(parts)
+    const proposer = new Proposer(parts, () => this.#proposals.count)
     this.#maintenance = new Maintenance(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({ timers: io.timers, nowMs: () => this.#nowMs, wake })
@@ -136,7 +132,7 @@ export class Replica {
       onRemoteOutcome: (write, outcome) => this.#forwardServer.settle(write, outcome),
       onAnswered: options.onAnswered,
     })
-    this.#proposer = proposer
+    this.proposer = proposer
     this.#forwarder = forwarder
     this.#proposals = proposals
     this.#forwardServer = new ForwardServer({
@@ -208,7 +204,7 @@ export class Replica {
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     const { client, count } = waiter
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
-    const id = this.#proposer.proposeSets(commands, count)
+    const id = this.proposer.proposeSets(commands, count)
     if (id === null) return false
     this.#forwarder.accept(waiter, this.batching.clientCame(client))
     this.#proposals.trackOwn(id, waiter)
@@ -616,44 +612,4 @@ export class Replica {
     this.#options.logger.info({}, `installed a snapshot as of entry ${last.index}`)
     this.#parts.snapshots.installed() // no keystore file may be started before this
   }
-
-  // ---------------------------------------------------------------- deprecated: use the component
-
-  abandon = (): void => this.keystore.abandon()
-  writeKeystoreNow = (): Promise<string> => this.keystore.writeNow()
-  status: ReplicaInfo['status'] = () => this.info.status()
-  olderMembers: Members['olderThan'] = (version) => this.members.olderThan(version)
-  transferVote: Admin['transferVote'] = (...args) => this.admin.transferVote(...args)
-  handOver: Admin['handOver'] = (...args) => this.admin.handOver(...args)
-  changeItemSizeMax: Admin['changeItemSizeMax'] = (...args) => this.admin.changeItemSizeMax(...args)
-  changeReadMode: Admin['changeReadMode'] = (...args) => this.admin.changeReadMode(...args)
-  remove: Admin['remove'] = (...args) => this.admin.remove(...args)
-  relieve: Admin['relieve'] = (...args) => this.admin.relieve(...args)
-  changeConfig: Admin['changeConfig'] = (...args) => this.admin.changeConfig(...args)
-  campaign: Admin['campaign'] = (...args) => this.admin.campaign(...args)
-  clientCame: Batching['clientCame'] = (pace) => this.batching.clientCame(pace)
-  clientAnswered: Batching['clientAnswered'] = (pace) => this.batching.clientAnswered(pace)
-  get unixMs() {
-    return this.clocks.unixMs
-  }
-  get logTimeAheadMs() {
-    return this.clocks.logTimeAheadMs
-  }
-  get readMode() {
-    return this.info.readMode
-  }
-  get liveMemberCount() {
-    return this.members.liveCount
-  }
-  get logSyncCount() {
-    return this.info.logSyncCount
-  }
-  get diskFacts() {
-    return this.info.diskFacts
-  }
-  set memoryLimitBytes(bytes: number) {
-    this.limits.memoryBytes = bytes
-  }
 }
-
-export type { Replica as Node }

@@ -1,5 +1,5 @@
 /**
- * Passes on what clients ask of this server to its `Node`. Until the server belongs to a cluster it
+ * Passes on what clients ask of this server to its `Replica`. Until the server belongs to a cluster it
  * has none: requests then wait, up to the request timeout, and are refused with the reason.
  */
 
@@ -20,7 +20,7 @@ import type { Item } from '../keystore/arena.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
-import type { Node } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import { type BalancersNow, type Divided, divide } from '../shards/migration/reshard.ts'
@@ -74,7 +74,7 @@ const LOADING = 'this server is loading a snapshot: try again, or ask another se
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
-  node: Node | null = null
+  node: Replica | null = null
   /** Takes requests about other shards' keys; null if the cluster has one shard. */
   shards: Shards | null = null
   /** As configured, or as a client has set it since; that is forgotten when the process ends. */
@@ -100,7 +100,7 @@ export class ClientGateway implements ClientStore {
       barrier: (done) => this.barrier(readerOf(done)),
       writeKeystore: async () => {
         if (!this.node) throw new Error('this server is stopping')
-        return this.node.writeKeystoreNow()
+        return this.node.keystore.writeNow()
       },
     })
   }
@@ -208,7 +208,7 @@ export class ClientGateway implements ClientStore {
 
   /** Unix time by the clocks of most voters: that of this machine may be wrong. */
   get unixMs(): number {
-    return this.node?.unixMs ?? this.#options.io.clock.wallMs()
+    return this.node?.clocks.unixMs ?? this.#options.io.clock.wallMs()
   }
 
   /** For lists of keys. One may go on while the cluster is divided, or this server changes shards. */
@@ -231,7 +231,7 @@ export class ClientGateway implements ClientStore {
     return {
       ofAllShards: after,
       get logTimeAheadMs() {
-        return node()?.logTimeAheadMs ?? 0
+        return node()?.clocks.logTimeAheadMs ?? 0
       },
       itemsAfter,
     }
@@ -247,7 +247,7 @@ export class ClientGateway implements ClientStore {
       return `SERVER_ERROR the size of an item is at least ${min} and at most ${max} bytes\r\nend\r\n`
     }
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, why } = this.node.changeItemSizeMax(bytes)
+    const { isDone, why } = this.node.admin.changeItemSizeMax(bytes)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -257,14 +257,14 @@ export class ClientGateway implements ClientStore {
   }
 
   get #readMode(): ReadMode {
-    return this.node?.readMode ?? 'quorum'
+    return this.node?.info.readMode ?? 'quorum'
   }
 
   changeReadMode(word: string): string {
     const mode = READ_MODES.find((known) => known === word)
     if (!mode) return `SERVER_ERROR the read mode is one of ${READ_MODES.join(', ')}\r\nend\r\n`
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, why } = this.node.changeReadMode(mode)
+    const { isDone, why } = this.node.admin.changeReadMode(mode)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -291,7 +291,7 @@ export class ClientGateway implements ClientStore {
     const { node } = this
     if (!node) return { isDone: false, why: this.#options.whyNoNode() }
     const { shards } = this
-    const liveCount = node.liveMemberCount + (shards?.gossip.liveCount ?? 0)
+    const liveCount = node.members.liveCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
@@ -305,7 +305,7 @@ export class ClientGateway implements ClientStore {
   setMemoryLimit(bytes: number): void {
     this.#options.logger.info({}, `a client set the memory limit to ${bytes} bytes`)
     this.memoryLimitBytes = bytes
-    if (this.node) this.node.memoryLimitBytes = bytes
+    if (this.node) this.node.proposer.memoryLimitBytes = bytes
   }
 
   get mayShutDown(): boolean {
@@ -348,8 +348,8 @@ export class ClientGateway implements ClientStore {
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
       ...listsWithin(prefix, this.lists),
-      logSyncCount: this.node?.logSyncCount ?? 0,
-      disk: this.node?.diskFacts ?? null,
+      logSyncCount: this.node?.info.logSyncCount ?? 0,
+      disk: this.node?.info.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
       itemSizeMax: this.itemSizeMax,
       readMode: this.#readMode,
@@ -388,13 +388,13 @@ export class ClientGateway implements ClientStore {
 
   remove(server: string, isInsisted = false): string {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isOut, why } = this.node.remove(server, isInsisted)
+    const { isOut, why } = this.node.admin.remove(server, isInsisted)
     return `${isOut ? 'removed' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   handOver(server: string): string {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, isRefused, why } = this.node.relieve(server)
+    const { isDone, isRefused, why } = this.node.admin.relieve(server)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -422,7 +422,7 @@ export class ClientGateway implements ClientStore {
 
   #status(): ClusterStatus {
     if (this.node) {
-      const own = this.node.status()
+      const own = this.node.info.status()
       return this.shards ? statusOfAll(own, this.shards.gossip, this.#options.zone) : own
     }
     return {

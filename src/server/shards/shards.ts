@@ -105,7 +105,7 @@ export class Shards implements Companion {
       // In this shard, only live servers count: others can neither leave nor replace one that does.
       sizes: () => {
         return this.#sizes.map((size, shard) =>
-          shard === place.index ? node.liveMemberCount : size,
+          shard === place.index ? node.members.liveCount : size,
         )
       },
     })

@@ -31,7 +31,7 @@ async function listen(answer: () => ClusterStatus): Promise<number> {
   return (listener.address() as AddressInfo).port
 }
 
-/** What the server at `self` tells, as src/server/members/cluster-status.ts has it. */
+/** What the server at `self` tells, as src/server/replica/info.ts has it. */
 function toldBy(self: number, members: readonly MemberStatus[]): ClusterStatus {
   const id = `0000000${self}`
   return status({

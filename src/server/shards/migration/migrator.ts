@@ -327,7 +327,7 @@ export class Mover {
       if (!node.logMoving(flushLine(exptime, nextFlush), 1)) return false
     }
     for (const { part, count } of entries) {
-      taking.isDeclined = !node.limits.surelyTakes(part, count)
+      taking.isDeclined = !node.proposer.hasRoomFor(part, count)
       if (taking.isDeclined) return true
       if (!this.#logLines(part, count)) return false
     }

@@ -19,10 +19,10 @@ import {
   type ShardState,
 } from '../../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
-import type { Changed } from '../../members/settings.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Changed } from '../../replica/admin.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { type KnownShard, newestPlan, planned, wantedRange } from './planner.ts'
 
 /** With fewer, a shard would take no writes once one of them fails. */
@@ -44,7 +44,7 @@ export interface BalancersNow {
 }
 
 export interface DivisionSituation extends BalancersNow {
-  readonly node: Node
+  readonly node: Replica
   readonly group: string
   /** How many servers of all shards answer. */
   readonly liveCount: number
@@ -93,7 +93,7 @@ export function divide(
     return { isDone: false, why }
   }
   const next = planned(shard, firsts, group, node.machine.flushes.done)
-  const isProposed = node.changeConfig({ ...raft.config, shard: next })
+  const isProposed = node.admin.changeConfig({ ...raft.config, shard: next })
   return {
     isDone: false,
     why: isProposed ? 'the plan is being written down' : 'another change is under way',
@@ -104,7 +104,7 @@ export function divide(
 function whyOlder({ node, olderBalancers }: DivisionSituation): string | null {
   const areServersNew = configProtocol(node.raft.config) >= SINCE.shards
   if (areServersNew && olderBalancers.length === 0) return null
-  const servers = areServersNew ? [] : node.olderMembers(SINCE.shards)
+  const servers = areServersNew ? [] : node.members.olderThan(SINCE.shards)
   const names = [
     ...servers.map((id) => `server ${id}`),
     ...olderBalancers.map((name) => `load balancer ${name}`),

@@ -4,7 +4,7 @@ import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../../protocol/cluster/status.ts'
 import type { PeerMessage, ShardView } from '../../peers/peer-messages.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 import type { ShardTable } from '../topology/shard-table.ts'
 import { RemoteShard, type RemoteShardOptions } from './remote-shard.ts'
@@ -18,7 +18,7 @@ export interface RoutingOptions {
   readonly self: ServerAddress
   readonly place: ShardPlace
   /** The replica of this server's own shard. */
-  readonly node: Node
+  readonly node: Replica
   readonly requestTimeoutMs: number
   /** How many bytes of writes may wait for a shard that has no leader. */
   readonly heldBytesMax: number

@@ -42,9 +42,9 @@ export class ReadRouter {
     throttle.clientCame()
     const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
     let failure: string | null = null
-    const read = new AnyRead(this.#options, keys, pace, node.clientCame(pace), (why) => {
+    const read = new AnyRead(this.#options, keys, pace, node.batching.clientCame(pace), (why) => {
       failure = why
-      node.clientAnswered(pace)
+      node.batching.clientAnswered(pace)
       queued.ready()
       onAnswered()
     })

@@ -124,7 +124,7 @@ export class WriteRouter {
   /** The same for a write that was forwarded to another shard. */
   movedElsewhere(command: Buffer, waiter: Waiter, number: number): void {
     const { original, deadlineMs } = waiter as Forwarded
-    this.#options.node.clientAnswered(original.client)
+    this.#options.node.batching.clientAnswered(original.client)
     original.deadlineMs = deadlineMs
     this.moved(command, original, number)
   }
@@ -155,11 +155,11 @@ export class WriteRouter {
     if (!remote) return node.write(command, waiter, deadlineMs)
     const { client, count } = waiter
     const done = (outcome: WriteOutcome) => {
-      node.clientAnswered(client)
+      node.batching.clientAnswered(client)
       waiter.done(outcome)
     }
     const forwarded: Forwarded = { ...waiterOf(client.at(shard), done, count), original: waiter }
-    remote.write(command, forwarded, node.clientCame(client), deadlineMs)
+    remote.write(command, forwarded, node.batching.clientCame(client), deadlineMs)
   }
 
   /** Whether all of these plain sets are this shard's own, if this server leads it. */

@@ -9,7 +9,7 @@ import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
 import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
 import type { PeerMessage, ShardNews, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
-import type { Node } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
@@ -24,7 +24,7 @@ export interface GossipOptions {
   /** How many shards there are may change. */
   readonly place: ShardPlace
   /** This server's own shard. */
-  readonly node: Node
+  readonly node: Replica
   readonly group: string
   readonly table: ShardTable
   readonly send: (message: PeerMessage) => number | null

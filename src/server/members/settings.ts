@@ -1,4 +1,0 @@
-export interface Changed {
-  readonly isDone: boolean
-  readonly why: string
-}
