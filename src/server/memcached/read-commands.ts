@@ -1,17 +1,16 @@
 /** What each read command looks up and replies. `ReadQueue` decides when. */
-import type { Options } from '../../protocol/commands/commands.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import type { Items, ReadView } from '../service/read-view.ts'
 import type { Context } from './context.ts'
-import { END_REPLY, isShort, PART_BYTES, PART_KEYS, Values } from './get-reply.ts'
+import { END_REPLY, isShort, PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
 import type { Read, ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import { type Reply, Slot } from './slots.ts'
 import type { StreamedReply } from './streamed-reply.ts'
-import { debugReply, metaRead, touchingParts, touchPacket, valuesOf } from './touching-reads.ts'
+import { debugReply, getAndTouch, metaGet, packetTouch } from './touching-reads.ts'
 
 /** What each key of an unanswered read counts toward the size of the requests in flight. */
 const KEY_BYTES = 64
@@ -83,17 +82,14 @@ function readOf(
       case 'packetGet':
         return valueReply(context, items, key, request)
       case 'metaDebug':
-        return debugReply(context.store, items, key, request.keyText, context.nowS())
+        return debugReply(context, items, key, request.keyText)
       case 'metaGet':
-        metaGet(queue, items, slot, request)
-        break
+        return metaGet(queue, items, slot, request.get)
       case 'gat':
-        getAndTouch(queue, view, slot, keys as Keys, request)
-        break
+        return getAndTouch(queue, view, slot, keys as Keys, request)
       case 'packetTouch':
-        packetTouch(queue, view, slot, request)
+        return packetTouch(queue, view, slot, request)
     }
-    return null
   }
   return { slot, key, keys, packet, execute }
 }
@@ -133,13 +129,9 @@ function getMany(
   const values = nextValues(queue.context, view, keys, withCas)
   if (keys.next === undefined) return values.take()
   const buildPart = (reply: StreamedReply, nextView: ReadView) =>
-    sendValues(reply, nextValues(queue.context, nextView, keys, withCas), keys)
+    reply.sendValues(nextValues(queue.context, nextView, keys, withCas))
   queue.stream({ slot, keys, firstPart: values.takePart(), buildPart })
   return null
-}
-
-function sendValues(reply: StreamedReply, values: Values, keys: Keys): void {
-  reply.send(values.takePart(), keys.next === undefined ? END_REPLY : null)
 }
 
 /** Looks up as many of the next keys as fit into one part. */
@@ -158,60 +150,6 @@ function nextValues(context: Context, view: ReadView, keys: Keys, withCas: boole
     keys.advance()
   }
   return values
-}
-
-function getAndTouch(
-  queue: ReadQueue,
-  firstView: ReadView,
-  slot: Slot,
-  keys: Keys,
-  { options, withCas }: { readonly options: Options; readonly withCas: boolean },
-): void {
-  const { store, shared, replies, budget } = queue.context
-  /** @param done Gets the next values, or the error line. */
-  const touchNext = (view: ReadView, done: (result: Values | string) => void) => {
-    const parts = touchingParts(
-      store,
-      view,
-      keys,
-      options,
-      queue.context.nowS(),
-      budget.partBytes(),
-    )
-    queue.change(parts, (failure) =>
-      done(failure ?? valuesOf(parts, shared.flushes.scratch, withCas)),
-    )
-  }
-  const buildPart = (reply: StreamedReply, view: ReadView) =>
-    touchNext(view, (result) => {
-      if (typeof result === 'string') reply.send([], result)
-      else sendValues(reply, result, keys)
-    })
-  touchNext(firstView, (result) => {
-    if (typeof result === 'string') replies.fill(slot, result)
-    else if (keys.next === undefined) replies.fill(slot, result.take())
-    else queue.stream({ slot, keys, firstPart: result.takePart(), buildPart })
-  })
-}
-
-function metaGet(queue: ReadQueue, items: Items, slot: Slot, { get }: RequestOf<'metaGet'>): void {
-  const { store, replies } = queue.context
-  const { part, makeReply } = metaRead(store, items, get, queue.context.nowS())
-  queue.change([part], (failure) => replies.fill(slot, failure ?? makeReply()))
-}
-
-function packetTouch(
-  queue: ReadQueue,
-  view: ReadView,
-  slot: Slot,
-  request: RequestOf<'packetTouch'>,
-): void {
-  const { store, replies } = queue.context
-  const { packet, options } = request
-  const keys = new Keys([packet.key])
-  const parts = touchingParts(store, view, keys, options, queue.context.nowS(), PART_BYTES)
-  const done = (failure: string | null) => replies.fill(slot, failure ?? touchPacket(packet, parts))
-  queue.change(parts, done, request)
 }
 
 export function answerStats(queue: ReadQueue, request: RequestOf<'stats'>): void {

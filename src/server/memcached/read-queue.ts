@@ -3,6 +3,7 @@
  * than the one before it.
  */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
+import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { readerOf } from '../requests/reads.ts'
@@ -14,7 +15,6 @@ import type { Keys } from './keys.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import type { Reply, Slot } from './slots.ts'
 import { StreamedReply, type StreamOptions } from './streamed-reply.ts'
-import type { Part } from './touching-reads.ts'
 
 export interface Read {
   readonly slot: Slot
@@ -28,6 +28,14 @@ export interface Read {
    * @returns null if the read fills its slot later, because it logs a change or is streamed.
    */
   readonly execute: (items: Items, view: ReadView) => Reply | null
+}
+
+/** One key of a read that may change items. */
+export interface Part {
+  readonly key: string
+  reply: ItemReply | null
+  /** The command to log; null if nothing changes. */
+  readonly change: Buffer | null
 }
 
 /** Reads that arrived together and share one barrier. */

@@ -2,6 +2,7 @@
 import { readerOf } from '../requests/reads.ts'
 import type { ReadView } from '../service/read-view.ts'
 import type { Context } from './context.ts'
+import { END_REPLY, type Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
 import type { Piece } from './reply-buffer.ts'
 import type { Slot } from './slots.ts'
@@ -42,6 +43,10 @@ export class StreamedReply {
     this.#part = part
     this.#end = end
     this.resume()
+  }
+
+  sendValues(values: Values): void {
+    this.send(values.takePart(), this.#options.keys?.next === undefined ? END_REPLY : null)
   }
 
   /** Writes the next part, if all earlier replies have left and there is room. */

@@ -1,9 +1,8 @@
 /**
  * Reads that may change the item: they set its expiry time, mark that this client is to refresh it,
  * or create it. A look at the item shows whether it would change. If so, the change is logged, and
- * the reply is made from its outcome.
+ * the reply is built from its outcome. They fill their slots themselves, and so return null.
  */
-
 import { canonicalGet, NO_OPTIONS, type Options } from '../../protocol/commands/commands.ts'
 import {
   missPacket,
@@ -17,33 +16,21 @@ import {
   metaGetReply,
   type Usage,
 } from '../../protocol/memcached/meta.ts'
-import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
-import type { ClientStore } from '../service/client-store.ts'
 import type { Items, ReadView } from '../service/read-view.ts'
+import type { Context } from './context.ts'
 import { PART_KEYS, Values } from './get-reply.ts'
-import type { Keys } from './keys.ts'
-import type { ReplyBuffer } from './reply-buffer.ts'
-import type { Reply } from './slots.ts'
+import { Keys } from './keys.ts'
+import type { Part, ReadQueue } from './read-queue.ts'
+import type { Reply, Slot } from './slots.ts'
+import type { StreamedReply } from './streamed-reply.ts'
 
-/** One key of a read that may change items. */
-export interface Part {
-  readonly key: string
-  reply: ItemReply | null
-  /** The command to log; null if nothing changes. */
-  readonly change: Buffer | null
-}
-
-/** Takes out the next keys: as many as are answered together, with values up to `bytesMax`. */
-export function touchingParts(
-  store: ClientStore,
-  view: ReadView,
-  keys: Keys,
-  options: Options,
-  nowS: number,
-  bytesMax: number,
-): Part[] {
+/** Consumes as many of the next keys as fit into one part of the reply. */
+function touchingParts(context: Context, view: ReadView, keys: Keys, options: Options): Part[] {
+  const { store } = context
+  const nowS = context.nowS()
+  const bytesMax = context.budget.partBytes()
   let bytes = 0
   const parts: Part[] = []
   while (keys.next !== undefined && parts.length < PART_KEYS) {
@@ -61,28 +48,60 @@ export function touchingParts(
   return parts
 }
 
-/** @param buffer Empty, and used by nobody else until the reply is taken. */
-export function valuesOf(parts: readonly Part[], buffer: ReplyBuffer, withCas: boolean): Values {
-  const values = new Values(buffer, withCas)
-  for (const { key, reply } of parts) if (reply?.value) values.add(key, reply, reply.value)
-  return values
+export function getAndTouch(
+  queue: ReadQueue,
+  firstView: ReadView,
+  slot: Slot,
+  keys: Keys,
+  { options, withCas }: { readonly options: Options; readonly withCas: boolean },
+): null {
+  const { shared, replies } = queue.context
+  /** @param done Gets the next values, or the error line. */
+  const touchNext = (view: ReadView, done: (result: Values | string) => void) => {
+    const parts = touchingParts(queue.context, view, keys, options)
+    queue.change(parts, (failure) => {
+      if (failure !== null) return done(failure)
+      const values = new Values(shared.flushes.scratch, withCas)
+      for (const { key, reply } of parts) if (reply?.value) values.add(key, reply, reply.value)
+      done(values)
+    })
+  }
+  const buildPart = (reply: StreamedReply, view: ReadView) =>
+    touchNext(view, (result) => {
+      if (typeof result === 'string') reply.send([], result)
+      else reply.sendValues(result)
+    })
+  touchNext(firstView, (result) => {
+    if (typeof result === 'string') replies.fill(slot, result)
+    else if (keys.next === undefined) replies.fill(slot, result.take())
+    else queue.stream({ slot, keys, firstPart: result.takePart(), buildPart })
+  })
+  return null
 }
 
-/** The reply to a binary touch, or get and touch. */
-export function touchPacket(packet: Packet, [part]: readonly Part[]): Reply {
-  const reply = part?.reply
-  if (!reply) return missPacket(packet)
-  const value = packet.opcode === OPCODE.touch ? undefined : reply.value
-  const head = valueHeadPacket(packet, reply, value?.length ?? 0)
-  return value ? [head, value] : head
+/** A binary touch, or get and touch. */
+export function packetTouch(
+  queue: ReadQueue,
+  view: ReadView,
+  slot: Slot,
+  request: { readonly packet: Packet; readonly options: Options },
+): null {
+  const { packet, options } = request
+  const parts = touchingParts(queue.context, view, new Keys([packet.key]), options)
+  const buildReply = (): Reply => {
+    const reply = parts[0]?.reply
+    if (!reply) return missPacket(packet)
+    const value = packet.opcode === OPCODE.touch ? undefined : reply.value
+    const head = valueHeadPacket(packet, reply, value?.length ?? 0)
+    return value ? [head, value] : head
+  }
+  queue.change(parts, (error) => queue.context.replies.fill(slot, error ?? buildReply()), request)
+  return null
 }
 
-export function metaRead(
-  store: ClientStore,
-  items: Items,
-  get: MetaGet,
-  nowS: number,
-): { readonly part: Part; readonly makeReply: () => Reply } {
+export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet): null {
+  const { store, replies } = queue.context
+  const nowS = queue.context.nowS()
   const { meta, command, options, isUnnoticed } = get
   const { key } = meta
   const { stats } = store
@@ -92,28 +111,24 @@ export function metaRead(
   const { reply, after } = store.preview(item, options)
   const usage = usageOf(item, nowS)
   const part: Part = { key, reply, change: after === undefined ? null : command }
-  const makeReply = () => {
+  queue.change([part], (failure) => {
+    if (failure !== null) return replies.fill(slot, failure)
     // An item that this get has just created counts as read.
     if (!item && !isUnnoticed) store.localView.itemsFor(key)?.get(key, nowS)
     const { line, hasValue } = metaGetReply(get, part.reply, usage)
     const value = part.reply?.value
-    return hasValue && value ? [line, value, '\r\n'] : line
-  }
-  return { part, makeReply }
+    replies.fill(slot, hasValue && value ? [line, value, '\r\n'] : line)
+  })
+  return null
 }
 
-export function debugReply(
-  store: ClientStore,
-  items: Items,
-  key: string,
-  keyText: string,
-  nowS: number,
-): Reply {
+export function debugReply(context: Context, items: Items, key: string, keyText: string): Reply {
+  const { store } = context
   store.stats.add('cmd_meta')
   const item = items.get(key)
   const { reply } = store.preview(item, NO_OPTIONS)
   const bytes = itemBytes(key.length, reply?.valueBytes ?? 0)
-  return metaDebugReply(keyText, reply, usageOf(item, nowS), bytes)
+  return metaDebugReply(keyText, reply, usageOf(item, context.nowS()), bytes)
 }
 
 /** How an item was used before this request. */
