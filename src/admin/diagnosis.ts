@@ -21,7 +21,7 @@ import {
   memoryOf,
 } from './gauges.ts'
 import { processConditions } from './legacy-status.ts'
-import { isUnresponsive, type Observation } from './observation.ts'
+import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
 import {
   addressOf,
   faultsOf,
@@ -167,8 +167,8 @@ function unreachableShard(
 }
 
 /** The leader of shard 0 makes the plan; a server that is cut off would miss the progress. */
-function stalledMigration({ told }: Observation, [first]: readonly ObservedShard[]): Problem[] {
-  const { moving, stalledMs = 0 } = told.get(first?.status.leader ?? '') ?? {}
+function stalledMigration(observation: Observation, [first]: readonly ObservedShard[]): Problem[] {
+  const { moving, stalledMs = 0 } = ownStatusOf(first?.status.leader ?? null, observation) ?? {}
   const text = `the migration has made no progress for ${describeSpan(stalledMs)}: ${moving}`
   return stalledMs < STALLED_MS ? [] : [problem('migrationStalled', text)]
 }

@@ -2,7 +2,7 @@
 import { addressText } from '../io/io.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { limitText } from './format.ts'
-import type { Observation } from './observation.ts'
+import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, type MemberOverview, nameOf, type ObservedShard } from './observed-shard.ts'
 import type { Problem } from './problems.ts'
 
@@ -30,10 +30,11 @@ export function differencesOf(
 }
 
 /** Load balancers also report the access settings of servers that refused the login. */
-export function accessOf({ status, told, balancers }: Observation): NamedAccess[] {
+export function accessOf(observation: Observation): NamedAccess[] {
+  const { status, told, balancers } = observation
   const live = status.members.filter(({ id, alive }) => alive !== false || told.has(id))
   return [
-    ...live.map(({ id, access }) => [id, told.get(id)?.access ?? access] as const),
+    ...live.map(({ id, access }) => [id, ownStatusOf(id, observation)?.access ?? access] as const),
     ...balancers.map((each) => [addressText(each), each.status?.access] as const),
   ].flatMap(([name, access]) => (access ? [{ ...access, name }] : []))
 }

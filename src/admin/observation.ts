@@ -41,6 +41,14 @@ export interface Sample {
   readonly stats: ReadonlyMap<string, string>
 }
 
+/** A server's own status. In its self-diagnosis, that is the only status there is. */
+export function ownStatusOf(
+  id: string | null,
+  { status, told }: Observation,
+): ClusterStatus | undefined {
+  return told.get(id ?? '') ?? (status.server === id ? status : undefined)
+}
+
 /** Whether a server is reported as dead, or has just failed to answer. */
 export function isUnresponsive(
   { id, alive }: Pick<MemberStatus, 'id' | 'alive'>,

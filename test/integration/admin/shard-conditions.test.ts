@@ -1,6 +1,7 @@
 /** Problems of a sharded cluster that only its servers can detect, in simulated time. */
 import { expect, test } from 'vitest'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
+import { diagnoseSelf } from '../../../src/admin/monitor.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
 import { observation } from '../../support/bin/sightings.ts'
@@ -41,6 +42,8 @@ test('a migration to a shard that is full', async () => {
   expect(await problemsOf(cluster)).not.toContain('migrationStalled')
   await cluster.pass(25_000)
   expect(await problemsOf(cluster)).toContain('migrationStalled')
+  const gateway = cluster.shard(0)[0]?.server?.gateway
+  expect(gateway && diagnoseSelf(gateway).map(({ code }) => code)).toContain('migrationStalled')
   expect(await cluster.ask('flush_all\r\n')).toBe('OK\r\n')
   await cluster.pass(20_000)
   expect(await problemsOf(cluster)).toEqual([])

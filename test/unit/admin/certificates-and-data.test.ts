@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'
 import { readCertificates } from '../../../bin/lib/credentials/tls-files.ts'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
+import { diagnoseSelf } from '../../../src/admin/monitor.ts'
 import { tlsStatusOf } from '../../../src/auth/tls-mode.ts'
 import type { ClusterStatus, ShardStatus } from '../../../src/protocol/cluster/status.ts'
 import { makePair } from '../../support/auth/certificates.ts'
@@ -34,6 +35,12 @@ test('a certificate is reported from 14 days before its expiry', async () => {
   expect(problemsAfter(15.5)).toEqual([])
   expect(problemsAfter(16.5)).toEqual([`certificateExpiring: ${whose} expires in 13d`])
   expect(problemsAfter(30.5)).toEqual([`certificateExpired: ${whose} has expired`])
+})
+
+test("a server's log and metrics report its own certificate", () => {
+  const own = status({ server: '00000002', access: { tls: 'required', certificateLeftS: 60 } })
+  const problems = diagnoseSelf({ status: () => own, statsReply: () => 'STAT pid 1' })
+  expect(problems.map(({ code }) => code)).toEqual(['certificateExpiring'])
 })
 
 const EMPTY = { cluster: null, role: 'follower', voter: false, lastIndex: 0 } as const
