@@ -81,6 +81,21 @@ tests:
               summary: 'No load balancer hears a leader of shard 1 of cluster main'
               description: 'Requests for its keys are refused, unless servers know one. `store shards` says why.'
 
+  - name: a problem that the diagnosis names
+    interval: 1m
+    input_series:
+      - { series: 'raftcached_problems{cluster="main", instance="a", code="certificateExpiring", severity="warning"}', values: '1x20' }
+      - { series: 'raftcached_problems{cluster="main", instance="a", code="noLeader", severity="critical"}', values: '0x20' }
+    alert_rule_test:
+      - { alertname: RaftcachedProblem, eval_time: 4m }
+      - alertname: RaftcachedProblem
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main, code: certificateExpiring }
+            exp_annotations:
+              summary: 'Cluster main has the problem certificateExpiring'
+              description: '`store status` has the details; docs/STATUS.md lists the codes.'
+
   - name: what runs out
     interval: 1m
     input_series:

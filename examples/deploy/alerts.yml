@@ -20,6 +20,14 @@ groups:
           summary: 'No load balancer hears a leader of shard {{ $labels.shard }} of cluster {{ $labels.cluster }}'
           description: 'Requests for its keys are refused, unless servers know one. `store shards` says why.'
 
+      # Covers what the other rules do not: certificates, migrations, and shards that cannot reach each other.
+      - alert: RaftcachedProblem
+        expr: max by (cluster, code, severity) (raftcached_problems) > 0
+        for: 5m
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}'
+          description: '`store status` has the details; docs/STATUS.md lists the codes.'
+
       - alert: RaftcachedNoServer
         expr: max by (cluster) (up{job="raftcached"}) == 0
         for: 1m

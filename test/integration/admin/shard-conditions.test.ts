@@ -25,6 +25,9 @@ test('shards that cannot reach each other', async () => {
   cluster.cut(cluster.shard(0), cluster.shard(1))
   await cluster.pass(8_000)
   expect(await problemsOf(cluster)).toEqual(['shardUnreachable', 'shardUnreachable'])
+  // By itself, a server cannot tell this from a shard that has no leader.
+  const gateway = cluster.shard(0)[1]?.server?.gateway
+  expect(gateway && diagnoseSelf(gateway)).toMatchObject([{ code: 'noLeader', shard: 1 }])
   cluster.network.cuts.clear()
   await cluster.pass(10_000)
   expect(await problemsOf(cluster)).toEqual([])
