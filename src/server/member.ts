@@ -42,7 +42,7 @@ import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
 import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
-import { Shards } from './shards/shards.ts'
+import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 
 /** The only group so far. */
@@ -101,7 +101,7 @@ export class Seat {
   #announceTimer: Timer | null = null
   #node: Replica | null = null
   /** null if the cluster has one shard. */
-  #shards: Shards | null = null
+  #shards: ShardRouter | null = null
   /** What the disk says of shards, or what this server was told when it joined. */
   #known: KnownShards | null
   readonly #gateway: ClientGateway
@@ -214,7 +214,7 @@ export class Seat {
   }
 
   /** null if the cluster has one shard. */
-  get shards(): Shards | null {
+  get shards(): ShardRouter | null {
     return this.#shards
   }
 
@@ -422,10 +422,10 @@ export class Seat {
     group: string,
     place: ShardPlace,
     views: readonly ShardView[],
-  ): Shards {
+  ): ShardRouter {
     const { io, directory, requestTimeoutMs } = this.#options
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES } = this.#options
-    return new Shards({
+    return new ShardRouter({
       ...{ io, node, group, place, views, requestTimeoutMs, self: this.#self },
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       heldBytesMax: clientMemoryBytes * HELD_PART,
@@ -492,7 +492,7 @@ export class Seat {
     }
   }
 
-  #setShards(shards: Shards | null): void {
+  #setShards(shards: ShardRouter | null): void {
     const before = this.#shards
     this.#shards = shards
     this.#gateway.shards = shards // first, so that no request is given to one that has stopped

@@ -17,7 +17,7 @@ import { UNSETTLED } from './relocation/fingerprint.ts'
 import type { Replica } from './replica/replica.ts'
 import { Admission } from './service/admission.ts'
 import { ClientGateway } from './service/client-gateway.ts'
-import type { Shards } from './shards/shards.ts'
+import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 
 export type { ServerOptions } from './options.ts'
@@ -143,7 +143,7 @@ export class Server {
   }
 
   /** null if the cluster has one shard. */
-  get shards(): Shards | null {
+  get shards(): ShardRouter | null {
     return this.#seat.shards
   }
 

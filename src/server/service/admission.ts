@@ -15,7 +15,7 @@ import { replaceFile } from '../../io/replace-file.ts'
 import type { Admits } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { Shards } from '../shards/shards.ts'
+import type { ShardRouter } from '../shards/shards.ts'
 
 const MARKER = 'login-required'
 const TICK_MS = 250
@@ -41,7 +41,7 @@ interface Options {
 /** The server's current place in its cluster. */
 export interface Membership {
   readonly node: Replica
-  readonly shards: () => Shards | null
+  readonly shards: () => ShardRouter | null
   /** Asks another server for its hello. */
   readonly greet: (id: ServerId) => void
 }

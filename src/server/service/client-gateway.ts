@@ -24,7 +24,7 @@ import type { Replica } from '../replica/replica.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import { type BalancersNow, type Divided, divide } from '../shards/migration/reshard.ts'
-import type { Shards } from '../shards/shards.ts'
+import type { ShardRouter } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/topology/status.ts'
 import type { Admission } from './admission.ts'
 import { type Backup, Backups } from './backup.ts'
@@ -76,7 +76,7 @@ export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
   node: Replica | null = null
   /** Takes requests about other shards' keys; null if the cluster has one shard. */
-  shards: Shards | null = null
+  shards: ShardRouter | null = null
   /** As configured, or as a client has set it since; that is forgotten when the process ends. */
   memoryLimitBytes: number
   /** Answers `stats recent`; null where nobody keeps a record. */

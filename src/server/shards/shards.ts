@@ -26,7 +26,7 @@ import { WriteRouter } from './routing/write-router.ts'
 import { Gossip } from './topology/gossip.ts'
 import { ShardTable } from './topology/shard-table.ts'
 
-export interface ShardsOptions extends RoutingOptions {
+export interface ShardRouterOptions extends RoutingOptions {
   readonly group: string
   /** What this server knew about other shards when it last ran. */
   readonly views: readonly ShardView[]
@@ -44,10 +44,10 @@ const TICK_MS = 100
 /** Requests that other servers send on behalf of their clients. */
 const FOR_CLIENTS = new Set<PeerMessage['type']>(['forward', 'reads', 'readIndex'])
 
-export class Shards implements Companion {
+export class ShardRouter implements Companion {
   /** `count` changes with resharding. */
   readonly place: { readonly index: number; count: number }
-  readonly #options: ShardsOptions
+  readonly #options: ShardRouterOptions
   readonly #table: ShardTable
   readonly gossip: Gossip
   readonly reads: ReadRouter
@@ -67,7 +67,7 @@ export class Shards implements Companion {
   #retryTimer: Timer | null = null
   #tickTimer: Timer | null = null
 
-  constructor(options: ShardsOptions) {
+  constructor(options: ShardRouterOptions) {
     const { io, self, node, requestTimeoutMs } = options
     const place = { ...options.place }
     const { send, flush } = options
