@@ -21,6 +21,7 @@ import {
   Violation,
 } from './cluster.ts'
 import { Couriers } from './couriers.ts'
+import { FailureWatch, Operator } from './diagnosis.ts'
 import { type FaultKind, Faults } from './faults.ts'
 import { Filler } from './filler.ts'
 import {
@@ -261,12 +262,14 @@ class Simulation {
       if (voter) this.#faults.atTurn(voter, 'vote')
       return true
     }
+    const failures = new FailureWatch()
     world.onEvent = () => {
       this.#takeCopies()
       this.#couriers.check()
       this.#check()
       votes.checkPending()
       turns.check()
+      failures.check(world.nowMs, this.#stats, this.#servers)
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
@@ -332,6 +335,7 @@ class Simulation {
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)
     }
+    await new Operator(world, this.#network, this.#balancers).checkHealed(this.#servers)
   }
 
   /** Each group has checkers of its own. */

@@ -1,0 +1,104 @@
+/** Faults of a known kind: the diagnosis must name each one, and nothing after it is repaired. */
+import { expect, test } from 'vitest'
+import { diagnoseSelf } from '../../src/admin/monitor.ts'
+import type { ServerProcess } from './cluster.ts'
+import { FailureWatch, Operator } from './diagnosis.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+const SET = `set key 0 0 100\r\n${'x'.repeat(100)}\r\n`
+
+async function started(settings = {}) {
+  const cluster = new SmallCluster(() => {}, settings)
+  await cluster.settle()
+  await cluster.pass(2_000)
+  const { world, network, balancers, servers } = cluster
+  const operator = new Operator(world, network, balancers)
+  const leader = cluster.leader as ServerProcess
+  const followers = servers.filter((server) => server !== leader) as [ServerProcess, ServerProcess]
+  const codes = async () => (await operator.problems()).map(({ code }) => code)
+  expect(await codes()).toEqual([])
+  return { cluster, operator, leader, followers, codes }
+}
+
+type Started = Awaited<ReturnType<typeof started>>
+
+function limitMemory({ cluster }: Started, bytes: number): void {
+  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(bytes)
+}
+
+function cutServers({ cluster: { hosts, network } }: Started): void {
+  for (const from of hosts) for (const to of hosts) network.cuts.add(`${from.name}>${to.name}`)
+}
+
+function killFollowers({ followers }: Started): void {
+  for (const follower of followers) follower.kill(30_000)
+}
+
+test.each([
+  ['memoryFull', (all: Started) => limitMemory(all, 100)],
+  ['noLeader', cutServers],
+  ['noQuorum', killFollowers],
+])('writes keep failing: %s, and no problem after the repair', async (code, breakIt) => {
+  const all = await started()
+  const { cluster, operator, leader, codes } = all
+  breakIt(all)
+  await cluster.pass(4_000)
+  const talk = cluster.connect(leader)
+  talk.send(SET)
+  await cluster.world.runUntil(cluster.world.nowMs + 10_000, () => talk.replies !== '')
+  expect(talk.replies).toMatch(/^SERVER_ERROR/)
+  expect((await operator.problems())[0]).toMatchObject({ code, severity: 'critical' })
+  const own = leader.server ? diagnoseSelf(leader.server.gateway) : []
+  expect(own[0]?.severity).toBe('critical')
+
+  limitMemory(all, Number.POSITIVE_INFINITY)
+  cluster.network.cuts.clear()
+  await operator.checkHealed(cluster.servers)
+  expect(await codes()).toEqual([])
+  expect(await cluster.ask(SET)).toBe('STORED\r\n')
+  for (const { server } of cluster.servers)
+    expect(server && diagnoseSelf(server.gateway)).toEqual([])
+})
+
+test('a follower that lacks a few large entries is reported with their size', async () => {
+  const { cluster, leader, followers, operator } = await started()
+  const [{ host, id }] = followers
+  cluster.network.cuts.add(`${leader.host.name}>${host.name}`)
+  for (let at = 0; at < 4; at++) {
+    await cluster.ask(`set key 0 0 100000\r\n${'x'.repeat(100_000)}\r\n`, leader)
+  }
+  await cluster.pass(4_000)
+  const members = leader.server?.gateway.status().members ?? []
+  expect(members.map((each) => Math.round((each.lagBytes ?? -1e5) / 1e5))).toEqual(
+    members.map((each) => (each.id === id ? 4 : 0)),
+  )
+  expect(await operator.problems()).toMatchObject([{ code: 'cutOff', server: id }])
+})
+
+test('a server with a new disk is not mistaken for the member that had its address', async () => {
+  const { cluster, followers, operator } = await started()
+  const [victim] = followers
+  const { id } = victim
+  victim.swapDisk(0)
+  await cluster.world.runUntil(cluster.world.nowMs + 5_000, () => {
+    return victim.server !== null && victim.id !== id && victim.group !== null
+  })
+  expect(await operator.problems()).toContainEqual(
+    expect.objectContaining({ code: 'serverUnreachable', server: id }),
+  )
+})
+
+test('the checks fail if the diagnosis is wrong', async () => {
+  const all = await started()
+  const { cluster, operator } = all
+  const watch = new FailureWatch()
+  const refuseAt = (second: number) => {
+    const stats = { operationCount: 0, storedCount: 0, unknownCount: 0, surprises: [] }
+    watch.check(1_000 * second, { ...stats, refusedCount: second }, cluster.servers)
+  }
+  for (const second of [1, 2]) refuseAt(second)
+  expect(() => refuseAt(3)).toThrow('requests that keep failing have a diagnosis')
+  cutServers(all)
+  await cluster.pass(4_000)
+  await expect(operator.checkHealed(cluster.servers)).rejects.toThrow('a healed cluster has no')
+})

@@ -1,0 +1,116 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { diagnose } from '../../../src/admin/diagnosis.ts'
+import { isStatusOf } from '../../../src/admin/legacy-status.ts'
+import { logProblems } from '../../../src/admin/monitor.ts'
+import type { Observation } from '../../../src/admin/observation.ts'
+import { PROBLEMS, type Problem, problem } from '../../../src/admin/problems.ts'
+import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import { problemMetricsText } from '../../../src/http/metrics.ts'
+import type { Timers } from '../../../src/io/io.ts'
+import { type ConditionCode, noted } from '../../../src/protocol/cluster/conditions.ts'
+import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
+import { LOGIN, member, observation, sample, status } from '../../support/bin/sightings.ts'
+import { ROOT } from '../../support/root.ts'
+
+const IDS = ['00000001', '00000002', '00000003'] as const
+
+/** A cluster in which every server reports this status. */
+function reporting(differs: Partial<ClusterStatus>): Observation {
+  const told = new Map(IDS.map((server) => [server, status({ ...differs, server })]))
+  return observation({ status: status({ members: status(differs).members }), told })
+}
+
+const withThird = (differs: Partial<MemberStatus>) =>
+  reporting({ members: [member(1), member(2), member(3, differs)] })
+const codes = (given: Observation) => diagnose(given).map(({ code }) => code)
+
+test('the code decides, whatever the text says', () => {
+  expect(codes(withThird(noted([{ code: 'diskSlow', text: 'no member' }])))).toEqual(['diskSlow'])
+  expect(codes(withThird(noted([{ code: 'standby', text: 'slow disk' }])))).toEqual([])
+  expect(codes(reporting({ moving: 'has declined', conditions: [] }))).toEqual([])
+})
+
+test.each(['fromTheFuture', 'constructor'])('the unknown code %s is a problem', (code) => {
+  const conditions = [{ code: code as ConditionCode, text: 'what' }]
+  expect(diagnose(reporting({ conditions }))).toMatchObject([
+    { code: 'unknownCondition', server: null, text: 'what' },
+  ])
+})
+
+test('conditions that an old load balancer passes on without their note are outdated', () => {
+  const conditions = [{ code: 'diskSlow', text: 'slow disk' }] as const
+  expect(codes(withThird({ note: null, conditions }))).toEqual([])
+})
+
+test('a follower that is far behind in bytes, but not in entries, holds up a restart', () => {
+  const behind = (lagBytes: number) => withThird({ lastIndex: 900, commitIndex: 900, lagBytes })
+  expect(codes(behind(2 ** 20))).toEqual([])
+  expect(codes(behind(100 * 2 ** 20))).toEqual(['followerBehind'])
+  expect(whyNoneMayStop(behind(100 * 2 ** 20))).toMatch(/100 entries \(100M\) behind/)
+})
+
+test('full memory is critical, but does not hold up the restart that raises the limit', () => {
+  const samples = new Map([[IDS[0], sample(0, { bytes: 999, limit_maxbytes: 1_000 })]])
+  const full = { ...reporting({}), samples }
+  expect(diagnose(full)).toMatchObject([{ code: 'memoryFull', severity: 'critical' }])
+  expect(whyNoneMayStop(full)).toBe(null)
+})
+
+test('a process that names itself is taken for no other member', () => {
+  const loading = status({ leader: null, members: [], server: IDS[1] })
+  expect([member(2), member(3)].map((each) => isStatusOf(each, loading))).toEqual([true, false])
+})
+
+test('a process that refuses the login does not revive the dead member that had its address', () => {
+  const dead = withThird({ alive: false })
+  const told = new Map([...dead.told].slice(0, 2))
+  const silences = new Map([[IDS[2], LOGIN]])
+  expect(codes({ ...dead, told, silences, answering: new Set(IDS) })).toEqual(['serverUnreachable'])
+})
+
+/** The lines that are logged at each check, if the checks find these problems. */
+function logged(checks: readonly (readonly Problem[])[]): string[][] {
+  const due: (() => void)[] = []
+  const timers = { after: (_: number, run: () => void) => due.push(run) } as unknown as Timers
+  const lines: string[] = []
+  const log = (_: object, line: string) => void lines.push(line)
+  const left = [...checks]
+  logProblems(timers, { info: log, warn: log, error: log }, () => left.shift() ?? null)
+  return checks.map(() => {
+    due.pop()?.()
+    return lines.splice(0)
+  })
+}
+
+const slow = (server: string) => problem('diskSlow', `${server} is slow`, { server })
+
+test('the log has one line when a problem appears and one when it clears, however it flaps', () => {
+  const a = [slow('a')]
+  expect(logged([a, [], a, a, [], a, [], [], []])).toEqual([
+    ...[[], [], []],
+    ['problem: a is slow. Check what else uses its disk.'],
+    ...[[], [], []],
+    ['problem cleared: Server a has a slow disk'],
+    [],
+  ])
+})
+
+test('the log has at most ten lines for a check, and the rest later', () => {
+  const many = Array.from({ length: 15 }, (_, at) => slow(`s${at}`))
+  expect(logged([many, many, many, many]).map(({ length }) => length)).toEqual([0, 10, 5, 0])
+})
+
+test('the metric counts the problems of each code', () => {
+  const text = problemMetricsText([slow('a'), slow('b')])
+  expect(text).toContain('raftcached_problems{code="diskSlow",severity="warning"} 2\n')
+  expect(text).toContain('raftcached_problems{code="noLeader",severity="critical"} 0\n')
+})
+
+test('docs/STATUS.md lists every code with its severity', () => {
+  const docs = readFileSync(join(ROOT, 'docs/STATUS.md'), 'utf8')
+  const rows = [...docs.matchAll(/^\| `(\w+)` \| (critical|warning|info) \|/gm)]
+  const defined = Object.entries(PROBLEMS).map(([code, { severity }]) => `${code} ${severity}`)
+  expect(rows.map(([, code, severity]) => `${code} ${severity}`).sort()).toEqual(defined.sort())
+})
