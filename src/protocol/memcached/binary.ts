@@ -17,11 +17,9 @@
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
-  canonicalStore,
   fitsCommand,
   KEY_BYTES_MAX,
   keyCommand,
-  keyWord,
   type Options,
 } from '../commands/commands.ts'
 import type { StoreVerb, Verb } from '../commands/table.ts'
@@ -83,7 +81,6 @@ const QUIET_SET = 0x11
 /** Where a header has its opaque. */
 const OPAQUE_AT = 12
 const EMPTY = Buffer.alloc(0)
-const LINE_END = Buffer.from('\r\n')
 /** All connections write their sets here, each only until the request is taken. */
 const sets = new SetsText()
 
@@ -403,24 +400,16 @@ export class BinaryDecoder {
   #takeStore(head: Head): Request | null {
     const { packet, extrasBytes, valueBytes, cas, at } = head
     if (valueBytes > this.#limits.itemSizeMax) return this.#drop(head, refusal(packet, TOO_LARGE))
-    const [word, ...mark] = keyWord(packet.key)
-    if (word.length > KEY_BYTES_MAX) return this.#dropKey(head)
+    if (!fitsCommand(packet.key)) return this.#dropKey(head)
     const valueStart = this.#start + this.lineBytes
     if (valueStart + valueBytes > this.#end) return null
     const isJoin = extrasBytes === 0
-    const verb = STORE_VERBS[packet.opcode] as StoreVerb
-    const options = [...(isJoin ? comparing(head) : []), ...mark]
-    const header = canonicalStore(
-      !isJoin && cas !== 0 ? 'cas' : verb,
-      word,
-      isJoin ? '0' : String(this.#buffer.readUInt32BE(at)),
-      isJoin ? '0' : this.#exptime(at + FLAGS_BYTES),
-      valueBytes,
-      String(cas),
-      options.map((option) => ` ${option}`).join(''),
-    )
+    const verb = !isJoin && cas !== 0 ? 'cas' : (STORE_VERBS[packet.opcode] as StoreVerb)
+    const words = isJoin
+      ? [0, 0, valueBytes, ...comparing(head)]
+      : [this.#buffer.readUInt32BE(at), this.#exptime(at + FLAGS_BYTES), valueBytes]
     const value = this.#buffer.subarray(valueStart, valueStart + valueBytes)
-    const command = Buffer.concat([Buffer.from(header, 'latin1'), value, LINE_END])
+    const command = keyCommand(verb, packet.key, verb === 'cas' ? [...words, cas] : words, value)
     return this.#done(head, { kind: 'write', command, noreply: false, packet })
   }
 

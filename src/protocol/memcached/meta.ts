@@ -20,7 +20,7 @@ import {
   type Options,
   parseOptions,
 } from '../commands/commands.ts'
-import type { OptionName, StoreVerb, Verb } from '../commands/table.ts'
+import { OPTIONS, type OptionName, type StoreVerb, type Verb } from '../commands/table.ts'
 import {
   type CanonicalNumber,
   canonicalExptime,
@@ -139,9 +139,6 @@ export function decodeBase64(text: string): string | null {
   return Buffer.from(text, 'base64').toString('latin1')
 }
 
-/** Options without a value. */
-const MARKS: readonly OptionName[] = ['stale', 'clear', 'keep']
-
 /** Translates flags to options of the canonical command, in the order of the flags. */
 function optionWords(
   { tokens }: Flags,
@@ -153,7 +150,7 @@ function optionWords(
     if (name === undefined) continue
     // No item has the CAS unique 0; memcached takes it for "do not compare".
     if (name === 'compare' && token === '0') continue
-    words.push(MARKS.includes(name) ? name : `${name}=${token}`)
+    words.push(OPTIONS[name] === null ? name : `${name}=${token}`)
   }
   return words
 }

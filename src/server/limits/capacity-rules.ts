@@ -10,8 +10,8 @@
 
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
-import { isOpen, isRunLine, withoutNumber } from '../../protocol/commands/session-lines.ts'
-import { hasVerb, specAt } from '../../protocol/commands/table.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 
@@ -127,8 +127,8 @@ interface EntryLike {
   readonly body: Buffer
 }
 
-/** The length of `noop` and `time` with their line end. All commands are longer. */
-const OWN_BODY_BYTES = 6
+/** Lines that change no item. */
+const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
 
 /**
  * Whether a follower takes these entries from its leader. If not, it acts as if they were lost on
@@ -148,19 +148,10 @@ export function takesEntries(
   if (room === 'none') return entries.length === 0
   const isScarce = room === 'scarce'
   if ((!isScarce && leavesFileRoom(space)) || takenBytes < space.reserveBytes / 8) return true
-  return entries.every((entry) => {
-    const command = firstCommand(entry)
-    return command === null || (!isScarce && makesRoom(command))
+  return entries.every(({ config, body }) => {
+    const command = !config && commandsIn(body).find((part) => !BOOKKEEPING.includes(verbAt(part)))
+    return !command || (!isScarce && makesRoom(withoutNumber(command)))
   })
-}
-
-/** @returns null if the entry has no command, or only what is about sessions. */
-function firstCommand({ config, body }: EntryLike): Buffer | null {
-  if (config !== undefined || body.length <= OWN_BODY_BYTES) return null
-  for (const part of commandsIn(body)) {
-    if (!isRunLine(part) && !isOpen(part)) return withoutNumber(part)
-  }
-  return null
 }
 
 export interface VoterRoom {
