@@ -26,6 +26,27 @@ test.each([
   expect(client.replies).toMatch(/^SERVER_ERROR /)
 })
 
+test('an unconfirmed get of the own shard fails, also behind a large value of another shard', async () => {
+  const cluster = new TwoShards()
+  await cluster.settle()
+  const [leader, follower, other] = cluster.shard(0) as [
+    ServerProcess,
+    ServerProcess,
+    ServerProcess,
+  ]
+  const [own, remote] = [keyOf(0, 'own'), keyOf(1, 'large')]
+  const large = 'v'.repeat(300_000)
+  await cluster.ask(`set ${remote} 0 0 ${large.length}\r\n${large}\r\n`, leader)
+  expect(await cluster.ask(`set ${own} 0 0 3\r\nold\r\n`, leader)).toBe('STORED\r\n')
+  await cluster.pass(1_000)
+  cluster.cut([follower], [leader, other])
+  expect(await cluster.ask(`set ${own} 0 0 3\r\nnew\r\n`, other)).toBe('STORED\r\n')
+  const client = cluster.connect(follower)
+  client.send(`get ${remote}\r\nget ${own}\r\n`)
+  await cluster.pass(15_000)
+  expect(client.replies.split(large)[1]).toMatch(/^\r\nEND\r\nSERVER_ERROR /)
+})
+
 /** A server of the first shard, in a cluster whose second shard has lost its majority. */
 async function withoutMajority(dead: 'leader' | 'followers'): Promise<TwoShards> {
   const cluster = new TwoShards()
