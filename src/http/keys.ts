@@ -7,10 +7,10 @@ import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
 import type { WriteOutcome } from '../server/peers/peer-messages.ts'
+import type { Items } from '../server/requests/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
 import { errorOf } from '../server/service/outcome-lines.ts'
-import type { Items } from '../server/service/read-view.ts'
 import type { Call, Headers } from './call.ts'
 import {
   type Condition,

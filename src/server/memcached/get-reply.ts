@@ -4,7 +4,7 @@
  */
 import type { Item } from '../keystore/arena.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
-import type { Items } from '../service/read-view.ts'
+import type { Items } from '../requests/read-view.ts'
 import type { Piece, ReplyBuffer } from './reply-buffer.ts'
 
 /**

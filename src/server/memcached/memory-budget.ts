@@ -1,7 +1,7 @@
 /** One connection's share of the client memory limit. Where a check fails, the connection is resumed later. */
 import { STALLED_MS } from '../../io/end-stream.ts'
 import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
-import type { ReadView } from '../service/read-view.ts'
+import type { ReadView } from '../requests/read-view.ts'
 import { PART_BYTES } from './get-reply.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'

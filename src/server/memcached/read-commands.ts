@@ -2,7 +2,7 @@
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/arena.ts'
-import type { Items, ReadView } from '../service/read-view.ts'
+import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 import { END_REPLY, isShort, PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'

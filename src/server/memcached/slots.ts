@@ -6,9 +6,9 @@
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
-import type { ReadView } from '../service/read-view.ts'
 import type { WriteKind } from '../service/stats.ts'
 import type { Piece } from './reply-buffer.ts'
 

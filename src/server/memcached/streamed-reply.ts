@@ -1,6 +1,7 @@
 /** A reply so long that it is built and written in parts, each after the previous one has left. */
+
+import type { ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
-import type { ReadView } from '../service/read-view.ts'
 import type { Context } from './context.ts'
 import { END_REPLY, type Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'

@@ -18,7 +18,7 @@ import {
 } from '../../protocol/memcached/meta.ts'
 import type { StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
-import type { Items, ReadView } from '../service/read-view.ts'
+import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 import { PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'

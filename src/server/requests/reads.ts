@@ -10,8 +10,9 @@
  * gather for the next. If its answer seems lost, the index is asked for again. See ReadIndex in
  * Raft's dissertation, 6.4.
  */
-import type { ReadView } from '../service/read-view.ts'
+
 import { ClientPace } from './batch-delay.ts'
+import type { ReadView } from './read-view.ts'
 
 /** A read index is asked for again if there is no answer for this long. */
 const RETRY_MS = 250

@@ -5,10 +5,10 @@ import type { Options } from '../../protocol/commands/commands.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
+import type { Items, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import type { Backup } from './backup.ts'
-import type { Items, ReadView } from './read-view.ts'
 import type { Stats } from './stats.ts'
 
 /** The parts of a long reply. What it returns in the end is the last line. */

@@ -1,7 +1,7 @@
 /** The view of one cross-shard read: items prefetched from other shards, and this server's own. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import { FoundItem, type StoredItem } from '../../keystore/arena.ts'
-import type { Items, ReadView } from '../../service/read-view.ts'
+import type { Items, ReadView } from '../../requests/read-view.ts'
 import type { AnyRead, AnyReadsOptions } from './any-reads.ts'
 
 const found = new FoundItem()

@@ -12,12 +12,12 @@ import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/st
 import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import type { Backup } from '../../../../src/server/service/backup.ts'
 import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
 import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
-import type { ReadView } from '../../../../src/server/service/read-view.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'
 
