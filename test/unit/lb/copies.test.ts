@@ -2,7 +2,6 @@
 // ever does, however datagrams come and whatever else happens to machines.
 import { describe, expect, test } from 'vitest'
 import { BalancerNetwork } from '../../support/lb/balancer-network.ts'
-import { seededRandom } from '../../support/random.ts'
 
 const SOON_MS = 3_000
 const RECORD = { cluster: 'c', formedBy: null }
