@@ -35,12 +35,12 @@ export interface Option {
 export const OPTIONS = {
   expires: {
     value: '<seconds>',
-    help: 'until it is gone; without, it stays (with cas, as long as before)',
+    help: 'time to live (default: no expiry; cas keeps the current expiry)',
   },
-  flags: { value: '<number>', help: 'a number from 0 to 4294967295 kept with the value' },
-  cas: { value: '<unique>', help: 'only where the item is still the one that gets showed' },
-  local: { value: null, help: 'what one server has, at once; it may be some time ago' },
-  delay: { value: '<seconds>', help: 'not at once' },
+  flags: { value: '<number>', help: 'a number from 0 to 4294967295 stored with the value' },
+  cas: { value: '<unique>', help: 'store only if the item still has this CAS unique (see gets)' },
+  local: { value: null, help: 'read from one server without the leader; may be stale' },
+  delay: { value: '<seconds>', help: 'flush after this delay' },
 } as const satisfies Readonly<Record<string, Option>>
 
 export type OptionName = keyof typeof OPTIONS
@@ -127,38 +127,38 @@ export const COMMANDS: readonly Command[] = [
   },
   storeWhere('add', 'it has a value', {
     options: WRITE,
-    help: 'store a value where the key has none',
+    help: 'store a value only if the key does not exist',
     example: 'add lock me --expires 30',
   }),
   storeWhere('replace', 'it has no value', {
     options: WRITE,
-    help: 'store a value where the key has one',
+    help: 'store a value only if the key exists',
     example: 'replace greeting hi',
   }),
   storeWhere('append', 'it has no value, or the two together would be too long', {
     options: [],
-    help: 'put this behind the value that is there',
+    help: 'append to an existing value',
     example: 'append greeting ", and goodbye"',
   }),
   storeWhere('prepend', 'it has no value, or the two together would be too long', {
     options: [],
-    help: 'put this before the value that is there',
+    help: 'prepend to an existing value',
     example: 'prepend greeting "well: "',
   }),
   {
     name: 'cas',
     params: '<key> <expected> <value>',
     options: WRITE,
-    help: 'swap only the value, where it is the expected one; says what it was',
+    help: 'replace the value if it equals <expected>; prints the old value',
     example: 'cas greeting hello hi',
     run: compareAndSwap,
   },
   count('incr', {
-    help: 'add to a number, 1 if not told otherwise; prints the sum',
+    help: 'increment a number (default: by 1); prints the result',
     example: 'incr visits 5',
   }),
   count('decr', {
-    help: 'take from a number, down to 0; prints what is left',
+    help: 'decrement a number, stopping at 0; prints the result',
     example: 'decr stock',
   }),
   {
@@ -177,7 +177,7 @@ export const COMMANDS: readonly Command[] = [
     name: 'touch',
     params: '<key> <seconds>',
     options: [],
-    help: 'set anew when it is gone; 0 for never',
+    help: 'set a new time to live; 0 means no expiry',
     example: 'touch greeting 3600',
     run: async (context, args) => {
       const [key = '', time = ''] = args.map(wordOf)
@@ -190,7 +190,7 @@ export const COMMANDS: readonly Command[] = [
     name: 'flush',
     params: '',
     options: ['delay'],
-    help: 'remove everything',
+    help: 'remove all items',
     example: 'flush --delay 60',
     run: async (context, _args, { delay }) => {
       const delayS = delay === undefined ? {} : { delayS: wholeNumber('--delay', delay) }
@@ -202,7 +202,7 @@ export const COMMANDS: readonly Command[] = [
     name: 'stats',
     params: '[about]',
     options: [],
-    help: 'what the leader counts, or one group of it, such as settings',
+    help: 'print leader statistics, or one group such as settings',
     example: 'stats settings',
     run: async (context, args) => {
       const [about] = args.map(wordOf)
@@ -242,7 +242,7 @@ export const COMMANDS: readonly Command[] = [
     name: 'status',
     params: '',
     options: [],
-    help: 'print the members of the cluster, and who leads',
+    help: 'print the cluster members and the leader',
     example: 'status',
     run: async ({ status }) => {
       const cluster = await status()
@@ -357,7 +357,7 @@ export function keyAndValue(args: readonly Buffer[]): [string, Buffer] {
 
 function keyAndAmount(args: readonly Buffer[]): [string, bigint] {
   const [key = '', by = '1'] = args.map(wordOf)
-  return [key, wholeNumber('what is added or taken', by, BigInt)]
+  return [key, wholeNumber('amount', by, BigInt)]
 }
 
 export function callOptions({ timeoutMs, signal }: Context) {
@@ -385,7 +385,7 @@ function wholeNumber(
   convert: (text: string) => number | bigint = Number,
 ): number | bigint {
   if (!/^\d+$/.test(text)) {
-    throw new UsageError(`${what}: a whole number from 0 on, not ${JSON.stringify(text)}`)
+    throw new UsageError(`${what}: must be a non-negative integer, not ${JSON.stringify(text)}`)
   }
   return convert(text)
 }

@@ -47,7 +47,7 @@ async function readGrey(disk: Disk, path: string): Promise<GreyImage> {
   const file = await disk.readFile(path).catch((error) => {
     throw new FileError(`image ${path} can't be read (${error.code})`)
   })
-  if (!file) throw new FileError(`image ${path} is not there`)
+  if (!file) throw new FileError(`image ${path} does not exist`)
   const { default: sharp } = await import('sharp').catch(() => {
     throw new FileError('images need the package sharp, which is not installed: npm install sharp')
   })

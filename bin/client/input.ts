@@ -27,7 +27,7 @@ export async function readValue(input: Readable): Promise<Buffer> {
   for await (const chunk of input) {
     bytes += chunk.length
     if (bytes > ITEM_SIZE_BOUNDS.max) {
-      const most = `no cluster takes more than ${ITEM_SIZE_BOUNDS.max} bytes`
+      const most = `no cluster accepts more than ${ITEM_SIZE_BOUNDS.max} bytes`
       throw new StoreError('tooLarge', `the value from standard input is too long: ${most}`)
     }
     chunks.push(chunk)

@@ -25,11 +25,11 @@ export const EXIT = {
 
 /** The text for `--help`. */
 export const EXIT_HELP = `Exit status:
-  0  done
-  1  no such key, or not stored or swapped because of what is there
-  2  the command itself is wrong
+  0  success
+  1  no such key, or the condition for storing or swapping was not met
+  2  invalid command or arguments
   3  failed, and certainly had no effect
-  4  failed, and whether it had an effect is not known
+  4  failed, and may have had an effect
   5  no server can be reached, or it refuses the login
   6  a file, or standard output, can't be read or written
   130  interrupted`

@@ -144,7 +144,7 @@ function assertFits(command: Command, count: number): void {
   if (count < needed) throw missing(command)
   const takesMany = params.some(({ isMany }) => isMany)
   if (takesMany || count <= params.length) return
-  const hint = params.length > 1 ? '; quote a value that has blanks' : ''
+  const hint = params.length > 1 ? '; quote a value that contains spaces' : ''
   throw new UsageError(`too many words: ${usageOf(command)}${hint}`)
 }
 

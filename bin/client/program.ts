@@ -42,7 +42,7 @@ Examples:
     )
 
   addFlags(program.command('prompt', { isDefault: true }))
-    .description('open a prompt, or run the lines of standard input where it is no terminal')
+    .description('open a prompt, or run the lines of standard input if it is not a terminal')
     .option('--put <key>', 'store a value instead, and print `OK, server3`')
     .option('--val <value>', 'the value for --put; - for standard input')
     .option('--get <key>', 'read a key instead, and print `key1, value1, server3`')
@@ -69,7 +69,7 @@ Examples:
       run(flags, async () => {
         const [unknown] = command.args
         if (unknown !== undefined) {
-          const hint = 'flags stand behind it, and client --help lists them'
+          const hint = 'put flags after the command; see client --help'
           throw new UsageError(`no such command: ${unknown}; ${hint}`)
         }
         const isJson = flags.json === true
@@ -93,7 +93,7 @@ Examples:
   for (const word of COMMANDS) addWord(program, word)
 
   addFlags(program.command('import <file>'))
-    .description('store the items of a file of JSON lines, as client export writes them')
+    .description('import items from a JSON Lines file, as written by client export')
     .addHelpText(
       'after',
       `
@@ -120,8 +120,8 @@ Example:
     )
 
   addFlags(program.command('export <file>'))
-    .description('write all items, as of one moment, to a file of JSON lines; - is standard output')
-    .option('--force', 'replace a file that is there')
+    .description('export a consistent snapshot to a JSON Lines file; - is standard output')
+    .option('--force', 'overwrite an existing file')
     .addHelpText(
       'after',
       `
@@ -147,8 +147,8 @@ Examples:
 
 function addFlags(command: Command): Command {
   return addClusterFlags(command)
-    .option('--json', 'print JSON, an object a line, failures too')
-    .option('--timeout <ms>', 'give up after so long', parseCount)
+    .option('--json', 'print results and errors as JSON, one object per line')
+    .option('--timeout <ms>', 'timeout of each request', parseCount)
 }
 
 /** Adds a command of the table in client/commands.ts to the program. */
@@ -160,11 +160,11 @@ function addWord(program: Command, word: Word): void {
   }
   const notes: string[] = []
   if (HAS_RAW.includes(word.name)) {
-    command.option('--raw', 'the bytes of the value of one key, and nothing else')
-    notes.push('On a terminal control characters are escaped; elsewhere values are as they are.\n')
+    command.option('--raw', 'print only the bytes of the value; takes one key')
+    notes.push('Control characters are escaped on a terminal, and unchanged otherwise.\n')
   }
   if (paramsOf(word).some(({ name }) => name === 'value')) {
-    notes.push('A value - is read from standard input. Behind -- nothing is a flag.\n')
+    notes.push('Use - to read the value from standard input. Use -- to end the flags.\n')
   }
   command
     .description(word.help)

@@ -73,7 +73,7 @@ export function runPrompt(session: Session, history: History, isJson: boolean): 
     }
     if (isLeaving) return terminal.close()
     isLeaving = true
-    say('\n(Ctrl-C again, Ctrl-D or quit: end)')
+    say('\n(to exit, press Ctrl-C again or Ctrl-D, or type quit)')
     terminal.prompt()
   })
   return new Promise((resolve) => {

@@ -83,7 +83,9 @@ export async function runScript(
 function decode(bytes: string): string {
   const line = textOf(Buffer.from(bytes, 'latin1'))
   if (line !== null) return line
-  throw new UsageError('the line is not UTF-8: a key is text, and in a value \\xHH is a byte')
+  throw new UsageError(
+    'the line is not UTF-8: keys must be text; in a value, write a byte as \\xHH',
+  )
 }
 
 /** Writes a line, and waits until the output has taken it. */

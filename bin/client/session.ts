@@ -15,7 +15,7 @@ const HELP: Command = {
   name: 'help',
   params: '[command]',
   options: [],
-  help: 'print what there is, or all about one command',
+  help: 'list the commands, or describe one',
   example: 'help set',
   run: async (_context, [about]) => {
     if (about === undefined) return [done(overview(), { commands: WORDS.map(usageOf) })]
@@ -29,7 +29,7 @@ const QUIT: Command = {
   name: 'quit',
   params: '',
   options: [],
-  help: 'end; so does Ctrl-D',
+  help: 'exit (or press Ctrl-D)',
   example: 'quit',
   run: async () => [],
 }

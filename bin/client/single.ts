@@ -51,7 +51,7 @@ function outputOf({ text, bytes, value }: Reply, isRaw: boolean): Buffer {
  */
 function assertIntact(word: string): void {
   if (!word.includes('\ufffd')) return
-  const ways = 'a value - is read from standard input, and in a line of a script \\xHH is a byte'
+  const ways = 'use - to read a value from standard input, or \\xHH for a byte in a script'
   throw new UsageError(`not UTF-8, or U+FFFD: ${word}; ${ways}`)
 }
 

@@ -41,7 +41,7 @@ export function splitWords(line: string): Word[] {
     words.push(word)
     at = word.end
     if (at < line.length && !isBlank(line[at])) {
-      throw new UsageError(`a blank must follow the quote that ends ${line.slice(0, at)}`)
+      throw new UsageError(`a space must follow the quote that ends ${line.slice(0, at)}`)
     }
   }
 }

@@ -46,7 +46,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
     const fail = (why: string) => end(() => reject(new Error(`${where}: ${why}`)))
     const arm = (ms: number) => {
       timer?.cancel()
-      timer = io.timers.after(ms, () => fail(`nothing came from it for ${ms / 1_000} s`))
+      timer = io.timers.after(ms, () => fail(`no data received for ${ms / 1_000} s`))
     }
 
     const takeHead = (chunk: Buffer) => {

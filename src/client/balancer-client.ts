@@ -35,7 +35,7 @@ export function ask(
    * Load balancers and servers also have a port for servers, which is easily confused with this
    * one.
    */
-  const isPort = `is that its port for clients (${port} unless said otherwise)?`
+  const isPort = `is that its port for clients (${port} by default)?`
   return new Promise((resolve, reject) => {
     let text = ''
     const fail = (why: string, advice = '') =>
@@ -49,7 +49,7 @@ export function ask(
       finish()
       reject(error)
     }
-    const forget = () => fail(`was not waited for`)
+    const forget = () => fail(`was not awaited: request cancelled`)
     signal?.addEventListener('abort', forget)
     const timer = io.timers.after(timeoutMs, () => fail(`did not answer within ${timeoutMs} ms`))
     const stream = io.network.connect(address, {

@@ -80,7 +80,7 @@ export class Caller {
   #learnFromMs = 0
   #learnAtMs = 0
   /** The last reason why a server could not be used. */
-  #trouble = 'none was ready for it'
+  #trouble = 'no server was ready'
   #isClosed = false
   #onIdle: (() => void) | null = null
   #onClosed: (() => void) | null = null
@@ -147,11 +147,11 @@ export class Caller {
   #admit(call: Call, nowMs: number): boolean {
     const { request, signal, reject } = call
     if (signal?.aborted) {
-      reject(errorOf(request, { code: 'aborted', why: 'its signal had ended it' }, true))
+      reject(errorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true))
       return false
     }
     if (this.#calls.size >= CALLS_MAX || this.#bytes + call.bytes > CALL_BYTES_MAX) {
-      const why = `${this.#calls.size} calls of ${this.#bytes} bytes wait already: await some first`
+      const why = `${this.#calls.size} calls of ${this.#bytes} bytes are already pending: await some first`
       reject(errorOf(request, { code: 'busy', why }))
       return false
     }
@@ -219,7 +219,7 @@ export class Caller {
     if (!lastFailure || refusalMs === 0 || leftMs >= refusalMs) return false
     if (call.mayHaveHappened) return false // an answer may still tell
     const triedMs = Math.round(timeoutMs - leftMs)
-    const end = `tried for ${triedMs} of ${timeoutMs} ms: to be refused again takes longer`
+    const end = `tried for ${triedMs} of ${timeoutMs} ms: too little time is left for another attempt`
     this.#fail(call, { code: lastFailure.code, why: `${lastFailure.why} (${end})` })
     return true
   }
@@ -396,17 +396,17 @@ export class Caller {
       const why = `${lastFailure.why} (tried for ${timeoutMs} ms)`
       this.#fail(call, { code: lastFailure.code, why })
     } else if (session) {
-      const why = `server ${session.server} took no request within ${timeoutMs} ms`
+      const why = `server ${session.server} accepted no request within ${timeoutMs} ms`
       this.#fail(call, { code: 'timeout', why }, true)
     } else {
-      const why = `no server took it within ${timeoutMs} ms: ${this.#trouble}`
+      const why = `no server accepted it within ${timeoutMs} ms: ${this.#trouble}`
       this.#fail(call, { code: 'unreachable', why })
     }
   }
 
   #abort(call: Call): void {
     const isUnknown = call.mayHaveHappened
-    const why = isUnknown ? `its signal ended it after it was sent: ${LOOK}` : 'its signal ended it'
+    const why = isUnknown ? `aborted after it was sent: ${LOOK}` : 'aborted by its signal'
     this.#fail(call, { code: 'aborted', why }, !isUnknown)
   }
 

@@ -93,9 +93,9 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
 
 function checkedTls(given: true | ClientTls): ClientTls {
   try {
-    if (given !== true && typeof given !== 'object') throw new Error('it is true, or an object')
+    if (given !== true && typeof given !== 'object') throw new Error('it must be true or an object')
     const tls = given === true ? {} : { ...given }
-    if (typeof (tls.servername ?? '') !== 'string') throw new Error('servername is a string')
+    if (typeof (tls.servername ?? '') !== 'string') throw new Error('servername must be a string')
     contextFor(tls)
     return tls
   } catch (error) {
@@ -288,12 +288,12 @@ function isLocalRead(verb: string, options: ReadOptions | undefined): boolean {
   const read = options?.read ?? 'linearizable'
   if (read === 'linearizable') return false
   if (read === 'local') return true
-  throw new StoreError('invalid', `${verb}: a read is linearizable or local: ${String(read)}`)
+  throw new StoreError('invalid', `${verb}: read must be linearizable or local: ${String(read)}`)
 }
 
 function checkedTimeout(verb: string, given: number | undefined, otherwise: number): number {
   if (given === undefined) return otherwise
   if (typeof given === 'number' && given > 0 && given <= TIMEOUT_MS_MAX) return given
-  const rule = `timeoutMs is a number above 0, at most ${TIMEOUT_MS_MAX}`
+  const rule = `timeoutMs must be a number above 0, at most ${TIMEOUT_MS_MAX}`
   throw new StoreError('invalid', `${verb}: ${rule}: ${String(given)}`)
 }

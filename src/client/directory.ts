@@ -214,5 +214,5 @@ function isSame(a: Address, b: Address): boolean {
 
 function joined(failures: readonly unknown[]): Error {
   const words = failures.map((error) => asError(error).message)
-  return new Error(words.join('; ') || 'nobody was asked')
+  return new Error(words.join('; ') || 'no address was queried')
 }

@@ -35,9 +35,9 @@ const MEANINGS: readonly (readonly [
     'SERVER_ERROR out of memory storing object',
     'noRoom',
     false,
-    'delete something, or raise --memory-limit of the server that leads: store status names it',
+    'delete items, or raise --memory-limit on the leader (see store status)',
   ],
-  ['SERVER_ERROR out of disk space', 'noRoom', false, 'make room on the disks of the servers'],
+  ['SERVER_ERROR out of disk space', 'noRoom', false, 'free disk space on the servers'],
   [
     'SERVER_ERROR object too large',
     'tooLarge',
@@ -70,7 +70,7 @@ export function refusalOf(line: string, request: Request, server: string): Refus
     return { code: 'notRead', isTransient: true, why }
   }
   const shown = JSON.stringify(line.slice(0, 100))
-  const why = `server ${server} answered ${shown}: is it of another version?`
+  const why = `server ${server} answered ${shown}: check that it runs a compatible version`
   return { code: 'protocol', isTransient: false, why }
 }
 

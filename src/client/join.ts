@@ -73,5 +73,5 @@ export function failureOfAll(errors: readonly StoreError[], isDoneInPart: boolea
   const error = errors.find(({ definite }) => !definite) ?? (errors[0] as StoreError)
   if (!isDoneInPart || !error.definite) return error
   const code = ERROR_CODES[error.code] ? 'unknown' : error.code
-  return new StoreError(code, `${error.message}; other shards have done it`, false)
+  return new StoreError(code, `${error.message}; other shards applied it`, false)
 }

@@ -43,7 +43,7 @@ export function deniedBy(server: string, line: string): LoginError {
   return new LoginError(`${server}: ${why}: check --auth-file`, true)
 }
 
-export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path>, in a program tls'
+export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path> (library option: tls)'
 
 const REPLY_BYTES_MAX = 1_024
 
@@ -120,11 +120,11 @@ function refusal(line: string, login: Login | null): string | null {
     case 'CLIENT_ERROR bad command line format': // the server requires no login
       return login ? null : `answered ${line}`
     case 'CLIENT_ERROR authentication failure':
-      return `refused user ${login?.user}: check --auth-file, in a program the login`
+      return `refused user ${login?.user}: check --auth-file (library option: login)`
     case TLS_WANTED:
       return WANTS_TLS
     case 'CLIENT_ERROR unauthenticated':
-      return 'wants a login: add --auth-file <path>, in a program a login'
+      return 'wants a login: add --auth-file <path> (library option: login)'
   }
   return !login && line.startsWith('VERSION ') ? null : `answered ${line}`
 }

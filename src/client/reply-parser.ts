@@ -77,7 +77,7 @@ export class ReplyParser {
         return
       }
       if (end === at || text.charCodeAt(end - 1) !== CR) {
-        throw new ProtocolError('a line ends early')
+        throw new ProtocolError('a line does not end with CRLF')
       }
       at = this.#takeLine(bytes, text, at, end - 1)
     }
@@ -104,7 +104,8 @@ export class ReplyParser {
     const { key, flags, length, casUnique } = parseValueLine(line)
     const end = at + length
     if (end + 2 <= bytes.length) {
-      if (bytes[end] !== CR || bytes[end + 1] !== LF) throw new ProtocolError('a value ends late')
+      if (bytes[end] !== CR || bytes[end + 1] !== LF)
+        throw new ProtocolError('a value is not followed by CRLF')
       this.#add({ key, flags, value: ownPart(bytes, at, end), casUnique })
       return end + 2
     }
@@ -132,7 +133,7 @@ export class ReplyParser {
     partial.filled += taken
     if (partial.filled === bytes.length) {
       if (bytes[bytes.length - 2] !== CR || bytes[bytes.length - 1] !== LF) {
-        throw new ProtocolError('a value ends late')
+        throw new ProtocolError('a value is not followed by CRLF')
       }
       this.#add(item)
       this.#partial = null
@@ -167,7 +168,7 @@ function parseValueLine(line: string) {
   if (length > ITEM_SIZE_BOUNDS.max) throw new ProtocolError('a value is too long')
   const casUnique = lengthEnd === -1 ? null : line.slice(lengthEnd + 1)
   if (casUnique !== null && !/^\d{1,20}$/.test(casUnique)) {
-    throw new ProtocolError('a CAS unique is no number')
+    throw new ProtocolError('a CAS unique is not a number')
   }
   return { key: line.slice(6, keyEnd), flags, length, casUnique }
 }
@@ -176,9 +177,9 @@ function parseDigits(line: string, at: number, end: number): number {
   let number = 0
   for (let k = at; k < end; k++) {
     const digit = line.charCodeAt(k) - 0x30
-    if (digit < 0 || digit > 9) throw new ProtocolError('a number is none')
+    if (digit < 0 || digit > 9) throw new ProtocolError('a number is malformed')
     number = number * 10 + digit
   }
-  if (end === at || end - at > 10) throw new ProtocolError('a number is none')
+  if (end === at || end - at > 10) throw new ProtocolError('a number is malformed')
   return number
 }

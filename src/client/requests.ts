@@ -219,7 +219,7 @@ export function flushRequest(delayS: number, wallMs: () => number): Request {
 }
 
 export function statsRequest(about: string): Request {
-  if (!/^[a-z]*$/.test(about)) throw invalid('stats', '', 'a group is one word', about)
+  if (!/^[a-z]*$/.test(about)) throw invalid('stats', '', 'the group must be one word', about)
   const text = about === '' ? 'stats\r\n' : `stats ${about}\r\n`
   return read('stats', '', text, readStatistics, false)
 }
@@ -319,18 +319,18 @@ function utf8Of(verb: string, key: unknown): string {
 }
 
 function badKey(verb: string, key: unknown): StoreError {
-  const rule = `a key is 1 to ${KEY_BYTES_MAX} bytes of text without blanks and control characters`
+  const rule = `a key must be 1 to ${KEY_BYTES_MAX} bytes of text without spaces or control characters`
   return invalid(verb, '', rule, key)
 }
 
 function byteLength(verb: string, key: string, value: Value): number {
   const isText = typeof value === 'string'
   if (!isText && !Buffer.isBuffer(value)) {
-    throw invalid(verb, key, 'a value is a Buffer or a string', typeof value)
+    throw invalid(verb, key, 'a value must be a Buffer or a string', typeof value)
   }
   const bytes = isText ? Buffer.byteLength(value) : value.length
   if (bytes > ITEM_SIZE_BOUNDS.max) {
-    const message = `a value of ${bytes} bytes is too long: no cluster takes more than ${ITEM_SIZE_BOUNDS.max}`
+    const message = `a value of ${bytes} bytes is too long: no cluster accepts more than ${ITEM_SIZE_BOUNDS.max}`
     throw new StoreError('tooLarge', `${verb} ${shownKey(key)}: ${message}`)
   }
   return bytes
@@ -339,7 +339,7 @@ function byteLength(verb: string, key: string, value: Value): number {
 function flagsOf(verb: string, key: string, options: WriteOptions | undefined): number {
   const flags = options?.flags ?? 0
   if (Number.isInteger(flags) && flags >= 0 && flags <= UINT32_MAX) return flags
-  throw invalid(verb, key, `flags are a whole number from 0 to ${UINT32_MAX}`, flags)
+  throw invalid(verb, key, `flags must be a whole number from 0 to ${UINT32_MAX}`, flags)
 }
 
 function latin1Of(value: Value, bytes: number): string {
@@ -356,7 +356,7 @@ function expiryOf(
   if (expiresAt === undefined) return exptimeOf(verb, key, expiresInS, wallMs)
   const seconds = Math.ceil(Number(expiresAt) / 1_000)
   if (!Number.isSafeInteger(seconds) || expiresInS !== 0) {
-    throw invalid(verb, key, 'expiresAt is a Date, without expiresInS', expiresAt)
+    throw invalid(verb, key, 'expiresAt must be a Date, without expiresInS', expiresAt)
   }
   // a smaller number would be taken for a time from now
   return unixTime(Math.max(RELATIVE_S_MAX + 1, seconds))
@@ -369,7 +369,12 @@ function unixTime(seconds: number): number {
 
 function exptimeOf(verb: string, key: string, seconds: number, wallMs: () => number): number {
   if (!Number.isInteger(seconds) || seconds < 0 || seconds > SECONDS_MAX) {
-    throw invalid(verb, key, `a time is a whole number of seconds, at most ${SECONDS_MAX}`, seconds)
+    throw invalid(
+      verb,
+      key,
+      `a time must be a whole number of seconds, at most ${SECONDS_MAX}`,
+      seconds,
+    )
   }
   return seconds <= RELATIVE_S_MAX ? seconds : unixTime(Math.ceil(wallMs() / 1_000) + seconds)
 }
@@ -379,7 +384,7 @@ function uint64(verb: string, key: string, given: unknown, name: string, mayBeNu
   const number = isExact ? BigInt(given as number | bigint) : -1n
   if (number < 0n || number > UINT64_MAX) {
     const kind = mayBeNumber ? 'a whole number, or a bigint,' : 'a bigint'
-    throw invalid(verb, key, `${name} is ${kind} from 0 to 2^64 - 1`, given)
+    throw invalid(verb, key, `${name} must be ${kind} from 0 to 2^64 - 1`, given)
   }
   return number
 }

@@ -213,7 +213,8 @@ export class Servers {
       if (sinceMs === null) continue
       const dueMs = sinceMs + (session.isOpen ? STALL_MS : CONNECT_MS)
       if (dueMs > nowMs) nextMs = Math.min(nextMs, dueMs)
-      else if (!session.isOpen) session.lose(`did not let anybody in within ${CONNECT_MS} ms`)
+      else if (!session.isOpen)
+        session.lose(`did not accept the connection within ${CONNECT_MS} ms`)
       else {
         const isNew = !session.isStalled
         session.isStalled = true

@@ -278,7 +278,7 @@ export class Session {
   #takeReply(line: string, items: readonly RawItem[], statistics: readonly string[]): void {
     if (this.#isLost) return
     if (this.#head === this.#sent.length) {
-      throw new ProtocolError(`nobody waits for ${JSON.stringify(line.slice(0, 100))}`)
+      throw new ProtocolError(`unsolicited reply ${JSON.stringify(line.slice(0, 100))}`)
     }
     const call = this.#sent[this.#head] as Call | null
     const seq = this.#firstSeq + this.#head
@@ -300,7 +300,7 @@ export class Session {
     }
     this.leave(call)
     if (!this.#owner.onReply(call, line, items, statistics)) {
-      throw new ProtocolError('a reply is of another request')
+      throw new ProtocolError('a reply does not match its request')
     }
   }
 }

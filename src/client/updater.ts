@@ -84,7 +84,7 @@ export class Updater {
   ): Promise<Buffer | null> {
     const deadlineMs = this.#io.clock.monotonicMs() + timeoutMs
     const conflict = (count: number) => {
-      const why = `somebody else changed it each of ${count} times: try again later`
+      const why = `another client changed it during each of ${count} attempts: try again later`
       return new StoreError('conflict', `update ${shownKey(key)}: ${why}`)
     }
     for (let count = 0; count < UPDATE_ATTEMPTS_MAX; count++) {

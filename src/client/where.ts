@@ -32,7 +32,7 @@ function parseWhere(where: Where): Address {
     const shown = JSON.stringify(where)
     throw new StoreError(
       'invalid',
-      `connect: ${shown} is no address: give one like 10.0.0.8:5002 or [fd00::8]:5002`,
+      `connect: ${shown} is not an address: give one like 10.0.0.8:5002 or [fd00::8]:5002`,
     )
   }
   return { host, port }

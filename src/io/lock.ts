@@ -51,7 +51,7 @@ export async function lockFile(path: string): Promise<Lock | null> {
     await release()
     const why = `${byFlock.message}; ${byFcntl.message}`
     throw new Error(
-      `${dirname(path)} can't be locked against a second process (${why}): install util-linux, which has flock, or choose a disk that knows locks`,
+      `${dirname(path)} can't be locked against a second process (${why}): install util-linux, which has flock, or use a file system that supports locks`,
     )
   }
   const isTaken =
@@ -90,7 +90,7 @@ function runFlock(flags: readonly string[], { fd }: FileHandle): Outcome {
   if (status === 0) return 'held'
   if (status === 1 && stderr === '') return 'taken' // every failure writes a message
   const isMissing = error && 'code' in error && error.code === 'ENOENT'
-  if (isMissing) return new Error('there is no program flock')
+  if (isMissing) return new Error('the flock program is not installed')
   return new Error(error?.message ?? `flock: ${stderr.split('\n')[0]}`)
 }
 

@@ -29,13 +29,13 @@ export async function listenAtFile(server: net.Server, { path, mode }: SocketFil
   const directory = dirname(path)
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
     throw new Error(
-      `the Unix socket ${path} can't be made, as there is no directory ${directory}: make it, or choose another path`,
+      `the Unix socket ${path} can't be created because there is no directory ${directory}: create it, or choose another path`,
     )
   }
   await removeLeftover(path)
   await new Promise<void>((resolve, reject) => {
     server.once('error', ({ code }: NodeJS.ErrnoException) =>
-      reject(new Error(`the Unix socket ${path} can't be made (${code}): choose another path`)),
+      reject(new Error(`the Unix socket ${path} can't be created (${code}): choose another path`)),
     )
     // Nobody else may connect before the file has its mode.
     const umask = process.umask(0o077)
@@ -55,7 +55,7 @@ async function removeLeftover(path: string): Promise<void> {
     const found = fileAt(path)
     if (!found) return
     if (!found.isSocket()) {
-      throw new Error(`${path} is there and is no Unix socket: choose another path, or remove it`)
+      throw new Error(`${path} exists and is not a Unix socket: choose another path, or remove it`)
     }
     const refusal = await connectTo(path)
     if (refusal === null) {
@@ -65,7 +65,7 @@ async function removeLeftover(path: string): Promise<void> {
     }
     if (refusal !== 'ECONNREFUSED' && refusal !== 'ENOENT') {
       throw new Error(
-        `the Unix socket ${path} is there, and may be in use (${refusal}): remove it if it is not, or choose another path`,
+        `the Unix socket ${path} exists and may be in use (${refusal}): remove it if it is not, or choose another path`,
       )
     }
     // Another process may have put its own there meanwhile.

@@ -212,8 +212,8 @@ export function startTls(
     }
     const code = String(secure.authorizationError)
     const why = code.includes('ALTNAME')
-      ? `has a certificate that does not name ${name}: use a name that it has`
-      : `has a certificate that is not trusted (${code}): check it and --tls-ca, in a program tls.ca`
+      ? `has a certificate that does not name ${name}: use a name listed in the certificate`
+      : `has a certificate that is not trusted (${code}): check it and --tls-ca (library option: tls.ca)`
     onRefused(new TlsError(why))
     secure.destroy()
   })
@@ -224,7 +224,7 @@ function explainSilence(secure: tls.TLSSocket, onRefused: (error: TlsError) => v
   const onGone = (error?: NodeJS.ErrnoException) => {
     if (secure.bytesRead > 0 || error?.code?.startsWith('ERR_SSL')) return
     const question =
-      'has its --tls-ca signed the certificate that it was shown, and is that valid for clients?'
+      'check that the client certificate is signed by its --tls-ca and is valid for client use'
     onRefused(new TlsError(`closed the connection after the handshake: ${question}`))
     secure.destroy()
   }
@@ -233,8 +233,8 @@ function explainSilence(secure: tls.TLSSocket, onRefused: (error: TlsError) => v
 
 function whyRefused(reason: string): string {
   if (/wrong version|packet length/.test(reason))
-    return 'speaks no TLS: leave out --tls, in a program tls'
-  return `refused TLS (${reason}): check --tls-cert and --tls-key, in a program tls.cert and tls.key`
+    return 'speaks no TLS: omit --tls (library option: tls)'
+  return `refused TLS (${reason}): check --tls-cert and --tls-key (library options: tls.cert, tls.key)`
 }
 
 /** The options by which servers ask each other, and themselves. */

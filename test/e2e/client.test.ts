@@ -258,7 +258,7 @@ describe('through a pipe', () => {
     expect((await client(['iget', image])).stdout).toBe('a cat asleep  on the keyboard\n')
     expect(await client(['iget', join(IMAGES, 'none.jpg')])).toMatchObject({
       code: 6,
-      stderr: `client: image ${join(IMAGES, 'none.jpg')} is not there\n`,
+      stderr: `client: image ${join(IMAGES, 'none.jpg')} does not exist\n`,
     })
   })
 })
@@ -335,7 +335,7 @@ describe('the exit status', () => {
   test('6: a file', async () => {
     expect(await client(['import', 'none.jsonl'])).toMatchObject({
       code: 6,
-      stderr: 'client: none.jsonl is not there\n',
+      stderr: 'client: none.jsonl does not exist\n',
     })
   })
 
@@ -407,11 +407,11 @@ describe('import and export', () => {
     const firstDone = linesDone()
     expect(interrupted).toMatchObject({ code: 130, signal: null })
     expect(interrupted.stderr).toBe(
-      `client: interrupted: ${firstDone} lines of items.jsonl stored; the same command goes on\n`,
+      `client: interrupted: ${firstDone} lines of items.jsonl stored; run the same command to resume\n`,
     )
     expect(firstDone).toBeLessThan(COUNT)
 
-    const note = `client: goes on behind line ${firstDone}, as items.jsonl.progress says\n`
+    const note = `client: resuming after line ${firstDone}, as recorded in items.jsonl.progress\n`
     const second = begin()
     await new Promise((resolve) => second.child.stderr.once('data', resolve))
     second.child.kill('SIGKILL')
@@ -470,7 +470,7 @@ describe('import and export', () => {
     const resumed = await client(['export', 'out.jsonl', '--force'])
     expect(resumed).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/^client: goes on with out.jsonl.backup, as of entry \d+; /),
+      stderr: expect.stringMatching(/^client: resuming from out.jsonl.backup, as of entry \d+; /),
     })
     expect(sortedLines('out.jsonl')).toEqual(['{"key":"then","value":"1"}'])
     expect(readdirSync(directory)).toEqual(['out.jsonl'])

@@ -230,7 +230,7 @@ describe('the client command', () => {
   test('a key that can be none is refused in one line', async () => {
     const failure = await client('set', 'a b', 'x').catch((error) => error)
     expect(failure.code).toBe(EXIT.usage)
-    expect(failure.stderr).toMatch(/^client: set: a key is 1 to 250 bytes of text.*: "a b"\n$/)
+    expect(failure.stderr).toMatch(/^client: set: a key must be 1 to 250 bytes of text.*: "a b"\n$/)
   })
 })
 

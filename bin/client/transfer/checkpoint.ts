@@ -49,9 +49,9 @@ export class CheckpointFile {
     const text = await this.#disk.readFile(this.#path)
     if (!text) return null
     const found = this.#parse(String(text))
-    const remedy = `remove ${this.#path} to begin anew`
+    const remedy = `remove ${this.#path} to start over`
     if (found.cluster !== cluster) {
-      throw new FileError(`${this.#path} is about cluster ${found.cluster}: ${remedy}`)
+      throw new FileError(`${this.#path} belongs to cluster ${found.cluster}: ${remedy}`)
     }
     if ((await crcOf(file, found.bytes)) !== found.crc) {
       throw new FileError(`the file has changed since ${this.#path} was written: ${remedy}`)
@@ -77,7 +77,7 @@ export class CheckpointFile {
     } catch {
       // Not JSON: reported below.
     }
-    throw new FileError(`${this.#path} is damaged: remove it to begin anew`)
+    throw new FileError(`${this.#path} is corrupt: remove it to start over`)
   }
 }
 

@@ -34,7 +34,7 @@ export async function runImport(
     signal: controller.signal,
     onBegin: (from: Checkpoint, totalBytes) => {
       const where = `${from.lineEnds === undefined ? 'line' : 'item'} ${from.lines}`
-      if (from.lines > 0) note(`goes on behind ${where}, as ${path}.progress says`)
+      if (from.lines > 0) note(`resuming after ${where}, as recorded in ${path}.progress`)
       progress.begin(totalBytes - from.bytes)
     },
     onBytes: (byteCount) => progress.add(byteCount),
@@ -47,7 +47,7 @@ export async function runImport(
   const counted = count(lines, lineEnds === undefined ? 'line' : 'item')
   if (isJson) process.stdout.write(`${JSON.stringify({ lines, expired, isWhole })}\n`)
   if (!isWhole) {
-    note(`interrupted: ${counted} of ${path} stored; the same command goes on`)
+    note(`interrupted: ${counted} of ${path} stored; run the same command to resume`)
     return EXIT.interrupted
   }
   const rest = expired > 0 ? `, ${expired} of them expired and left out` : ''
@@ -74,7 +74,7 @@ export async function runExport(
           isForced: flags.force === true,
           clusterId: (await status()).cluster,
           onResume: (backupPath, index) =>
-            note(`goes on with ${backupPath}, as of entry ${index}; remove it to begin anew`),
+            note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
         })
   const { items, odd, index } = exported
   if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)

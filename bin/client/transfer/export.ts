@@ -55,12 +55,14 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
   const { disk } = cluster.io
   const names = await disk.list(dirname(path)).catch(cantWrite(path))
   if (names.includes(basename(path)) && !isForced) {
-    throw new UsageError(`${path} is there already: add --force to replace it`)
+    throw new UsageError(`${path} already exists: add --force to replace it`)
   }
   const backupPath = `${path}.backup`
   const old = await readKeystoreHeader(disk, backupPath).catch(badBackup(backupPath))
   if (old && clusterId !== null && old.clusterId !== clusterId) {
-    throw new FileError(`${backupPath} is of cluster ${old.clusterId}: remove it to begin anew`)
+    throw new FileError(
+      `${backupPath} belongs to cluster ${old.clusterId}: remove it to start over`,
+    )
   }
   if (old) onResume(backupPath, old.index)
   else await takeBackup(cluster, backupPath)
@@ -160,7 +162,7 @@ function badBackup(path: string): (error: unknown) => never {
       throw new FileError(`${path} can't be read (${error.code})`)
     }
     if (!(error instanceof KeystoreDamagedError)) throw error
-    throw new FileError(`${path}: ${error.message}: remove it to begin anew`)
+    throw new FileError(`${path}: ${error.message}: remove it to start over`)
   }
 }
 

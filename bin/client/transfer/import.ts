@@ -76,7 +76,7 @@ export interface Imported extends Checkpoint {
 export async function importFile(task: ImportTask): Promise<Imported> {
   const { io, path, signal } = task
   const cantRead = (error: NodeJS.ErrnoException) => {
-    const why = error.code === 'ENOENT' ? 'is not there' : `can't be read (${error.code})`
+    const why = error.code === 'ENOENT' ? 'does not exist' : `can't be read (${error.code})`
     throw new FileError(`${path} ${why}`)
   }
   const opened = await io.disk.open(path, { create: false, readOnly: true }).catch(cantRead)
@@ -214,7 +214,9 @@ class Import {
     try {
       const text = textOf(line.bytes)?.trim()
       if (text === undefined) {
-        throw new Error('it is not UTF-8, nor UTF-16 with its mark; a value may be in base64')
+        throw new Error(
+          'it is not UTF-8, nor UTF-16 with a byte order mark; use base64 for binary values',
+        )
       }
       item = text === '' ? null : parseItemLine(text, () => this.#warnOfZone(where))
     } catch (error) {
@@ -273,8 +275,8 @@ class Import {
       where === undefined
         ? `${DOUBTFUL_MAX} lines were sent again`
         : `${where} has the same key and was sent again`
-    const why = 'without knowing what became of the first time, which may take effect yet'
-    const advice = 'once no server hangs, as store status says, the same command goes on'
+    const why = 'after an attempt with an unknown outcome, which may still take effect'
+    const advice = 'when store status shows no unresponsive server, run the same command to resume'
     throw new StoreError('unknown', `not set: ${what} ${why}: ${advice}`)
   }
 
@@ -348,7 +350,7 @@ class Import {
  */
 function asUnknown(error: unknown): unknown {
   if (!(error instanceof StoreError && error.definite)) return error
-  return new StoreError('unknown', `${error.message}; before that it may have happened`)
+  return new StoreError('unknown', `${error.message}; an earlier attempt may have taken effect`)
 }
 
 function atLine(path: string, where: string, error: unknown): Error {

@@ -53,14 +53,14 @@ export function parseItemLine(line: string, onNoZone = (): void => {}): Transfer
   const { value, base64, expiresAt } = fields
   const flags = fields.flags ?? 0
   if ('keyBase64' in fields) {
-    throw new Error('its key is not text, which a client of this kind can not store')
+    throw new Error('its key is not text, which this client cannot store')
   }
   const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name))
   if (unknown !== undefined)
     throw new Error(`no such field: ${unknown}; the fields are ${FIELDS.join(', ')}`)
   const key = parseKey(fields.key ?? undefined)
   if (!Number.isInteger(flags) || (flags as number) < 0 || (flags as number) > FLAGS_MAX) {
-    throw new Error(`flags is a number from 0 to ${FLAGS_MAX}, not ${shown(flags)}`)
+    throw new Error(`flags must be a number from 0 to ${FLAGS_MAX}, not ${shown(flags)}`)
   }
   const item = {
     key,
@@ -154,7 +154,7 @@ const ISO_TIME =
 function parseTime(text: unknown, onNoZone: () => void): number {
   const timeMs = typeof text === 'string' ? timeOf(text, onNoZone) : Number.NaN
   if (Number.isNaN(timeMs)) {
-    throw new Error(`expiresAt is a time like "2026-12-31T23:59:59Z", not ${shown(text)}`)
+    throw new Error(`expiresAt must be a time like "2026-12-31T23:59:59Z", not ${shown(text)}`)
   }
   return Math.max(1, timeMs)
 }

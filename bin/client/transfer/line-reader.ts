@@ -65,7 +65,7 @@ function markLength(start: Buffer): number {
 
 function tooLong(number: number): LineError {
   const why = `it has more than ${LINE_BYTES_MAX} bytes, and no value needs that many`
-  return new LineError(number, `${why}: is it a file of client export?`)
+  return new LineError(number, `${why}: check that the file was written by client export`)
 }
 
 /** @throws LineError if a line is too long. */

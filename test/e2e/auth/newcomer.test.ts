@@ -45,7 +45,7 @@ longTest('store up says why its load balancer does not let it in', async () => {
   const tls = `--tls-cert ${own.certPath} --tls-key ${own.keyPath} --tls-ca ${other.certPath}`
   const terminal = store(`up --data ${directory}/data ${ports.join(' ')} ${tls}`)
   try {
-    await terminal.until('has its --tls-ca signed')
+    await terminal.until('is signed by its --tls-ca')
   } finally {
     terminal.type(KEYS.ctrlC)
     await terminal.ended()

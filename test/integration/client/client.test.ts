@@ -442,7 +442,7 @@ describe('what is repeated', () => {
     await cluster.advance(4_500)
     expect(call.error).toMatchObject({ code: 'notStored', definite: true })
     expect((call.error as StoreError).message).toMatch(
-      /^set k: not stored: no leader, says server host:1\d: try again later \(tried for 40\d\d of 5000 ms: to be refused again takes longer\)$/,
+      /^set k: not stored: no leader, says server host:1\d: try again later \(tried for 40\d\d of 5000 ms: too little time is left for another attempt\)$/,
     )
     expect([...leader.requests, ...follower.requests]).toHaveLength(2)
     await cluster.advance(1_000)
@@ -644,7 +644,7 @@ describe('time and signals', () => {
     expect(unsent.error).toMatchObject({
       code: 'unreachable',
       definite: true,
-      message: `set unsent: no server took it within 5 ms: server host:${FOLLOWER} can't be reached (ECONNREFUSED)`,
+      message: `set unsent: no server accepted it within 5 ms: server host:${FOLLOWER} can't be reached (ECONNREFUSED)`,
     })
     await cluster.advance(5_000)
     expect(sent.error).toMatchObject({ code: 'timeout', definite: false })

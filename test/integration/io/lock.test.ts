@@ -132,7 +132,9 @@ describe.runIf(process.platform === 'linux')('one process has a directory', () =
     expect(outcome).toMatch(
       /^\S+ can't be locked against a second process \(.*\): install util-linux/,
     )
-    expect(outcome).toContain('there is no program flock; fs-native-extensions: Cannot find')
+    expect(outcome).toContain(
+      'the flock program is not installed; fs-native-extensions: Cannot find',
+    )
     expect(outcome).not.toContain('\n')
   })
 })

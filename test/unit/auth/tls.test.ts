@@ -129,7 +129,7 @@ test('nothing is sent to a server that has not proved who it is', async () => {
 test('with an authority only its clients get in', async () => {
   const { ask, seen } = await echo({ current: { ...signed, ca }, acceptsPlain: false })
   expect(await ask({ ca })).toContain('check --tls-cert')
-  expect(await ask({ ca, ...stranger })).toContain('has its --tls-ca signed')
+  expect(await ask({ ca, ...stranger })).toContain('is signed by its --tls-ca')
   expect(seen.text).toBe('')
   expect(await ask({ ca, ...signed })).toBe('>secret')
 })
@@ -141,7 +141,7 @@ test('an intermediate CA is trusted without its root, by servers and by clients'
   const { ask } = await echo(options)
   expect(await ask({ ca: issuer.cert, ...issued })).toBe('>secret')
   // The root has signed this one, but the intermediate CA has not.
-  expect(await ask({ ca: issuer.cert, ...signed })).toContain('has its --tls-ca signed')
+  expect(await ask({ ca: issuer.cert, ...signed })).toContain('is signed by its --tls-ca')
   options.current = { ...signed, ca: issuer.cert }
   expect(await ask({ ca: issuer.cert, ...issued })).toContain('is not trusted')
   expect(await ask({ ca, ...issued })).toBe('>secret')

@@ -34,11 +34,11 @@ async function failure(ports: readonly number[], disk: Io['disk'] = io.disk): Pr
 test.each([
   [
     'CLIENT_ERROR unauthenticated\r\n',
-    'wants a login: add --auth-file <path>, in a program a login',
+    'wants a login: add --auth-file <path> (library option: login)',
   ],
   [
     'CLIENT_ERROR authentication failure\r\n',
-    'refused user anna: check --auth-file, in a program the login',
+    'refused user anna: check --auth-file (library option: login)',
   ],
 ])('a login that is refused is one, also behind a server that is gone', async (greeting, words) => {
   played.node(2, () => null).greeting = greeting

@@ -28,7 +28,7 @@ test.each<[string, (node: FakeNode) => void]>([
   await cluster.advance(2_999)
   expect(fetched.isOver).toBe(false)
   await cluster.advance(1)
-  expect(String(fetched.error)).toBe('Error: server host:1: nothing came from it for 3 s')
+  expect(String(fetched.error)).toBe('Error: server host:1: no data received for 3 s')
   expect([cluster.openCount, cluster.timerCount]).toEqual([0, 0])
 })
 
@@ -46,10 +46,10 @@ test('one that has let it in may take its time to write the file', async () => {
 test('but not for ever, and once it sends, no stall is long', async () => {
   const never = fetchOne()
   await never.cluster.advance(600_000)
-  expect(String(never.fetched.error)).toContain('nothing came from it for 600 s')
+  expect(String(never.fetched.error)).toContain('no data received for 600 s')
   const stalled = fetchOne()
   await stalled.cluster.settle()
   stalled.node.connection.send('BACKUP 4\r\nab')
   await stalled.cluster.advance(30_000)
-  expect(String(stalled.fetched.error)).toContain('nothing came from it for 30 s')
+  expect(String(stalled.fetched.error)).toContain('no data received for 30 s')
 })

@@ -76,12 +76,12 @@ describe('a server that does not let the client in closes the stream', () => {
     [
       LOGIN,
       'CLIENT_ERROR authentication failure',
-      'refused user anna: check --auth-file, in a program the login',
+      'refused user anna: check --auth-file (library option: login)',
     ],
     [
       null,
       'CLIENT_ERROR unauthenticated',
-      'wants a login: add --auth-file <path>, in a program a login',
+      'wants a login: add --auth-file <path> (library option: login)',
     ],
     [null, 'STORED', 'answered STORED'],
     [LOGIN, 'VERSION 1.6.45', 'answered VERSION 1.6.45'],

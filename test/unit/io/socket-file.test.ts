@@ -121,7 +121,9 @@ describe('what is no socket is never removed:', () => {
   test.each(kinds)('%s', async (_, make) => {
     make()
     const before = lstatSync(path)
-    await expect(listen()).rejects.toThrow(`${path} is there and is no Unix socket: choose another`)
+    await expect(listen()).rejects.toThrow(
+      `${path} exists and is not a Unix socket: choose another`,
+    )
     expect(lstatSync(path)).toEqual(before)
     if (before.isFile()) expect(readFileSync(path, 'utf8')).toBe('mine')
   })
@@ -129,7 +131,7 @@ describe('what is no socket is never removed:', () => {
   test('a link to a socket that nobody listens on', async () => {
     await leaveBehind()
     symlinkSync('s', join(directory, 'link'))
-    await expect(listen(join(directory, 'link'))).rejects.toThrow('is there and is no Unix socket')
+    await expect(listen(join(directory, 'link'))).rejects.toThrow('exists and is not a Unix socket')
     expect(lstatSync(path).isSocket()).toBe(true)
   })
 })
@@ -148,7 +150,7 @@ test('a directory that is missing is named', async () => {
     writeFileSync(join(directory, 'file'), '')
     const missing = join(directory, at)
     await expect(listen(missing)).rejects.toThrow(
-      `there is no directory ${join(missing, '..')}: make it`,
+      `there is no directory ${join(missing, '..')}: create it`,
     )
   }
 })

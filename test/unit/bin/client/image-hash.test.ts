@@ -37,7 +37,7 @@ describe('what is no image is refused in one line', () => {
   }
 
   test('missing', async () => {
-    expect(await refused('no.png')).toBe('image no.png is not there')
+    expect(await refused('no.png')).toBe('image no.png does not exist')
   })
 
   test('a directory', async () => {

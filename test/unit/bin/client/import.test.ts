@@ -111,11 +111,11 @@ describe('a line', () => {
     ['{"key":"k","value":"v","base64":"dg=="}', 'it needs either value or base64'],
     ['{"key":"k","value":5}', 'its value is not a string'],
     ['{"key":"k","base64":"%"}', 'its base64 is not base64'],
-    ['{"key":"k","value":"v","flags":-1}', 'flags is a number from 0 to 4294967295'],
-    ['{"key":"k","value":"v","expiresAt":"soon"}', 'expiresAt is a time like'],
-    ['{"key":"k","value":"v","expiresAt":"5"}', 'expiresAt is a time like'],
-    ['{"key":"k","value":"v","expiresAt":"in 2030"}', 'expiresAt is a time like'],
-    ['{"key":"k","value":"v","expiresAt":"2030-02-30T00:00:00Z"}', 'expiresAt is a time like'],
+    ['{"key":"k","value":"v","flags":-1}', 'flags must be a number from 0 to 4294967295'],
+    ['{"key":"k","value":"v","expiresAt":"soon"}', 'expiresAt must be a time like'],
+    ['{"key":"k","value":"v","expiresAt":"5"}', 'expiresAt must be a time like'],
+    ['{"key":"k","value":"v","expiresAt":"in 2030"}', 'expiresAt must be a time like'],
+    ['{"key":"k","value":"v","expiresAt":"2030-02-30T00:00:00Z"}', 'expiresAt must be a time like'],
     ['{"key":"k","value":"v","ttl":5}', 'no such field: ttl'],
     ['{"key":"k","value":"a\\ud83db"}', 'its value has \\ud83d, which is half of a character'],
     ['{"key":"\\udc00","value":"v"}', 'its key has \\udc00, which is half of a character'],
@@ -386,7 +386,7 @@ describe('a line that was sent again though the first may have happened', () => 
     await expect(importIt({ io: withoutWaiting() })).rejects.toMatchObject({
       code: 'unknown',
       definite: false,
-      message: `${path}: line 4: not set: line 2 has the same key and was sent again without knowing what became of the first time, which may take effect yet: once no server hangs, as store status says, the same command goes on`,
+      message: `${path}: line 4: not set: line 2 has the same key and was sent again after an attempt with an unknown outcome, which may still take effect: when store status shows no unresponsive server, run the same command to resume`,
     })
     expect(storedValue('k2')).toBe('v2')
     expect(progress()).toMatchObject({ lines: 3 })
@@ -405,7 +405,7 @@ describe('a line that was sent again though the first may have happened', () => 
     await expect(importIt({ io: withoutWaiting() })).rejects.toMatchObject({
       code: 'unknown',
       definite: false,
-      message: `${path}: line 2: no room; before that it may have happened`,
+      message: `${path}: line 2: no room; an earlier attempt may have taken effect`,
     })
   })
 
@@ -431,7 +431,7 @@ describe('a checkpoint is refused', () => {
   })
 
   test('for another cluster', async () => {
-    await expect(importIt({ cluster: 'c2' })).rejects.toThrow('.progress is about cluster c1')
+    await expect(importIt({ cluster: 'c2' })).rejects.toThrow('.progress belongs to cluster c1')
   })
 
   test('for a file whose lines before it changed, or are gone', async () => {
@@ -444,12 +444,12 @@ describe('a checkpoint is refused', () => {
 
   test('where it is damaged', async () => {
     writeFileSync(`${path}.progress`, '{"lines":')
-    await expect(importIt()).rejects.toThrow('is damaged: remove it')
+    await expect(importIt()).rejects.toThrow('is corrupt: remove it')
   })
 })
 
 test('a file that is not there', async () => {
-  await expect(importIt()).rejects.toThrow(`${path} is not there`)
+  await expect(importIt()).rejects.toThrow(`${path} does not exist`)
 })
 
 test('an expiry in thousands of years stays one', async () => {

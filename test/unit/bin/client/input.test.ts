@@ -22,7 +22,7 @@ test('a value is all there is', async () => {
   expect(await value).toEqual(Buffer.from([0x61, 0x0a, 0xff]))
 })
 
-test('what no cluster takes is not read to its end', async () => {
+test('what no cluster accepts is not read to its end', async () => {
   const input = new PassThrough()
   const value = readValue(input)
   const piece = Buffer.alloc(ITEM_SIZE_BOUNDS.max / 16)
@@ -30,7 +30,7 @@ test('what no cluster takes is not read to its end', async () => {
   input.write('x')
   await expect(value).rejects.toMatchObject({
     code: 'tooLarge',
-    message: `the value from standard input is too long: no cluster takes more than ${ITEM_SIZE_BOUNDS.max} bytes`,
+    message: `the value from standard input is too long: no cluster accepts more than ${ITEM_SIZE_BOUNDS.max} bytes`,
   })
   expect(input.destroyed).toBe(true)
 })

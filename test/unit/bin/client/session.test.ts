@@ -163,13 +163,13 @@ test('what cannot be parsed says why', async () => {
     ],
     [
       'write k two words',
-      'error: too many words: write <key> <value> [--expires <seconds>] [--flags <number>]; quote a value that has blanks',
+      'error: too many words: write <key> <value> [--expires <seconds>] [--flags <number>]; quote a value that contains spaces',
     ],
     ['set k "v', 'error: the quote that begins "v has no end'],
     ['set k v --flags', 'error: --flags needs <number>'],
-    ['set k v --flags x', 'error: --flags: a whole number from 0 on, not "x"'],
-    ['incr k 1.5', 'error: what is added or taken: a whole number from 0 on, not "1.5"'],
-    ['touch k soon', 'error: seconds: a whole number from 0 on, not "soon"'],
+    ['set k v --flags x', 'error: --flags: must be a non-negative integer, not "x"'],
+    ['incr k 1.5', 'error: amount: must be a non-negative integer, not "1.5"'],
+    ['touch k soon', 'error: seconds: must be a non-negative integer, not "soon"'],
     ['status now', 'error: too many words: status'],
     ['help nothing', 'error: no such command: nothing; help lists them'],
     ['quit', '(end)'],
@@ -199,7 +199,7 @@ describe('images', () => {
     await conversation(
       ['iset', 'error: too few words: iset <image> <metadata...>'],
       [`iset ${IMAGE}  `, 'error: too few words: iset <image> <metadata...>'],
-      ['iset no.png x', 'error: image no.png is not there'],
+      ['iset no.png x', 'error: image no.png does not exist'],
       ['iset "no.png x', 'error: the quote that begins "no.png x has no end'],
       [
         `iset ${IMAGES_README} x`,
@@ -291,7 +291,7 @@ describe('a script', () => {
   test('bytes that are not UTF-8 become no other key or value: the line is refused', async () => {
     const line = (key: number, value: number) =>
       Buffer.from([...Buffer.from('set k'), key, 32, value, 10])
-    const wrong = 'the line is not UTF-8: a key is text, and in a value \\xHH is a byte'
+    const wrong = 'the line is not UTF-8: keys must be text; in a value, write a byte as \\xHH'
     expect(
       await script(
         Buffer.concat([line(0xff, 0x76), line(0x31, 0xff), Buffer.from('set grüße 🙂\u2028x\n')]),

@@ -21,7 +21,9 @@ test('bytes that are not UTF-8, which node has replaced, become no other key or 
   ]) {
     const refused = run('set', ...words)
     await expect(refused).rejects.toThrow(UsageError)
-    await expect(refused).rejects.toThrow(/^not UTF-8, or U\+FFFD: [kv]\ufffd; a value - is read/)
+    await expect(refused).rejects.toThrow(
+      /^not UTF-8, or U\+FFFD: [kv]\ufffd; use - to read a value/,
+    )
   }
   expect(client.items.size).toBe(0)
 })

@@ -29,7 +29,7 @@ test.each([
   ['get "a', 'the quote that begins "a has no end'],
   ["get 'a", "the quote that begins 'a has no end"],
   ['get "a\\', 'the quote that begins "a\\ has no end'],
-  ['get "a"b', 'a blank must follow the quote that ends get "a"'],
+  ['get "a"b', 'a space must follow the quote that ends get "a"'],
   ['get "\\q"', 'no such escape: \\q; there are \\\\ \\" \\n \\r \\t \\xHH'],
   ['get "\\x4"', 'no such escape: \\x; there are \\\\ \\" \\n \\r \\t \\xHH'],
 ])('%s is an error that says why', (line, why) => {
