@@ -1,5 +1,5 @@
 /**
- * The pictures of docs/PAGE.md, taken by Chromium from a real cluster under load, on loopback.
+ * The pictures of docs/guides/web-page.md, taken by Chromium from a real cluster under load, on loopback.
  *
  *     npm run docs:page
  */
@@ -14,7 +14,7 @@ import { eventually } from '../test/support/eventually.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 
-const FOLDER = 'docs/page'
+const FOLDER = 'docs/images'
 /** So many that their move takes some seconds. */
 const KEYS = 200_000
 const VALUE = JSON.stringify({ name: 'Ada', plan: 'pro', note: 'x'.repeat(200) })

@@ -53,7 +53,7 @@ const flags = new Command('bench:shards')
   .description('Measures seven servers with 1, 3 and 5 copies of each key.')
   .option('--ops <count>', 'operations with each number of copies; half are puts', parseCount, 2e5)
   .option('--in-flight <count>', 'operations at once', parseCount, 50)
-  .option('--svg <dir>', 'where copies-rate.svg and copies-keys.svg are written', 'docs')
+  .option('--svg <dir>', 'where copies-rate.svg and copies-keys.svg are written', 'docs/images')
   .parse()
   .opts<Flags>()
 

@@ -22,10 +22,12 @@ packages="
   php-symfony-lock
   prometheus
   python3-binary-memcached
+  python3-django
   python3-pylibmc
   python3-pymemcache
   redis-server
   ruby
+  ruby-activesupport
   ruby-dalli
   systemd
   tcpdump

@@ -1,5 +1,5 @@
 # Alerts for Prometheus. `critical` means that clients are refused, or soon will be; `warning`, that
-# somebody should look today. What to do about each is in docs/OPERATING.md.
+# somebody should look today. What to do about each is in docs/guides/troubleshoot.md.
 
 groups:
   - name: raftcached

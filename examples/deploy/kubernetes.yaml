@@ -1,4 +1,4 @@
-# Three servers and a load balancer, in one namespace (docs/OPERATING.md has the commands). `image`
+# Three servers and a load balancer, in one namespace (see docs/guides/deploy-containers.md). `image`
 # and the sizes are yours to set. Memcached clients connect to the service raftcached, at
 # port 7001, which leads to any server that is ready. The client library finds the leader through
 # raftcached-lb:5002.

@@ -1,6 +1,6 @@
 /**
  * The libraries that go on when one of the servers in their lists is gone, with the settings that
- * docs/CLIENT.md gives for it.
+ * docs/guides/connect-a-client.md gives for it.
  *
  * Their programs, in `lists`, set and get one key after the other, and print a line for each: when
  * that began (milliseconds since 1970), how many milliseconds it took, and 1 if both were done.

@@ -1,68 +1,91 @@
 /**
- * Each program of examples/, as it stands, and the programs and commands that the docs show of
- * use, with the ports and data of a real cluster. Where a line of such a program is
- * `console.log(…) // text`, it prints that.
+ * Runs the programs in examples/ and the code blocks of the manual against real clusters.
+ * CONTRIBUTING.md describes how a block states its expected output.
  */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
-import { makeDirectory } from '../../support/processes.ts'
+import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
+import { PYTHON } from '../clients/libraries.ts'
+import { blocksOf, commandsOf, type Ports, readPage, withPorts } from './pages.ts'
 import { Script } from './script.ts'
+import { Shell } from './shell.ts'
 
 const PHOTO = join(ROOT, 'test', 'testdata', 'images', 'photo.jpg')
-const BIN = join(ROOT, 'dist', 'bin')
-const hasNc = spawnSync('nc', ['-h']).error === undefined
-const hasCurl = spawnSync('curl', ['-V']).error === undefined
-const [README, CLIENT, OPERATING, HTTP] = [
+const guide = (name: string): string => `docs/guides/${name}`
+const PAGES = [
   'README.md',
-  'docs/CLIENT.md',
-  'docs/OPERATING.md',
-  'docs/HTTP.md',
-].map((path) => readFileSync(join(ROOT, path), 'utf8')) as [string, string, string, string]
-
-const PROGRAMS = blocksOf('js', README, CLIENT, OPERATING)
-/** In their order: later ones use what earlier ones made. */
-const COMMANDS = blocksOf(
-  'sh',
-  sectionOf(README, 'Use'),
-  CLIENT,
-  sectionOf(OPERATING, 'Backup'),
-  sectionOf(OPERATING, 'Looking inside'),
-).flatMap((block) =>
-  block
-    .trim()
-    .split('\n')
-    .map((line) => line.replace(/ +# .*/, ''))
-    // Functions take the place of aliases, servers at work differ, and examples have tests above.
-    .filter((line) => !/^(alias|diff|node examples\S+) /.test(`${line} `)),
-)
-/** Commands behind `$ `, and what each prints; an … stands for anything. */
-const DIALOGUE = blocksOf('console', HTTP)
+  'docs/tutorial.md',
+  ...readdirSync(join(ROOT, 'docs', 'guides')).map(guide),
+]
+/** Each sequence of pages starts its own cluster. All other pages share one. */
+const SEQUENCES = [
+  ['docs/tutorial.md', guide('reshard.md')],
+  [guide('enable-tls.md')],
+  [guide('manage-users.md')],
+]
+const PROGRAMS = PAGES.flatMap((page) => blocksOf('js', page).map((code) => [page, code]))
+/** Commands after `$ `, each with its output; an … matches anything. */
+const DIALOGUE = blocksOf('console', 'docs/HTTP.md')
   .flatMap((block) => block.split(/^\$ /m).slice(1))
   .map((part) => /^(.*?)\n(.*)$/s.exec(part)?.slice(1) as [command: string, output: string])
-/** These go on until they are ended. */
-const ENDLESS = / --(watch|follow)$/
 
-function blocksOf(language: string, ...texts: readonly string[]): string[] {
-  const fenced = new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\`$`, 'gm')
-  return texts.flatMap((text) => [...text.matchAll(fenced)].map(([, code = '']) => code))
-}
+/** For each framework: a command that fails if it is missing, and a program that uses its block. */
+const FRAMEWORKS = [
+  {
+    language: 'python',
+    command: [PYTHON, '-c'],
+    probe: 'import django, pymemcache',
+    program: (block: string) => `${block}
+from django.conf import settings
+settings.configure(CACHES=CACHES, SESSION_ENGINE=SESSION_ENGINE, SECRET_KEY="test")
+from importlib import import_module
+Session = import_module(SESSION_ENGINE).SessionStore
+session = Session()
+session["framework"] = "python"
+session.save()
+print(Session(session.session_key)["framework"], end="")`,
+  },
+  {
+    language: 'ruby',
+    command: ['ruby', '-e'],
+    probe: 'require "logger"; require "active_support"; require "dalli"',
+    program: (block: string) => `require "logger"; require "active_support/all"
+config = ActiveSupport::OrderedOptions.new
+${block}
+cache = ActiveSupport::Cache.lookup_store(*config.cache_store)
+cache.write("framework", "ruby")
+print cache.read("framework")`,
+  },
+  {
+    language: 'php',
+    command: ['php', '-r'],
+    probe: 'new Memcached();',
+    program: (block: string) =>
+      `${block} $cache->set('framework', 'php'); echo $cache->get('framework');`,
+  },
+] as const
 
-function sectionOf(page: string, title: string): string {
-  return page.split(`\n## ${title}\n`)[1]?.split('\n## ')[0] ?? ''
-}
+const succeeds = (program: string, ...args: string[]): boolean =>
+  spawnSync(program, args).status === 0
 
 let served: HttpCluster
 let cluster: TestCluster
+let ports: Ports
 const scripts: Script[] = []
 
 beforeAll(async () => {
   served = await HttpCluster.start()
   cluster = served.cluster
+  ports = {
+    balancer: cluster.lbcport,
+    clients: cluster.servers.map((server) => server.cport),
+    http: cluster.servers.map((server) => served.portOf(server)),
+  }
 })
 
 afterEach(async () => {
@@ -71,7 +94,7 @@ afterEach(async () => {
 
 afterAll(() => cluster.stop())
 
-/** Ended with the test. */
+/** The process is stopped when the test ends. */
 function start(
   command: string,
   args: readonly string[],
@@ -88,16 +111,28 @@ function startExample(name: string, ...args: string[]): Script {
   return start(process.execPath, [path, `127.0.0.1:${cluster.lbcport}`, ...args])
 }
 
-function withPorts(text: string): string {
-  const [server] = cluster.servers as [ServerProcess]
-  return text
-    .replaceAll('7001', String(server.cport))
-    .replaceAll('8001', String(served.portOf(server)))
-    .replaceAll('5002', String(cluster.lbcport))
+/** Defines a test for each shell command of the pages. Later commands depend on earlier ones. */
+function testCommands(pages: readonly string[], openShell: () => Promise<Shell>): void {
+  const commands = pages.flatMap((page) => commandsOf('sh', page))
+  const isRunnable = commands.every(({ line }) => {
+    const [tool] = /\b(nc|curl|openssl)(?= )/.exec(line) ?? []
+    return tool === undefined || succeeds('sh', '-c', `command -v ${tool}`)
+  })
+  describe.skipIf(!isRunnable)(`the commands of ${pages[0]} and following pages`, () => {
+    let shell: Shell
+    beforeAll(async () => {
+      shell = await openShell()
+    })
+    afterAll(() => shell.close())
+
+    for (const { line, prints } of commands) {
+      test(line, () => expect(shell.run(line)).resolves.toContain(prints))
+    }
+  })
 }
 
 describe('examples', () => {
-  test('lock: one at a time, and who slept past its expiry is refused', async () => {
+  test('lock: excludes others, and fences a holder whose lock expired', async () => {
     expect(await startExample('lock').end()).toBe(
       [
         '20 deposits, balance 20',
@@ -110,13 +145,13 @@ describe('examples', () => {
     )
   })
 
-  test('rate counter: exactly as many pass as may', async () => {
+  test('rate counter: admits exactly the limit', async () => {
     expect(await startExample('rate-counter').end()).toBe(
       'of 50 requests at once 10 pass\nin the next window one passes: true\n',
     )
   })
 
-  test('session store: a session outlives the web server, and a logout', async () => {
+  test('session store: a session survives a restart, and a logout ends it', async () => {
     let cookie = ''
     const ask = async (url: string, path = '', method = 'GET') => {
       const response = await fetch(url + path, { method, headers: { cookie } })
@@ -144,72 +179,87 @@ describe('examples', () => {
 })
 
 describe('docs', () => {
-  test('there are commands and programs', () => {
-    expect(COMMANDS.length).toBeGreaterThanOrEqual(20)
-    expect(PROGRAMS.length).toBeGreaterThanOrEqual(3)
+  test('the pages have commands, programs and expected output', () => {
+    const commands = PAGES.flatMap((page) => commandsOf('sh', page))
+    expect(commands.length).toBeGreaterThanOrEqual(50)
+    expect(commands.filter(({ prints }) => prints !== '').length).toBeGreaterThanOrEqual(25)
+    expect(PROGRAMS.length).toBeGreaterThanOrEqual(4)
   })
 
-  test('examples are named, and those named are there', () => {
-    const named = [...CLIENT.matchAll(/^node examples\/(\S+)/gm)].map(([, name]) => name)
+  test('the library guide lists exactly the programs in examples/', () => {
+    const page = readPage(guide('use-the-library.md'))
+    const named = [...page.matchAll(/`node examples\/(\S+)`/g)].map(([, name]) => name)
     const programs = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('.mjs'))
     expect(named.sort()).toEqual(programs.sort())
   })
 
-  describe('programs print what they say', () => {
-    test.each(PROGRAMS.map((code, at) => [at + 1, code]))('program %d', async (_, code) => {
-      const said = [...code.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map(
-        ([, text]) => `${text}\n`,
-      )
-      expect(said).not.toEqual([])
-      const script = start(process.execPath, ['--input-type=module', '--eval', withPorts(code)])
-      expect(await script.end()).toBe(said.join(''))
-    })
+  test.each(PROGRAMS)('a program of %s prints what its comments say', async (_, code) => {
+    const lines = [...code.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map(
+      ([, text]) => `${text}\n`,
+    )
+    expect(lines).not.toEqual([])
+    const script = start(process.execPath, [
+      '--input-type=module',
+      '--eval',
+      withPorts(code, ports),
+    ])
+    expect(await script.end()).toBe(lines.join(''))
   })
 
-  describe('commands work', () => {
-    // The commands of this checkout, in place of installed ones, or of those that npx would look for.
-    const functions = ['store', 'client', 'raftcached']
-      .map((name) => `${name}() { "$NODE" "$BIN/${name}.js" "$@"; }`)
-      .concat('npx() { "$@"; }')
-      .join('\n')
-    let directory: string
+  for (const { language, command, probe, program } of FRAMEWORKS) {
+    const [interpreter, flag] = command
+    test.skipIf(!succeeds(interpreter, flag, probe))(
+      `the ${language} configuration works`,
+      async () => {
+        const [block = ''] = blocksOf(language, guide('connect-a-client.md'))
+        const script = start(interpreter, [flag, program(withPorts(block, ports))])
+        expect(await script.end()).toBe(language)
+      },
+    )
+  }
 
-    beforeAll(async () => {
-      const [server] = cluster.servers
-      if (!server) throw new Error('there is no server')
-      directory = makeDirectory()
-      mkdirSync(join(directory, 'data'))
-      symlinkSync(server.directory, join(directory, 'data', `srv-${server.cport}`))
-      copyFileSync(PHOTO, join(directory, 'photo.jpg'))
-      // Stopped in order, it has a keystore file.
+  test('the subcommands and flags in manual blocks and in the text exist', async () => {
+    const lines = PAGES.flatMap((page) => [
+      ...commandsOf('sh manual', page).map(({ line }) => line),
+      ...[...readPage(page).matchAll(/`(store [^`\n]+)`/g)].map(([, span = '']) => span),
+    ])
+    const help = new Map<string, string>()
+    for (const line of lines) {
+      const [, name, rest = ''] = /\bstore ([a-z][a-z-]*)([^|&]*)/.exec(line) ?? []
+      if (name === undefined) continue
+      if (!help.has(name)) {
+        help.set(name, await start(process.execPath, [commandPath('store'), name, '--help']).end())
+      }
+      expect(help.get(name), line).toMatch(new RegExp(`^Usage: store (\\S+\\|)?${name}\\b`))
+      for (const flag of rest.match(/--[a-z-]+/g) ?? []) {
+        expect(help.get(name), line).toMatch(new RegExp(`${flag}(?![a-z-])`))
+      }
+    }
+    expect(help.size).toBeGreaterThanOrEqual(10)
+  })
+
+  testCommands(
+    PAGES.filter((page) => !SEQUENCES.flat().includes(page)),
+    async () => {
+      const [server] = cluster.servers as [ServerProcess]
+      const shell = new Shell(ports)
+      mkdirSync(join(shell.directory, 'data'))
+      symlinkSync(server.directory, join(shell.directory, 'data', `srv-${server.cport}`))
+      copyFileSync(PHOTO, join(shell.directory, 'photo.jpg'))
+      // A graceful stop writes the snapshot that `store keystore` reads.
       await cluster.killServer(server, 'SIGTERM')
       served.startServer(server)
       await cluster.ready()
-    })
+      return shell
+    },
+  )
 
-    afterAll(() => rmSync(directory, { recursive: true }))
+  for (const pages of SEQUENCES) testCommands(pages, () => Shell.withFreePorts())
 
-    for (const command of COMMANDS) {
-      const isMissing =
-        (command.includes('| nc ') && !hasNc) || (/^curl /.test(command) && !hasCurl)
-      test.skipIf(isMissing)(command, async () => {
-        const LBPORT = String(cluster.lbcport)
-        const env = { ...process.env, NODE: process.execPath, BIN, RAFTCACHED_LBPORT: LBPORT }
-        const script = start('sh', ['-c', `${functions}\n${withPorts(command)}`], env, directory)
-        if (ENDLESS.test(command)) return void (await script.hear(/\S/))
-        const output = await script.end()
-        // What goes into a file, and the prompt, which nobody says anything to here.
-        if (/ > |^[^|]*client$/.test(command)) return expect(output).toBe('')
-        expect(output).not.toBe('')
-        if (/ get /.test(command)) expect(output).toContain('hello')
-      })
-    }
-  })
-
-  test.skipIf(!hasCurl)('HTTP.md: what is said to curl, and what it prints', async () => {
+  test.skipIf(!succeeds('curl', '-V'))('the HTTP reference shows what curl prints', async () => {
     expect(DIALOGUE.length).toBeGreaterThanOrEqual(20)
     const directory = makeDirectory()
-    /** Versions, as the page has them and as they are here. */
+    /** Maps the ETags in the page to those of this cluster. */
     const versions = new Map<string, string>()
     const here = (text: string) =>
       text.replace(/"(\d+)"/g, (tag, version) =>
@@ -217,7 +267,7 @@ describe('docs', () => {
       )
     try {
       for (const [command, expected] of DIALOGUE) {
-        const script = `curl() { command curl -s "$@"; }\n${withPorts(here(command))}`
+        const script = `curl() { command curl -s "$@"; }\n${withPorts(here(command), ports)}`
         const output = (await start('sh', ['-c', script], process.env, directory).end()).trim()
         const [, version] = /^ETag: "(\d+)"$/m.exec(expected) ?? []
         const [, actual] = /^ETag: "(\d+)"$/m.exec(output) ?? []

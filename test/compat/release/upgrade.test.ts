@@ -1,5 +1,5 @@
 /**
- * A cluster of a release becomes one of this version, process by process, as docs/OPERATING.md
+ * A cluster of a release becomes one of this version, process by process, as docs/guides/upgrade.md
  * says ("Upgrade"), while clients ask for all there is. The release is built from the git history,
  * unless `RELEASE` names a built checkout or an installed package of it:
  *

@@ -1,0 +1,45 @@
+/** Extracts the examples from the pages of the manual. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from '../../support/root.ts'
+
+/** The ports that replace 5002, 7001 to 7003 and 8001 to 8003. */
+export interface Ports {
+  readonly balancer: number
+  readonly clients: readonly number[]
+  readonly http: readonly number[]
+}
+
+export interface Command {
+  readonly line: string
+  /** Text that the output must contain, from a trailing `# prints TEXT`. */
+  readonly prints: string
+}
+
+export function readPage(page: string): string {
+  return readFileSync(join(ROOT, page), 'utf8')
+}
+
+/** The contents of the fenced blocks whose info string is exactly `info`. */
+export function blocksOf(info: string, page: string): string[] {
+  const fenced = new RegExp(`^\`\`\`${info}\\n([\\s\\S]*?)^\`\`\`$`, 'gm')
+  return [...readPage(page).matchAll(fenced)].map(([, code = '']) => code)
+}
+
+/** Omits aliases, because the test shell defines those names itself. */
+export function commandsOf(info: string, page: string): Command[] {
+  return blocksOf(info, page)
+    .flatMap((block) => block.replaceAll('\\\n', '').trim().split('\n'))
+    .filter((line) => !/^(alias |#)/.test(line))
+    .map((line) => ({
+      line: line.replace(/ +# .*/, ''),
+      prints: / # prints (.*)/.exec(line)?.[1] ?? '',
+    }))
+}
+
+export function withPorts(text: string, { balancer, clients, http }: Ports): string {
+  return text.replace(/\b(5002|[78]00[1-3])\b/g, (port) => {
+    if (port === '5002') return String(balancer)
+    return String((port.startsWith('7') ? clients : http)[Number(port.at(-1)) - 1])
+  })
+}
