@@ -54,12 +54,12 @@ export function diagnose(observation: Observation): Problem[] {
   const shards = observedShards(observation)
   const members = shards.flatMap((shard) => shard.members).filter(isMember)
   return [
+    ...reportedProblems(observation, shards),
     ...shards.flatMap(shardProblems),
     ...shards.flatMap((shard) => unreachableShard(shard, observation, members)),
     ...stalledMigration(observation, shards),
     ...unusedData(observation, shards),
     ...certificateProblems(observation),
-    ...reportedProblems(observation, shards),
     ...unheardSenders(gatesOf(observation)).map((text) => problem('clusterKeyMismatch', text)),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),

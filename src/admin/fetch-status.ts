@@ -49,7 +49,7 @@ const isMember = shaped({
   alive: (value) => value === null || isBoolean(value),
   note: isTextOrNull,
   conditions: areConditions,
-  lagBytes: optional(isCount),
+  lagBytes: optional(isNumberOrNull),
   term: isNumberOrNull,
   lastIndex: isNumberOrNull,
   commitIndex: isNumberOrNull,

@@ -98,5 +98,5 @@ function survivorOf(
   // A server that is still loading its data names its group, and nothing else.
   const loading = [...answers].find(([, status]) => !status.shards && isOfShard(status.cluster))
   const leader = first.shards?.find((shard) => isOfShard(shard.group))?.leader
-  return member?.id ?? loading?.[0] ?? leader ?? undefined
+  return member?.id ?? loading?.[1].server ?? loading?.[0] ?? leader ?? undefined
 }

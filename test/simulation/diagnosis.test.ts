@@ -60,6 +60,14 @@ test.each([
     expect(server && diagnoseSelf(server.gateway)).toEqual([])
 })
 
+test('after a failover, the dead leader is the only problem', async () => {
+  const { cluster, leader, operator } = await started()
+  const { id } = leader
+  leader.kill(30_000)
+  await cluster.pass(10_000)
+  expect(await operator.problems()).toMatchObject([{ code: 'serverUnreachable', server: id }])
+})
+
 test('a follower that lacks a few large entries is reported with their size', async () => {
   const { cluster, leader, followers, operator } = await started()
   const [{ host, id }] = followers
