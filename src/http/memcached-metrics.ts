@@ -16,51 +16,56 @@ type Figures = ReadonlyMap<string, string>
 
 const GENERAL: readonly Row[] = [
   // The exporter's type is counter, but `promtool check metrics` wants other names for counters.
-  ['uptime', 'gauge', 'uptime_seconds', 'Time since the start of this server.'],
-  ['time', 'gauge', 'time_seconds', 'Unix time by the clock of this server.'],
+  ['uptime', 'gauge', 'uptime_seconds', 'Time since this server started.'],
+  ['time', 'gauge', 'time_seconds', 'Current Unix time on this server.'],
   ['rusage_user', 'counter', 'process_user_cpu_seconds_total', 'CPU time in user mode.'],
   ['rusage_system', 'counter', 'process_system_cpu_seconds_total', 'CPU time in the kernel.'],
   ['bytes_read', 'counter', 'read_bytes_total', 'Bytes read from clients.'],
   ['bytes_written', 'counter', 'written_bytes_total', 'Bytes sent to clients.'],
-  ['curr_connections', 'gauge', 'current_connections', 'Open connections of clients.'],
-  ['max_connections', 'gauge', 'max_connections', 'How many connections clients may have.'],
-  ['total_connections', 'counter', 'connections_total', 'Connections that were accepted.'],
-  ['rejected_connections', 'counter', 'connections_rejected_total', 'Connections above the limit.'],
-  ['conn_yields', 'counter', 'connections_yielded_total', 'Connections that let others go first.'],
+  ['curr_connections', 'gauge', 'current_connections', 'Open client connections.'],
+  ['max_connections', 'gauge', 'max_connections', 'Client connection limit.'],
+  ['total_connections', 'counter', 'connections_total', 'Accepted connections.'],
+  [
+    'rejected_connections',
+    'counter',
+    'connections_rejected_total',
+    'Connections rejected at the limit.',
+  ],
+  ['conn_yields', 'counter', 'connections_yielded_total', 'Times a connection yielded to others.'],
   [
     'listen_disabled_num',
     'counter',
     'connections_listener_disabled_total',
-    'How often no connections were accepted.',
+    'Times the server stopped accepting connections.',
   ],
   ['accepting_conns', 'gauge', 'accepting_connections', 'Whether connections are accepted.'],
-  ['bytes', 'gauge', 'current_bytes', 'What the items take in memory.'],
-  ['limit_maxbytes', 'gauge', 'limit_bytes', 'What the items may take in memory; 0 for no limit.'],
-  ['total_malloced', 'gauge', 'malloced_bytes', 'Memory that was allocated for items.'],
-  ['curr_items', 'gauge', 'current_items', 'Items that are stored.'],
-  ['total_items', 'counter', 'items_total', 'Items that clients of this server have stored.'],
-  ['evictions', 'counter', 'items_evicted_total', 'Items removed to make room: always 0.'],
-  ['reclaimed', 'counter', 'items_reclaimed_total', 'Items stored in the place of expired ones.'],
-  ['store_too_large', 'counter', 'item_too_large_total', 'Values refused because of their length.'],
-  ['store_no_memory', 'counter', 'item_no_memory_total', 'Values refused for lack of room.'],
+  ['bytes', 'gauge', 'current_bytes', 'Memory used by items.'],
+  ['limit_maxbytes', 'gauge', 'limit_bytes', 'Item memory limit; 0 if unlimited.'],
+  ['total_malloced', 'gauge', 'malloced_bytes', 'Memory allocated for items.'],
+  ['curr_items', 'gauge', 'current_items', 'Items currently stored.'],
+  ['total_items', 'counter', 'items_total', 'Items stored through this server.'],
+  ['evictions', 'counter', 'items_evicted_total', 'Evicted items; always 0.'],
+  ['reclaimed', 'counter', 'items_reclaimed_total', 'Items that replaced expired items.'],
+  ['store_too_large', 'counter', 'item_too_large_total', 'Values rejected as too large.'],
+  ['store_no_memory', 'counter', 'item_no_memory_total', 'Values rejected for lack of space.'],
 ]
 
 /** Of each slab class, from `stats items` and `stats slabs`. */
 const SLABS: readonly Row[] = [
   ['number', 'gauge', 'current_items', 'Items in this class.'],
   ['age', 'gauge', 'items_age_seconds', 'Age of the oldest item in this class.'],
-  ['evicted', 'counter', 'items_evicted_total', 'Items removed from this class to make room.'],
-  ['outofmemory', 'counter', 'items_outofmemory_total', 'Items that this class had no room for.'],
-  ['reclaimed', 'counter', 'items_reclaimed_total', 'Items in the place of expired ones.'],
-  ['tailrepairs', 'counter', 'items_tailrepairs_total', 'Repairs of the order of items.'],
-  ['chunk_size', 'gauge', 'chunk_size_bytes', 'Size of a chunk of this class.'],
-  ['chunks_per_page', 'gauge', 'chunks_per_page', 'Chunks in a page of this class.'],
+  ['evicted', 'counter', 'items_evicted_total', 'Items evicted from this class.'],
+  ['outofmemory', 'counter', 'items_outofmemory_total', 'Items rejected for lack of space.'],
+  ['reclaimed', 'counter', 'items_reclaimed_total', 'Items that replaced expired items.'],
+  ['tailrepairs', 'counter', 'items_tailrepairs_total', 'LRU tail repairs.'],
+  ['chunk_size', 'gauge', 'chunk_size_bytes', 'Chunk size of this class.'],
+  ['chunks_per_page', 'gauge', 'chunks_per_page', 'Chunks per page in this class.'],
   ['total_pages', 'gauge', 'current_pages', 'Pages of this class.'],
   ['total_chunks', 'gauge', 'current_chunks', 'Chunks of this class.'],
   ['used_chunks', 'gauge', 'chunks_used', 'Chunks that hold an item.'],
-  ['free_chunks', 'gauge', 'chunks_free', 'Chunks that hold none.'],
+  ['free_chunks', 'gauge', 'chunks_free', 'Free chunks.'],
   ['free_chunks_end', 'gauge', 'chunks_free_end', 'Free chunks at the end of the last page.'],
-  ['mem_requested', 'gauge', 'mem_requested_bytes', 'What the items of this class take.'],
+  ['mem_requested', 'gauge', 'mem_requested_bytes', 'Memory used by items in this class.'],
 ]
 
 const COMMANDS = 'Requests by command and outcome.'
@@ -68,10 +73,10 @@ const COMMANDS = 'Requests by command and outcome.'
 export function writeMemcached(out: Exposition, reply: StatsReply): void {
   const slabs = figuresOf(reply(['slabs']))
   const general = new Map([...slabs, ...figuresOf(reply([]))])
-  out.gauge('memcached_up', 'Whether this server answers.', 1)
+  out.gauge('memcached_up', 'Whether this server is up.', 1)
   const version = general.get('version')
   if (version !== undefined) {
-    const help = 'The version of memcached whose protocol this server speaks.'
+    const help = 'The memcached protocol version, as a label.'
     out.add('gauge', 'memcached_version', help, [[{ version }, 1]])
   }
   for (const [stat, type, name, help] of GENERAL) {

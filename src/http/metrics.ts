@@ -1,4 +1,4 @@
-/** `GET /metrics`: the figures of this server, for Prometheus. */
+/** `GET /metrics`: this process's Prometheus metrics. */
 import { PROBLEMS, type Problem } from '../admin/problems.ts'
 import type { Gate } from '../auth/peer-transport.ts'
 import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
@@ -20,7 +20,7 @@ export interface MetricsSource {
   readonly node: Replica | null
 }
 
-/** @param text Returns the figures as of now. */
+/** @param text Returns the current metrics. */
 export function metricsRoute(text: () => string): Route {
   return { method: 'GET', path: '/metrics', handle: (call) => call.reply(200, FORMAT, text()) }
 }
@@ -38,15 +38,19 @@ export interface BalancerFacts {
 
 export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: BalancerFacts): string {
   const out = new Exposition()
-  out.gauge('raftcached_balancer_servers', 'Servers that this load balancer hears.', servers.length)
-  const help = 'Whether this load balancer knows who leads.'
+  out.gauge(
+    'raftcached_balancer_servers',
+    'Servers that report to this load balancer.',
+    servers.length,
+  )
+  const help = 'Whether every shard has a known leader.'
   out.gauge('raftcached_balancer_has_leader', help, whyNoLeader === null)
   writeDropped(out, gate)
   if (shards) {
     const leaders = shards.map(({ shard, leader }): Sample => {
       return [{ shard: String(shard) }, Number(leader !== null)]
     })
-    const help = 'Whether this load balancer knows who leads a shard.'
+    const help = 'Whether the shard has a known leader. Sharded clusters only.'
     out.add('gauge', 'raftcached_balancer_shard_has_leader', help, leaders)
   }
   return out.text
@@ -58,13 +62,13 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
   const { node, version } = source
   writeMemcached(out, (words) => source.statsReply(words))
   if (version !== null) {
-    const help = 'The version of this program.'
+    const help = 'The raftcached version, as a label.'
     out.add('gauge', 'raftcached_build_info', help, [[{ version }, 1]])
   }
-  out.gauge('raftcached_leader', 'Whether this server leads.', node?.raft.role === 'leader')
+  out.gauge('raftcached_leader', 'Whether this server is the leader.', node?.raft.role === 'leader')
   out.gauge(
     'raftcached_has_leader',
-    'Whether this server knows who leads.',
+    'Whether this server knows the leader.',
     (node?.raft.leaderId ?? null) !== null,
   )
   if (node) {
@@ -74,7 +78,7 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
   }
   writeDropped(out, source.gate)
   const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
-  out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status.', codes)
+  out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status code.', codes)
   return out.text
 }
 
@@ -84,14 +88,14 @@ export function problemMetricsText(problems: readonly Problem[]): string {
     return [{ code, severity }, problems.filter((each) => each.code === code).length]
   })
   const out = new Exposition()
-  out.add('gauge', 'raftcached_problems', 'Problems that this server knows of.', samples)
+  out.add('gauge', 'raftcached_problems', 'Problems diagnosed by this server.', samples)
   return out.text
 }
 
 function writeDropped(out: Exposition, { dropped: { counts } }: Gate): void {
   const reasons = Object.keys(DROP_REASONS) as DropReason[]
   const samples = reasons.map((reason): Sample => [{ reason }, counts[reason] ?? 0])
-  const help = 'Datagrams and streams that the port for members has dropped.'
+  const help = 'Datagrams and streams dropped on the peer port.'
   out.add('counter', 'raftcached_dropped_total', help, samples)
 }
 
@@ -101,44 +105,57 @@ function writeCluster(out: Exposition, node: Replica): void {
   const { members } = node.info.status()
   const { shard } = raft.config
   if (shard) {
-    const help = 'The shard that this server belongs to, as a label.'
+    const help = 'The shard of this server, as a label. Sharded clusters only.'
     out.add('gauge', 'raftcached_shard_info', help, [[{ shard: String(shard.index) }, 1]])
   }
-  out.gauge('raftcached_term', "Raft's term.", raft.term)
-  out.counter('raftcached_leader_changes_total', 'Leaders since the start.', leaderCount)
-  out.gauge('raftcached_members', 'Servers in the cluster.', members.length)
+  out.gauge('raftcached_term', 'Current Raft term.', raft.term)
+  out.counter('raftcached_leader_changes_total', 'Leaders seen since startup.', leaderCount)
+  out.gauge('raftcached_members', 'Members of this shard.', members.length)
   const voters = members.filter(({ voter }) => voter)
-  out.gauge('raftcached_voters', 'Servers that count for majorities.', voters.length)
+  out.gauge('raftcached_voters', 'Voting members of this shard.', voters.length)
   if (raft.role !== 'leader') return
   const { lastIndex } = raft.log
   const behind = members.map(({ id: member, lastIndex: has }): Sample => {
     return [{ member }, lastIndex - (has ?? 0)]
   })
-  const help = "Entries of the leader's log that a server has not confirmed."
+  const help = 'Log entries that the member has not acknowledged. Leader only.'
   out.add('gauge', 'raftcached_member_behind_entries', help, behind)
   const up = members.map(({ id: member, alive }): Sample => [{ member }, Number(alive === true)])
-  out.add('gauge', 'raftcached_member_up', 'Whether the leader hears a server.', up)
+  out.add(
+    'gauge',
+    'raftcached_member_up',
+    'Whether the member responded in the last 3 s. Leader only.',
+    up,
+  )
 }
 
 function writeRequests(out: Exposition, { tally, info }: Replica): void {
   out.histogram(
     'raftcached_write_seconds',
-    "Time of each write of this server's clients, from its arrival to its outcome.",
+    "Latency of writes by this server's clients, from arrival to outcome.",
     tally.writeTimes,
   )
-  out.histogram('raftcached_log_sync_seconds', 'Time of each sync of the log.', info.logSyncTimes)
+  out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)
   const reasons = Object.entries(tally.refused) as [RefusalReason, number][]
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])
-  const help = 'Requests that were not carried out, or whose outcome is unknown.'
+  const help = 'Rejected requests, and writes with an unknown outcome.'
   out.add('counter', 'raftcached_refused_total', help, refused)
 }
 
 function writeSpace(out: Exposition, { machine, proposer, info }: Replica): void {
   const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
-  out.gauge('raftcached_memory_bytes', 'What the items take.', machine.items.bytes)
-  out.gauge('raftcached_memory_limit_bytes', 'What the items may take.', proposer.memoryLimitBytes)
-  out.gauge('raftcached_disk_free_bytes', 'Free space of the disk.', freeBytes ?? undefined)
-  out.gauge('raftcached_disk_kept_bytes', 'With less free space, writes end.', keptBytes)
-  out.gauge('raftcached_log_bytes', 'Entries that the keystore file lacks.', logBytes)
-  out.gauge('raftcached_keystore_bytes', 'Size of the keystore file.', keystoreBytes)
+  out.gauge('raftcached_memory_bytes', 'Memory used by items.', machine.items.bytes)
+  out.gauge('raftcached_memory_limit_bytes', 'Item memory limit.', proposer.memoryLimitBytes)
+  out.gauge(
+    'raftcached_disk_free_bytes',
+    'Free disk space. Absent with --disk-reserve 0.',
+    freeBytes ?? undefined,
+  )
+  out.gauge(
+    'raftcached_disk_kept_bytes',
+    'Writes are rejected below this much free space.',
+    keptBytes,
+  )
+  out.gauge('raftcached_log_bytes', 'Size of the log since the last snapshot.', logBytes)
+  out.gauge('raftcached_keystore_bytes', 'Size of the last snapshot.', keystoreBytes)
 }

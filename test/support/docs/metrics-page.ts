@@ -1,0 +1,74 @@
+/** Generates docs/reference/metrics.md from the metrics of a simulated cluster with two shards. */
+import { balancerMetricsText, metricsText, problemMetricsText } from '../../../src/http/metrics.ts'
+import { DISK_RESERVE_BYTES } from '../../simulation/cluster.ts'
+import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
+import { type ParsedMetric, parseMetrics } from '../http/parse-metrics.ts'
+import { GENERATED, table } from './markdown.ts'
+
+/** Labels with a short, fixed list of values, which the page spells out. */
+const ENUMERATED = ['reason', 'severity', 'command', 'status']
+
+export async function metricsPage(): Promise<string> {
+  const { server, balancer } = await scrape()
+  return `\
+# Metrics
+
+${GENERATED}
+
+Servers and load balancers serve \`GET /metrics\` on their HTTP port, in Prometheus text format. See
+[Monitor a cluster](../guides/monitor.md) for scraping and alerts.
+
+## Server
+
+Counters restart with the process. A server that has not joined a cluster omits the replication and storage metrics.
+The codes of \`raftcached_problems\` are listed under [Problems](status.md#problems).
+
+${metricTable(server, 'raftcached_')}
+
+## Load balancer
+
+${metricTable(balancer, 'raftcached_')}
+
+## memcached-compatible
+
+Servers export these under the names of \`memcached_exporter\`, so its dashboards and alerts work unchanged.
+\`stats reset\` resets the counters.
+
+${metricTable(server, 'memcached_')}
+`
+}
+
+/** Scrapes a shard leader that holds an item, because only that exports every metric. */
+async function scrape(): Promise<{ server: string; balancer: string }> {
+  const limits = { memoryBytes: 1_000_000, diskReserveBytes: DISK_RESERVE_BYTES }
+  const cluster = new TwoShards({ limits })
+  await cluster.settle()
+  await cluster.ask(`set ${keyOf(0, 'k')} 0 0 1\r\nv\r\n`)
+  const gateway = cluster.leaderOf(0)?.server?.gateway
+  if (!gateway) throw new Error('shard 0 has no leader')
+  const { gate, node } = gateway
+  const source = { gate, node, version: '0', statsReply: gateway.statsReply.bind(gateway) }
+  const shards = [{ shard: 0, leader: null }]
+  return {
+    server: metricsText(source, new Map([[200, 1]])) + problemMetricsText([]),
+    balancer: balancerMetricsText({ gate, servers: [], whyNoLeader: null, shards }),
+  }
+}
+
+function metricTable(exposition: string, prefix: string): string {
+  const rows = [...parseMetrics(exposition)]
+    .filter(([name]) => name.startsWith(prefix))
+    .map(([name, metric]) => [`\`${name}\``, metric.type, labelsOf(metric), metric.help])
+  return table(['Metric', 'Type', 'Labels', 'Description'], rows)
+}
+
+function labelsOf({ samples }: ParsedMetric): string {
+  const labels = new Map<string, Set<string>>()
+  for (const [, name = '', value = ''] of [...samples.keys()].join().matchAll(/(\w+)="(.*?)"/g)) {
+    if (name !== 'le') labels.set(name, (labels.get(name) ?? new Set()).add(value))
+  }
+  const described = [...labels].map(([name, values]) =>
+    ENUMERATED.includes(name) ? `\`${name}\` (${[...values].join(', ')})` : `\`${name}\``,
+  )
+  return described.join(', ')
+}

@@ -1,0 +1,36 @@
+/** Keeps the reference pages in step with the code. `npm run docs:reference` rewrites the generated ones. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { clientProgram } from '../../bin/client/program.ts'
+import { storeProgram } from '../../bin/store/program.ts'
+import { PROBLEMS } from '../../src/admin/problems.ts'
+import { cliPage } from '../support/docs/cli-page.ts'
+import { metricsPage } from '../support/docs/metrics-page.ts'
+import { ROOT } from '../support/root.ts'
+
+const REFERENCE = join(ROOT, 'docs', 'reference')
+const HINT = 'run `npm run docs:reference`'
+
+test('cli.md is current', async () => {
+  const page = cliPage([await storeProgram(), clientProgram()])
+  await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'cli.md'))
+})
+
+test('metrics.md is current, and lists every metric that the source names', async () => {
+  const page = await metricsPage()
+  const source = readFileSync(join(ROOT, 'src', 'http', 'metrics.ts'), 'utf8')
+  const names = (text: string) => new Set(text.match(/raftcached_\w+/g))
+  expect(names(page)).toEqual(names(source))
+  await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'metrics.md'))
+})
+
+test('status.md lists every problem with its severity', () => {
+  const page = readFileSync(join(REFERENCE, 'status.md'), 'utf8')
+  const rows = [...page.matchAll(/^\| `(\w+)` \| (critical|warning|info) \|/gm)]
+  expect(rows.map(([, code, severity]) => [code, severity]).sort()).toEqual(
+    Object.entries(PROBLEMS)
+      .map(([code, { severity }]) => [code, severity])
+      .sort(),
+  )
+})
