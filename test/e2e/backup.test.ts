@@ -189,7 +189,7 @@ describe('what goes wrong is one clear line, and leaves nothing half', () => {
     expect((await store('verify', 'bad')).stdout).toMatch(/^bad: DAMAGED: .*byte \d+/)
     expect(await store('restore', 'b', '--data', '.')).toMatchObject({
       ...{ code: 1 },
-      stderr: 'store restore: . is not empty: name a directory that is, or is not there yet\n',
+      stderr: 'store restore: . is not empty: specify an empty or new directory\n',
     })
 
     await cluster.killAll()

@@ -73,7 +73,9 @@ async function groupOf(disk: Disk, path: string, identity: Identity | null): Pro
   const names = await disk.list(`${path}/groups`)
   if (names.length > 1) {
     const list = names.map((name) => `${path}/groups/${name}`).join(' or ')
-    throw new Error(`${path}/identity does not say which is in use: name ${list} itself`)
+    throw new Error(
+      `${path}/identity does not identify the active group directory: specify ${list}`,
+    )
   }
   return `${path}/groups/${names[0] ?? GROUP}`
 }

@@ -229,7 +229,7 @@ export class LogSurvey {
       onSeal: () => report.sealCount++,
     })
     if (!(await isRoomFrom(file, end))) {
-      const what = `no whole ${header ? 'record' : 'first line'} stands here; ${REPLACED}`
+      const what = `invalid ${header ? 'record' : 'header'}; ${REPLACED}`
       this.findings.push({ kind: 'note', path, offset: header ? end : 0, what })
     }
     return report
@@ -240,7 +240,7 @@ export class LogSurvey {
     const bytes = await file.size()
     const report = emptyReport(path, bytes)
     if (!header) {
-      const what = `its first line does not verify${this.#remedy(at)}`
+      const what = `the segment header is corrupt${this.#remedy(at)}`
       this.#breakOff({ path, offset: 0, index: this.lastIndex + 1, what })
       return report
     }
@@ -324,21 +324,22 @@ export class LogSurvey {
 
   #refusalOf({ index, term }: EntryId): string | null {
     const id = `${term}/${index}`
-    if (index > this.lastIndex + 1) return `entry ${id} stands behind entry ${this.lastIndex}`
+    if (index > this.lastIndex + 1)
+      return `entry ${id} follows entry ${this.lastIndex}, leaving a gap`
     if (index <= this.#terms.base.index) {
-      return `entry ${id} stands in a log that begins behind entry ${this.#terms.base.index}`
+      return `entry ${id} is in a log that starts after entry ${this.#terms.base.index}`
     }
     if (index <= this.#settledIndex) {
-      return `entry ${id} stands behind a seal that says ${this.#settledIndex} is committed`
+      return `entry ${id} follows a seal with commit index ${this.#settledIndex}`
     }
     const termBefore = this.#terms.termAt(index - 1)
-    return term < termBefore ? `entry ${id} follows one of term ${termBefore}` : null
+    return term < termBefore ? `entry ${id} follows an entry of term ${termBefore}` : null
   }
 
   /** @returns what is wrong with the seal; null if nothing is. */
   #seal({ index, term, commitIndex }: Seal): string | null {
     if (index > this.lastIndex || this.#terms.termAt(index) !== term) {
-      return 'a seal for an entry that does not stand before it'
+      return 'the seal refers to an entry that does not precede it'
     }
     this.#settledIndex = Math.max(this.#settledIndex, Math.min(commitIndex, index))
     this.commitIndex = Math.max(this.commitIndex, this.#settledIndex)
@@ -384,17 +385,17 @@ export class LogSurvey {
     if (refusal !== null) {
       this.#breakOff({ ...place, what: refusal + remedy })
     } else if (isReplaced && lastSeal) {
-      const what = `no whole record stands here, and a seal further on says there was one; ${REPLACED}`
+      const what = `invalid record in a range that a later seal marks as durable; ${REPLACED}`
       this.findings.push({ kind: 'note', ...place, what })
     } else if (lastSeal) {
-      const what = 'no whole record stands here, and a seal further on says there was one'
+      const what = 'invalid record in a range that a later seal marks as durable'
       this.#breakOff({ ...place, what: what + remedy })
     } else if (isReplaced || isLast) {
       const bytes = ((await file?.size()) ?? end) - end
-      const what = `the ${bytes} bytes from here on are no whole record and no seal vouches for them: the torn tail of a crash, or of a copy made while it was written; a start cuts it`
+      const what = `the ${bytes} bytes from here on are not a complete record and are not sealed: a torn write from a crash or from copying a running server; the next start discards them`
       this.findings.push({ kind: 'note', ...place, what })
     } else {
-      const what = 'no whole record stands here, and no later segment goes on from here'
+      const what = 'invalid record, and no later segment continues from it'
       this.#breakOff({ ...place, what: what + remedy })
     }
   }
@@ -409,8 +410,8 @@ export class LogSurvey {
     const later = this.#segments.slice(at + 1)
     const isPassed = later.some(({ header }) => header && header.firstIndex <= coveredIndex + 1)
     return isPassed || (later.length === 0 && reach <= coveredIndex)
-      ? '; the keystore file has what it held'
-      : '; what it held comes from another server'
+      ? '; the keystore file covers the lost entries'
+      : '; the lost entries must be replicated from another server'
   }
 
   /** Reports damage after which the rest of a segment can't be read. */
@@ -420,7 +421,7 @@ export class LogSurvey {
   }
 }
 
-const REPLACED = 'a later segment takes its place'
+const REPLACED = 'a later segment supersedes it'
 
 function emptyReport(path: string, bytes: number): Mutable<SegmentReport> {
   return { path, bytes, entryCount: 0, sealCount: 0, lowestIndex: 0, highestIndex: 0 }

@@ -81,7 +81,7 @@ class Verifier {
     // before.
     const vote = this.#data.isServer ? await this.#checkVote() : null
     if (vote && vote.term < log.lastTerm) {
-      const what = `its term ${vote.term} is older than the log's ${log.lastTerm}: it is of an earlier time than the log`
+      const what = `its term ${vote.term} is older than the log's ${log.lastTerm}: the file is out of date`
       this.#say({ kind: 'damage', path: this.#path('vote'), what })
     }
     await this.#noteLeftovers()
@@ -96,12 +96,12 @@ class Verifier {
     const { identity } = this.#data
     if (identity) {
       const { serverId, clusterId } = identity
-      const membership = clusterId === null ? 'of no cluster yet' : `of cluster ${clusterId}`
+      const membership = clusterId === null ? 'not yet in a cluster' : `of cluster ${clusterId}`
       this.#onLine({ path, what: `server ${serverId} ${membership}` })
     }
     for (const copy of readIdentityCopies(bytes)) {
       if (copy.identity !== null) continue
-      const what = `this copy does not verify; ${otherCopy(identity !== null)}`
+      const what = `this copy is corrupt; ${otherCopy(identity !== null)}`
       this.#say({ kind: 'damage', path, offset: copy.offset, what })
     }
   }
@@ -117,12 +117,15 @@ class Verifier {
     const place = decodePlace(bytes)
     if (!place) {
       const what =
-        'it does not verify; at its next start the server asks the others whether it is a copy'
+        'the file is corrupt; on its next start the server asks its peers whether it is a copy'
       return this.#say({ kind: 'damage', path, what })
     }
     const { settledMs } = place
-    const since = settledMs === 0 ? 'where it was begun' : `confirmed at ${settledMs} (Unix ms)`
-    this.#onLine({ path, what: `tells this directory from copies of it; ${since}` })
+    const since = settledMs === 0 ? 'never relocated' : `confirmed at ${settledMs} (Unix ms)`
+    this.#onLine({
+      path,
+      what: `fingerprint that distinguishes this directory from copies; ${since}`,
+    })
   }
 
   async #checkVote(): Promise<HardState | null> {
@@ -134,7 +137,7 @@ class Verifier {
       return null
     }
     if (!identity) {
-      const what = 'not checked: its checksums need the server id of the identity'
+      const what = 'not checked: its checksums require the server ID from the identity file'
       this.#say({ kind: 'note', path, what })
       return null
     }
@@ -146,16 +149,16 @@ class Verifier {
     this.#onLine({ path, what: `${inWords}; ${goodCount} of ${copies.length} copies good` })
     for (const { offset, hardState, isPadded } of copies) {
       if (!hardState) {
-        const what = `this copy does not verify; ${otherCopy(newest !== null)}`
+        const what = `this copy is corrupt; ${otherCopy(newest !== null)}`
         this.#say({ kind: 'damage', path, offset, what })
         continue
       }
       if (!isPadded) {
-        const what = 'behind the line of this copy its block is not blank; nobody reads that'
+        const what = 'the padding after this copy is not blank; it is never read'
         this.#say({ kind: 'note', path, offset, what })
       }
       if (newest && describeVote(hardState) !== describeVote(newest)) {
-        const what = `this copy says ${describeVote(hardState)}; a crash between the two leaves that`
+        const what = `this copy says ${describeVote(hardState)}; this is normal after a crash between the two writes`
         this.#say({ kind: 'note', path, offset, what })
       }
     }
@@ -191,11 +194,11 @@ class Verifier {
     const { beginning, owed } = log
     if (beginning && beginning.base.index > (covered?.index ?? 0)) {
       const { path, base } = beginning
-      const what = `${lackingBefore(beginning)}, and no keystore file covers that; what is missing comes from another server`
+      const what = `${lackingBefore(beginning)}, and no keystore file covers the gap; the missing entries must be replicated from another server`
       this.#say({ kind: 'damage', path, offset: 0, index: base.index, what })
     }
     if (owed.index > 0 && !(covered && isUpToDate(covered, owed))) {
-      const what = `damage cut this log short: up to entry ${owed.term}/${owed.index} it was durable once, and what is missing comes from another server`
+      const what = `corruption truncated this log, which was durable up to entry ${owed.term}/${owed.index}; the missing entries must be replicated from another server`
       this.#say({ kind: 'damage', path: logDirectory, index: owed.index, what })
     }
     if (log.commitIndex > log.lastIndex && this.#damageCount === 0) {
@@ -237,7 +240,7 @@ class Verifier {
   /** A snapshot was sent by a leader. It may be of another term than the log, or ahead of it. */
   #noteSnapshot(path: string): void {
     const what =
-      "all of it came from a leader; where it is newer than the keystore file, a start puts it in that one's place"
+      'complete snapshot from a leader; the next start installs it if it is newer than the keystore file'
     this.#say({ kind: 'note', path, what })
   }
 
@@ -248,7 +251,8 @@ class Verifier {
       if (directory === null) continue
       for (const name of await this.#disk.list(directory)) {
         if (!name.endsWith('.tmp') && name !== SNAPSHOT_PART) continue
-        const what = 'half-written when a server ended or the copy was made; it counts for nothing'
+        const what =
+          'incomplete file left by a shutdown or by copying a running server; it is ignored'
         this.#say({ kind: 'note', path: `${directory}/${name}`, what })
       }
     }
@@ -301,14 +305,14 @@ function newer(a: KeystoreHeader | null, b: KeystoreHeader | null): KeystoreHead
 }
 
 function otherCopy(isGood: boolean): string {
-  return isGood ? 'the other copy counts' : 'and the other copy does not either'
+  return isGood ? 'the other copy is used' : 'so is the other copy'
 }
 
 function lackingBefore({ base, before }: Beginning): string {
   if (base.index > before.index) {
     return `entries ${before.index + 1} to ${base.index} are missing before it`
   }
-  return `it begins behind entry ${base.term}/${base.index}, which is not the one that stands before it`
+  return `it starts after entry ${base.term}/${base.index}, which does not match the preceding segment`
 }
 
 function checkEntry({ body, config }: LogEntry): string | null {
@@ -317,7 +321,7 @@ function checkEntry({ body, config }: LogEntry): string | null {
   const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
   const text = unknown.toString('latin1', 0, 20)
-  return `this version does not know what it says: ${JSON.stringify(text)}`
+  return `this version does not recognize the command: ${JSON.stringify(text)}`
 }
 
 function isPlainOwn(body: Buffer): boolean {

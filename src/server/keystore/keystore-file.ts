@@ -230,7 +230,7 @@ function copyKey(item: FoundItem, piece: Buffer, start: number): number | null {
 }
 
 function noRoomFor(what: string): Error {
-  return new Error(`format 1 of the keystore file has no room for ${what}`)
+  return new Error(`format 1 of the keystore file cannot store ${what}`)
 }
 
 /**
@@ -332,7 +332,8 @@ class Reader {
     }
     this.#crc = sumOf(this.#piece.subarray(0, this.#at), this.#crc)
     const end = lastLine(this.#crc) // reading on changes the checksum
-    if ((await this.#readLine()).toString('latin1') !== end) throw this.#damaged('checksum wrong')
+    if ((await this.#readLine()).toString('latin1') !== end)
+      throw this.#damaged('checksum mismatch')
     this.#assertEnd()
   }
 
@@ -342,7 +343,7 @@ class Reader {
     const more = this.#size - end
     if (more <= 0) return
     const bytes = more === 1 ? '1 byte' : `${more} bytes`
-    throw new KeystoreDamagedError(`${this.#path}: ${bytes} behind its end at byte ${end}`)
+    throw new KeystoreDamagedError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 
   /** Parses the next item. @returns false if `#piece` ends before the item does. */
@@ -361,7 +362,7 @@ class Reader {
     const valueBytes = this.#number(CR)
     const valueStart = this.#cursor + 1 // past the LF
     if (valueStart > piece.length) {
-      if (piece.length - start > LINE_BYTES_MAX) throw this.#damaged('an item damaged')
+      if (piece.length - start > LINE_BYTES_MAX) throw this.#damaged('damaged item')
       this.#wanted = LINE_BYTES_MAX
       return false
     }
@@ -370,7 +371,7 @@ class Reader {
     const isWithinFile = this.#offset - piece.length + end <= this.#size
     const isKey = keyLength > 0 && keyLength <= KEY_BYTES_MAX
     if (!isKey || marks > MARKS_MAX || !isWithinFile) {
-      throw this.#damaged('an item damaged')
+      throw this.#damaged('damaged item')
     }
     if (end > piece.length) {
       this.#wanted = end - start
@@ -385,7 +386,7 @@ class Reader {
     }
     const key = isCoded ? Buffer.from(word, 'base64').toString('latin1') : word
     if (isCoded && (!needsBase64(key) || keyWord(key)[0] !== word)) {
-      throw this.#damaged('an item damaged')
+      throw this.#damaged('damaged item')
     }
     onItem(key, { flags, expiresAtMs, casUnique, marks, value }, header)
     this.#at = end
@@ -398,7 +399,7 @@ class Reader {
     const number = this.#number(BLANK)
     if (number <= Number.MAX_SAFE_INTEGER || this.#cursor > this.#piece.length) return number
     const casUnique = parseCas(this.#piece.toString('latin1', start, this.#cursor - 1))
-    if (casUnique === null) throw this.#damaged('an item damaged')
+    if (casUnique === null) throw this.#damaged('damaged item')
     return casUnique
   }
 
@@ -414,7 +415,7 @@ class Reader {
       const digit = (piece[at] as number) - ZERO
       if (digit >= 0 && digit <= 9) number = 10 * number + digit
       else if (piece[at] === end) break
-      else throw this.#damaged('an item damaged')
+      else throw this.#damaged('damaged item')
     }
     this.#cursor = at + 1
     return number
@@ -433,7 +434,7 @@ class Reader {
         return line
       }
       const length = this.#piece.length - this.#at
-      if (length > PIECE_BYTES) throw this.#damaged('a line without an end')
+      if (length > PIECE_BYTES) throw this.#damaged('unterminated line')
       this.#wanted = length + 1
       await this.#readMore()
     }

@@ -68,7 +68,7 @@ function assertNew(directory: string, names: readonly string[]): void {
   const otherwise = `move ${directory} away and start again as a new server`
   if (names.includes(RESTORING)) {
     throw new Error(
-      `${directory}: store restore has not finished here: give the same command again, or ${otherwise}`,
+      `${directory}: store restore has not finished here: run the same command again, or ${otherwise}`,
     )
   }
   const data = names.find((name) => DATA_NAMES.includes(name))

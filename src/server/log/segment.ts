@@ -65,7 +65,7 @@ export async function readSegmentHeader(
   const [word, format, clusterId = '', ...rest] = text?.split(' ') ?? []
   if (word !== 'log') return { header: null, end }
   if (Number(format) !== FORMAT) {
-    throw new Error(`${path} is of format ${format}, this version reads format ${FORMAT} only`)
+    throw new Error(`${path} has format ${format}, but this version reads only format ${FORMAT}`)
   }
   const [group = 0, firstIndex = 0, termBefore = 0, term = 0, index = 0] = rest.map(Number)
   return { header: { clusterId, group, firstIndex, termBefore, owed: { term, index } }, end }

@@ -69,7 +69,7 @@ export async function recover(
     // Settings are taken from the newest configuration, which may be one without this server.
     const config = configs.at(-1)?.config
     if (!member || !config)
-      throw new Error(`${directory}: its log knows no configuration with this server`)
+      throw new Error(`${directory}: no configuration in its log includes this server`)
     const newClusterId = nextEpoch(clusterId, serverId)
     const lastTerm = restored.raftLog.termRuns.at(-1)?.term ?? restored.raftLog.base?.term ?? 0
     if (isForced) {

@@ -173,5 +173,5 @@ export async function assertFree(disk: Disk, directory: string): Promise<void> {
   const names = all.filter((name) => name !== 'lock' && !OF_VOLUMES.test(name))
   const isUnfinished = names.includes(RESTORING) && !names.includes('identity')
   if (isUnfinished || names.every((name) => name === `${RESTORING}.tmp`)) return
-  throw new Error(`${directory} is not empty: name a directory that is, or is not there yet`)
+  throw new Error(`${directory} is not empty: specify an empty or new directory`)
 }

@@ -141,7 +141,7 @@ export class KeystoreFiles {
     if (!disk.lacksOnly(machine.items.bytes, this.grownBytes)) return
     logger.warn(
       { index },
-      'the log leaves no room for a keystore file: what other servers hold of it goes first',
+      'no disk space for a keystore file: first deleting log entries that other servers have stored',
     )
     disk.isFileOwed = true
     raft.compact(store.cutTo(index))
@@ -187,14 +187,14 @@ export class KeystoreFiles {
    */
   async repair(what: string): Promise<boolean> {
     const { logger, store } = this.#options
-    logger.warn({}, `${what}; a new keystore file takes its place`)
+    logger.warn({}, `${what}; writing a new keystore file to replace it`)
     await store.endSegment() // later entries need not be deleted with it
     await this.#underWay // a file that is under way may lack some of it
     const before = this.#count
     this.begin()
     await this.#underWay
     if (this.#count > before) return true
-    logger.warn({}, 'no keystore file could be written: tried again with the next scrub')
+    logger.warn({}, 'could not write a keystore file: the next scrub will retry')
     return false
   }
 
@@ -224,7 +224,7 @@ export class KeystoreFiles {
       await io.disk.remove(`${this.path}.tmp`).catch(() => {}) // there may be none
       this.grownBytes += grownBytes
       await disk.lacked(items.bytes)
-      logger.warn({}, 'no disk space left for the keystore file: the log keeps what it would hold')
+      logger.warn({}, 'no disk space left for the keystore file: the log is not compacted')
     }
   }
 

@@ -93,7 +93,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   report(options, summary)
   if (isNews && !readOnly) await adoptSnapshot(io.disk, at)
   if (machine.appliedIndex > summary.lastIndex) {
-    throw new LogDamagedError(`${at}: the log does not go on from the keystore file`)
+    throw new LogDamagedError(`${at}: the log does not continue from the keystore file`)
   }
   while (machine.appliedIndex < summary.commitIndex) {
     const first = machine.appliedIndex + 1
@@ -193,7 +193,10 @@ async function loadFile(
     return await loadKeystore(disk, path, clusterId, items)
   } catch (error) {
     if (!(error instanceof KeystoreDamagedError)) throw error
-    logger.warn({}, `${error.message}; its items are taken from the log or from another server`)
+    logger.warn(
+      {},
+      `${error.message}; its items will be recovered from the log or from another server`,
+    )
     items.clear()
     return { machine: new StateMachine(items), header: null, bytes: 0 }
   }
@@ -255,8 +258,8 @@ function report({ logger }: RestoreOptions, { damage, owed, lastIndex }: LogSumm
     ? `${damage.path}: damaged at byte ${damage.offset}, entry ${damage.index}`
     : `the log was damaged before and ends at entry ${lastIndex}`
   const what = isOwing
-    ? `what it had up to entry ${owed.index} of term ${owed.term} has to come from another server`
-    : 'nothing that counts is missing'
+    ? `entries up to ${owed.index} (term ${owed.term}) must be replicated from another server`
+    : 'no required entries are missing'
   logger.warn({}, `${where}; ${what}`)
 }
 

@@ -164,7 +164,7 @@ export class SnapshotExchange {
     this.#refusedId = id
     const { logger, disk } = this.#options
     const { freeBytes } = disk
-    logger.warn({ size, freeBytes }, 'no disk space for the snapshot that is offered')
+    logger.warn({ size, freeBytes }, 'no disk space for the offered snapshot')
   }
 
   /** Loads a complete snapshot for the Raft core. Resolves when it is installed, or is not needed. */

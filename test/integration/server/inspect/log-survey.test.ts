@@ -184,7 +184,7 @@ describe('a log with something missing', () => {
     disk.flipBit(first, 3)
     const { entries, damage } = await surveyOf(disk)
     expect(damage).toEqual([
-      { kind: 'damage', path: first, offset: 0, index: 1, what: 'its first line does not verify' },
+      { kind: 'damage', path: first, offset: 0, index: 1, what: 'the segment header is corrupt' },
     ])
     expect(entries).toHaveLength(6)
   })

@@ -66,7 +66,7 @@ test.each([
   await appendTo(disk, DATA, [9], commands)
   const damage = await damageOf(disk)
   if (bad === null) expect(damage).toEqual([])
-  else expect(damage.join()).toContain(`does not know what it says: "${bad}`)
+  else expect(damage.join()).toContain(`does not recognize the command: "${bad}`)
 })
 
 test('whole data is well, and each file is a line', async () => {
@@ -121,7 +121,7 @@ describe('every bit that is flipped is found', () => {
     for await (const { offset, found } of flips(disk, path, 0, length)) {
       const at = offset < length / 2 ? 0 : length / 2
       expect(found.damage.map(describeFinding)).toEqual([
-        `${path}: DAMAGED at byte ${at}: this copy does not verify; the other copy counts`,
+        `${path}: DAMAGED at byte ${at}: this copy is corrupt; the other copy is used`,
       ])
       expect(found.verdict.lastIndex).toBe(8)
     }
@@ -177,7 +177,7 @@ test('damage is named by byte and entry', async () => {
   const at = disk.bytes(path).indexOf('6 2 ')
   disk.flipBit(path, at + 40)
   expect(await damageOf(disk)).toEqual([
-    `${path}: DAMAGED at byte ${at}, entry 6: no whole record stands here, and a seal further on says there was one; what it held comes from another server`,
+    `${path}: DAMAGED at byte ${at}, entry 6: invalid record in a range that a later seal marks as durable; the lost entries must be replicated from another server`,
   ])
 })
 
@@ -210,7 +210,7 @@ test('a file that is cut is never a crash of the command', async () => {
   expect((await verified(whole)).findings).toMatchObject([{ kind: 'note', offset: 4096 }])
   whole.put(`${DATA}/vote`, whole.bytes(`${DATA}/vote`).subarray(0, 4_100))
   expect(await damageOf(whole)).toEqual([
-    `${DATA}/vote: DAMAGED at byte 4096: this copy does not verify; the other copy counts`,
+    `${DATA}/vote: DAMAGED at byte 4096: this copy is corrupt; the other copy is used`,
   ])
 })
 
@@ -271,7 +271,7 @@ describe('files that do not go together', () => {
       [
         6,
         [
-          'entries 1 to 7 are missing before it, and no keystore file covers that; what is missing comes from another server',
+          'entries 1 to 7 are missing before it, and no keystore file covers the gap; the missing entries must be replicated from another server',
         ],
       ],
     ] as const) {
@@ -317,9 +317,9 @@ describe('a log that was damaged, and went on', () => {
     const { findings, verdict } = await verified(await reopened([]))
     expect(findings.map(describeFinding)).toEqual([
       expect.stringMatching(
-        /3\.log: note at byte \d+, entry 6: .*; a later segment takes its place$/,
+        /3\.log: note at byte \d+, entry 6: .*; a later segment supersedes it$/,
       ),
-      `${GROUP}/log: DAMAGED at entry 7: damage cut this log short: up to entry 2/7 it was durable once, and what is missing comes from another server`,
+      `${GROUP}/log: DAMAGED at entry 7: corruption truncated this log, which was durable up to entry 2/7; the missing entries must be replicated from another server`,
     ])
     expect(verdict.lastIndex).toBe(5)
   })
@@ -367,7 +367,7 @@ describe('snapshots', () => {
     expect(verdict.lastIndex).toBe(20)
     await disk.remove(`${GROUP}/keystore`)
     expect((await verified(disk)).damage.map(({ what }) => what)).toEqual([
-      'entries 9 to 20 are missing before it, and no keystore file covers that; what is missing comes from another server',
+      'entries 9 to 20 are missing before it, and no keystore file covers the gap; the missing entries must be replicated from another server',
     ])
   })
 })
@@ -382,7 +382,7 @@ describe('what a crash leaves is a note', () => {
     const { files, findings } = await verified(disk)
     expect(files.at(-1)?.what).toBe('term 3, no vote; 2 of 2 copies good')
     expect(findings.map(describeFinding)).toEqual([
-      `${path}: note at byte 4096: this copy says term 2, vote for a; a crash between the two leaves that`,
+      `${path}: note at byte 4096: this copy says term 2, vote for a; this is normal after a crash between the two writes`,
     ])
   })
 

@@ -265,7 +265,7 @@ describe('formats', () => {
     '1 is not written with %s',
     async (what, header, items) => {
       const disk = await written(SMALL)
-      await expect(write(disk, header, items)).rejects.toThrow(`has no room for ${what}`)
+      await expect(write(disk, header, items)).rejects.toThrow(`cannot store ${what}`)
       expect(await read(disk)).toEqual({ header: HEADER, items: SMALL })
     },
   )
@@ -382,7 +382,7 @@ describe('damage', () => {
       disk.put(PATH, Buffer.concat([bytes, more]))
       await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
       await expect(read(disk)).rejects.toThrow(
-        `${PATH}: ${byteCount} behind its end at byte ${length}`,
+        `${PATH}: ${byteCount} after its end at byte ${length}`,
       )
     }
   })

@@ -577,7 +577,7 @@ describe('reopening', () => {
     await harness.close()
     harness.disk.put(segmentPath(1), Buffer.from(checkedLine('log 1 cluster-1 0 1')))
     await expect(harness.openOnly()).rejects.toThrow(
-      `${segmentPath(1)} is of format 1, this version reads format 2 only`,
+      `${segmentPath(1)} has format 1, but this version reads only format 2`,
     )
   })
 

@@ -164,7 +164,7 @@ async function checkStart({ entries, commitIndex, states }: Scene, disk: MemoryD
     // What had been replaced may be back in its place where it was not committed.
     if (!isSame) expect(log.isOwing && index > log.commitIndex).toBe(true)
   }
-  if (log.isOwing) expect(warnings.join('\n')).toMatch(/has to come from another server/)
+  if (log.isOwing) expect(warnings.join('\n')).toMatch(/must be replicated from another server/)
   else expect(log.last).toMatchObject({ term: last.term, index: last.index })
   await store.close()
   return log.isOwing ? 'owing' : 'whole'

@@ -68,7 +68,7 @@ test.each([['restoring'], ['restoring', 'groups', 'vote']])(
     const disk = await emptyDisk()
     for (const name of names) disk.put(`data/${name}`, Buffer.from('x'))
     await expect(load(disk)).rejects.toThrow(
-      'data: store restore has not finished here: give the same command again, or move data away',
+      'data: store restore has not finished here: run the same command again, or move data away',
     )
     expect(await disk.list('data')).toEqual([...names].sort())
   },
