@@ -12,7 +12,7 @@
  *   --long --hour-of 10000                         the rate after 36,000,000 writes
  *
  * This store side by side with what one would run instead, on loopback, each with its
- * default settings: rates, latencies, and what they cost. See docs/TESTING.md.
+ * default settings: rates, latencies, and what they cost. See docs/benchmarks.md.
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'

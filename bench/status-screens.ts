@@ -1,11 +1,10 @@
 /**
- * The screens of docs/STATUS.md, taken from real clusters: real processes, on loopback.
+ * Captures the example screens of docs/reference/status.md from real clusters on loopback.
  *
- *     npm run docs:status              all of them
- *     npm run docs:status -- three     this one
+ *     npm run docs:status              all screens
+ *     npm run docs:status -- three     one screen
  *
- * Below each line `<!-- screen: NAME -->` of that page it puts what `store status` prints
- * in that situation, and waits for the situation rather than for a time.
+ * The output of `store status` is inserted below the page's `<!-- screen: NAME -->` line.
  */
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -14,17 +13,14 @@ import { TestCluster } from '../test/support/cluster.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { commandPath } from '../test/support/processes.ts'
 import { TextClient } from '../test/support/text-client.ts'
-import { fill, say } from './measure.ts'
+import { say } from './measure.ts'
 
-const PAGE = 'docs/STATUS.md'
+const PAGE = 'docs/reference/status.md'
 const CLIENTS_PER_SERVER = 8
-/** So much that a server needs seconds to get it. */
-const JOIN_KEYS = 150_000
-const VALUE_BYTES = 1_000
 
 const run = promisify(execFile)
 
-/** @returns the first screen that has what is waited for. */
+/** @returns the first screen that matches `shows`. */
 function screenOf(cluster: TestCluster, shows: RegExp): Promise<string> {
   const args = [commandPath('store'), 'status', '--lbport', String(cluster.lbcport)]
   return eventually(
@@ -37,7 +33,7 @@ function screenOf(cluster: TestCluster, shows: RegExp): Promise<string> {
   )
 }
 
-/** Runs `use` while clients of all servers read, and now and then write. */
+/** Runs `use` while clients of all servers read, and occasionally write. */
 async function underLoad<T>(cluster: TestCluster, use: () => Promise<T>): Promise<T> {
   let isOver = false
   const ask = async (port: number, name: string) => {
@@ -61,51 +57,10 @@ async function underLoad<T>(cluster: TestCluster, use: () => Promise<T>): Promis
 }
 
 const SCREENS: Readonly<Record<string, () => Promise<string>>> = {
-  async one() {
-    const cluster = await TestCluster.prepare(1)
-    return using(cluster, () => {
-      cluster.startBalancer()
-      for (const server of cluster.servers) cluster.startServer(server)
-      return screenOf(cluster, / new /)
-    })
-  },
   async three() {
     const cluster = await TestCluster.start(3)
-    // Whoever has just been started takes a while to be as fast as that.
+    // Waits for a five-digit read rate, which servers reach only after warming up.
     return using(cluster, () => underLoad(cluster, () => screenOf(cluster, /\n {2}all +\d\d,/)))
-  },
-  async seven() {
-    const cluster = await TestCluster.prepare(7)
-    return using(cluster, () => {
-      cluster.startBalancer()
-      for (const server of cluster.servers) cluster.startServer(server)
-      return screenOf(cluster, /membership: 5 voters are enough, 2 more stand by/)
-    })
-  },
-  async dead() {
-    const cluster = await TestCluster.start(3)
-    return using(cluster, async () => {
-      const leader = await cluster.leader()
-      const victim = cluster.servers.find((server) => server !== leader)
-      if (victim) await cluster.killServer(victim)
-      return screenOf(cluster, /does not answer: silent/)
-    })
-  },
-  async few() {
-    const cluster = await TestCluster.start(3)
-    return using(cluster, async () => {
-      for (const server of cluster.servers.slice(1)) await cluster.killServer(server)
-      return screenOf(cluster, /1 of 3 voters answer/)
-    })
-  },
-  async joining() {
-    const cluster = await TestCluster.start(3)
-    return using(cluster, async () => {
-      await fill(await cluster.leader(), { keyCount: JOIN_KEYS, valueBytes: VALUE_BYTES })
-      await cluster.ready()
-      cluster.startServer(await cluster.addServer())
-      return screenOf(cluster, /catching up/)
-    })
   },
   async shards() {
     const place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
@@ -118,7 +73,7 @@ const SCREENS: Readonly<Record<string, () => Promise<string>>> = {
       const port = members.find(({ id }) => id === follower)?.cport
       const victim = cluster.servers.find(({ cport }) => cport === port)
       if (victim) await cluster.killServer(victim)
-      return screenOf(cluster, /does not answer: silent/)
+      return screenOf(cluster, / dead {2}/)
     })
   },
 }

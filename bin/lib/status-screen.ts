@@ -3,7 +3,7 @@
  *
  * Problems come first. No line is longer than the screen is wide: texts continue in the next line,
  * and long addresses lose their beginning. Text from the network can neither end a line nor control
- * the terminal. docs/STATUS.md shows screens.
+ * the terminal. docs/reference/status.md shows screens.
  */
 
 import { byVersion } from '../../src/admin/differences.ts'

@@ -94,7 +94,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main, code: certificateExpiring }
             exp_annotations:
               summary: 'Cluster main has the problem certificateExpiring'
-              description: '`store status` has the details; docs/STATUS.md lists the codes.'
+              description: '`store status` has the details; docs/reference/status.md lists the codes.'
 
   - name: what runs out
     interval: 1m

@@ -26,7 +26,7 @@ groups:
         for: 5m
         annotations:
           summary: 'Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}'
-          description: '`store status` has the details; docs/STATUS.md lists the codes.'
+          description: '`store status` has the details; docs/reference/status.md lists the codes.'
 
       - alert: RaftcachedNoServer
         expr: max by (cluster) (up{job="raftcached"}) == 0

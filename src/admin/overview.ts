@@ -1,4 +1,4 @@
-/** Assembles what `store status --json` and `/v1/status` show. docs/STATUS.md has the fields. Pure. */
+/** Assembles what `store status --json` and `/v1/status` show. docs/reference/status.md has the fields. Pure. */
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ReadMode, ShardStatus } from '../protocol/cluster/status.ts'

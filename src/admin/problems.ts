@@ -1,4 +1,4 @@
-/** The table of all problems that the diagnosis can name. docs/STATUS.md lists them. Pure. */
+/** The table of all problems that the diagnosis can name. docs/reference/status.md lists them. Pure. */
 
 /** `critical`: requests fail, or may. `warning`: they are served. `info`: the diagnosis is incomplete. */
 export const SEVERITIES = ['critical', 'warning', 'info'] as const

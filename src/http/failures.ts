@@ -1,6 +1,6 @@
 /**
  * How a request fails: a code that stays what it is from version to version, and the status that goes
- * with it. The codes are those of the client library where it has the same (docs/ERRORS.md).
+ * with it. The codes are those of the client library where it has the same (docs/reference/errors.md).
  */
 export const FAILURES = {
   invalid: 400,

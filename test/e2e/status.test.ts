@@ -92,9 +92,9 @@ test('counts what clients of each server ask for', async () => {
 })
 
 describe('--json', () => {
-  /** The names in the first column of the tables below a heading of docs/STATUS.md. */
+  /** The names in the first column of the tables below a heading of docs/reference/status.md. */
   function documented(heading: string): string[] {
-    const docs = readFileSync(join(import.meta.dirname, '../../docs/STATUS.md'), 'utf8')
+    const docs = readFileSync(join(import.meta.dirname, '../../docs/reference/status.md'), 'utf8')
     const section = docs.split(/^#+ /m).find((part) => part.startsWith(`${heading}\n`)) ?? ''
     return [...section.matchAll(/^\| `(\w+)` \|/gm)].map((match) => match[1] ?? '')
   }
@@ -108,10 +108,10 @@ describe('--json', () => {
         const one = await overview(...flags)
         return one.members.every(({ lag }) => lag !== null) && one
       })
-      expect(Object.keys(told).sort()).toEqual(documented('The whole').sort())
+      expect(Object.keys(told).sort()).toEqual(documented('Cluster').sort())
       expect(told.members).toHaveLength(3)
       for (const member of told.members) {
-        expect(Object.keys(member).sort()).toEqual(documented('A member').sort())
+        expect(Object.keys(member).sort()).toEqual(documented('Member').sort())
       }
     }
   })
@@ -134,8 +134,8 @@ describe('--json', () => {
         text: expect.stringContaining(`127.0.0.1:${free} can't be`),
       },
     ])
-    expect(Object.keys(problem ?? {}).sort()).toEqual(documented('A problem').sort())
-    expect(Object.keys(balancers[0] ?? {}).sort()).toEqual(documented('A load balancer').sort())
+    expect(Object.keys(problem ?? {}).sort()).toEqual(documented('Problem').sort())
+    expect(Object.keys(balancers[0] ?? {}).sort()).toEqual(documented('Load balancer').sort())
     expect(balancers.map(({ failure }) => failure === null)).toEqual([true, false])
   })
 })

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { clientProgram } from '../../bin/client/program.ts'
 import { storeProgram } from '../../bin/store/program.ts'
-import { PROBLEMS } from '../../src/admin/problems.ts'
 import { cliPage } from '../support/docs/cli-page.ts'
 import { metricsPage } from '../support/docs/metrics-page.ts'
 import { ROOT } from '../support/root.ts'
@@ -23,14 +22,4 @@ test('metrics.md is current, and lists every metric that the source names', asyn
   const names = (text: string) => new Set(text.match(/raftcached_\w+/g))
   expect(names(page)).toEqual(names(source))
   await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'metrics.md'))
-})
-
-test('status.md lists every problem with its severity', () => {
-  const page = readFileSync(join(REFERENCE, 'status.md'), 'utf8')
-  const rows = [...page.matchAll(/^\| `(\w+)` \| (critical|warning|info) \|/gm)]
-  expect(rows.map(([, code, severity]) => [code, severity]).sort()).toEqual(
-    Object.entries(PROBLEMS)
-      .map(([code, { severity }]) => [code, severity])
-      .sort(),
-  )
 })

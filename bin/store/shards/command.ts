@@ -11,7 +11,7 @@ export function register(program: Command): void {
     .argument('[id]', 'with add: the server')
     .argument('[shard]', 'with add: the shard that it is to join')
     .description('print which servers have which part of the keys, or divide the keys anew')
-    .option('--json', 'print one JSON object; docs/STATUS.md has its fields')
+    .option('--json', 'print one JSON object; docs/reference/status.md has its fields')
     .option('--cancel', 'let no more keys move, after the piece on its way')
     .option('--timeout <ms>', 'give up after so long without any progress', parseCount, 60_000)
     .addHelpText(

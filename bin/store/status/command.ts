@@ -7,7 +7,7 @@ import { type StatusFlags, showStatus } from './show.ts'
 export function register(program: Command): void {
   addClusterFlags(program.command('status'))
     .description('print what is wrong, the members, what they hold and do, and who leads')
-    .option('--json', 'print one JSON object; docs/STATUS.md has its fields')
+    .option('--json', 'print one JSON object; docs/reference/status.md has its fields')
     .option('--watch', 'again every second, in place on a terminal, until Ctrl-C')
     .option('--check', 'exit status 1 unless all is well: where a line begins with !')
     .option('--wait', 'first wait until the next server may be restarted: all voters are there')

@@ -51,7 +51,7 @@ const LOOK_MS = 1_000
  *
  * With parallel garbage collection V8's threads would wait for a processor that another member has,
  * and the member for them. A smaller space for new objects uses the same memory again sooner. Both
- * show in the slowest requests (docs/decisions/hot-path.md).
+ * show in the slowest requests (docs/internals/decisions.md).
  */
 export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
 

@@ -1,6 +1,6 @@
 /**
  * Where this store is known to answer otherwise than memcached 1.6.45, under the numbers
- * that docs/PROTOCOL.md gives them. Requests that would show one are left out; every
+ * that docs/reference/protocol.md gives them. Requests that would show one are left out; every
  * other difference fails. Those that are in replies only are made even in even.ts.
  */
 import { hasLongWord, isBase64Key, type Request, wordsOf } from '../../stress/fuzz/request.ts'

@@ -30,7 +30,7 @@ const SEQUENCES = [
 ]
 const PROGRAMS = PAGES.flatMap((page) => blocksOf('js', page).map((code) => [page, code]))
 /** Commands after `$ `, each with its output; an … matches anything. */
-const DIALOGUE = blocksOf('console', 'docs/HTTP.md')
+const DIALOGUE = blocksOf('console', 'docs/reference/http.md')
   .flatMap((block) => block.split(/^\$ /m).slice(1))
   .map((part) => /^(.*?)\n(.*)$/s.exec(part)?.slice(1) as [command: string, output: string])
 

@@ -108,8 +108,8 @@ test('the metric counts the problems of each code', () => {
   expect(text).toContain('raftcached_problems{code="noLeader",severity="critical"} 0\n')
 })
 
-test('docs/STATUS.md lists every code with its severity', () => {
-  const docs = readFileSync(join(ROOT, 'docs/STATUS.md'), 'utf8')
+test('docs/reference/status.md lists every code with its severity', () => {
+  const docs = readFileSync(join(ROOT, 'docs/reference/status.md'), 'utf8')
   const rows = [...docs.matchAll(/^\| `(\w+)` \| (critical|warning|info) \|/gm)]
   const defined = Object.entries(PROBLEMS).map(([code, { severity }]) => `${code} ${severity}`)
   expect(rows.map(([, code, severity]) => `${code} ${severity}`).sort()).toEqual(defined.sort())

@@ -7,9 +7,9 @@ import { errorOf, refusalOf } from '../../../src/client/failures.ts'
 import { getRequest, storeRequest } from '../../../src/client/requests.ts'
 import { ROOT } from '../../support/root.ts'
 
-const DOCS = join(ROOT, 'docs', 'ERRORS.md')
+const DOCS = join(ROOT, 'docs', 'reference', 'errors.md')
 
-test('docs/ERRORS.md has these codes, no others, in this order, and what is definite', () => {
+test('docs/reference/errors.md has these codes, no others, in this order, and what is definite', () => {
   const rows = [...readFileSync(DOCS, 'utf8').matchAll(/^\| `(\w+)` \|[^|]+\| (\w+)[^|]*\|/gm)]
   const documented = rows.map(([, code, definite]) => [code, definite === 'yes'])
   expect(documented).toEqual(Object.entries(ERROR_CODES))

@@ -80,8 +80,8 @@ test('errors, each with its status', () => {
   }
 })
 
-test('HTTP.md has the same errors', () => {
-  const page = readFileSync(join(ROOT, 'docs', 'HTTP.md'), 'utf8')
+test('docs/reference/http.md has the same errors', () => {
+  const page = readFileSync(join(ROOT, 'docs', 'reference', 'http.md'), 'utf8')
   const rows = [...page.matchAll(/^\| (\d{3}) \| `(\w+)` \|/gm)].map(([, status, code]) => [
     code,
     Number(status),
