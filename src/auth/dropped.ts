@@ -10,12 +10,12 @@ const PAUSE_MS = 60_000
 
 /** null for what a network does by itself, or servers that come and go. */
 const ADVICE: Readonly<Record<DropReason, string | null>> = {
-  plain: 'if it is a member, give it --cluster-key',
-  unknownKey: 'if it is a member, both need that key in their --cluster-key',
-  forged: 'it was changed on its way, or its sender does not have the key',
+  plain: 'if the sender is a member, start it with --cluster-key',
+  unknownKey: 'if the sender is a member, add that key to --cluster-key on both sides',
+  forged: 'it was modified in transit, or the sender does not have the key',
   repeated: null,
   foreign: null,
-  senseless: 'if this goes on, stop that member',
+  senseless: 'if this continues, stop that member',
 }
 
 export class Dropped {
@@ -38,7 +38,7 @@ export class Dropped {
     if (advice === null || nowMs - loggedMs < PAUSE_MS) return null
     this.#loggedMs.set(reason, nowMs)
     const what = `${DROP_REASONS[reason]}${detail === undefined ? '' : ` (${detail})`}`
-    this.#logger.warn({}, `dropped what ${describeRemote(from)} sent, ${what}: ${advice}`)
+    this.#logger.warn({}, `dropped traffic from ${describeRemote(from)}, ${what}: ${advice}`)
     return null
   }
 }

@@ -15,12 +15,12 @@ export interface User {
 /** @returns why the user may not do what needs this right; null if it may. */
 export function whyNotAllowed({ name, right }: User, needed: Right): string | null {
   if (RIGHTS.indexOf(right) >= RIGHTS.indexOf(needed)) return null
-  return `this needs the right ${needed}, and user ${name} has ${right}`
+  return `this requires the role ${needed}, but user ${name} has the role ${right}`
 }
 
 /** @returns why the user may not use this key; null if it may. */
 export function whyNotOwn({ name, prefix }: User, key: string): string | null {
-  return key.startsWith(prefix) ? null : `user ${name} has only keys that begin with ${prefix}`
+  return key.startsWith(prefix) ? null : `user ${name} may only use keys with prefix ${prefix}`
 }
 
 /** A number above 0 that stands for the user in the log, the same on all servers. */

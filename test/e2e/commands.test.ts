@@ -439,7 +439,7 @@ describe('a server on its own', () => {
       /^SERVER_ERROR not stored: this server has not joined a cluster yet/,
     )
     client?.close()
-    await eventually('the complaint', () => server.output().includes('does not answer: trying on'))
+    await eventually('the complaint', () => server.output().includes('does not answer: retrying'))
   })
 
   test('host names work', { timeout: 30_000 }, async () => {

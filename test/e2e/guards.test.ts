@@ -143,7 +143,7 @@ test('both commands and curl speak TLS, and say what is missing', async () => {
   expect(await runAs('shop', 'client', 'get', `shop/${MARK}-value`)).toContain(`${MARK}\n`)
   expect(await runAs('shop', 'store', 'status')).toContain(`cluster key ${keyOf(OLD_KEY).id}: `)
   expect(await runAs('shop', 'store', 'config', 'reads', 'lease')).toContain(
-    'needs the right admin',
+    'requires the role admin',
   )
   expect(await runAs('ops', 'store', 'backup', pathOf('backup'))).toContain('4 items')
   const curl = (scheme: string, path: string) => {

@@ -117,7 +117,7 @@ test.skipIf(!isAble)(
       expect(found.size).toBe(stored.length)
     }
     for (const server of servers) expect(server.process?.exitCode).toBeNull()
-    expect(cluster.log).toContain('the disk takes no more, whatever is said to be free')
+    expect(cluster.log).toContain('the disk is full, regardless of reported free space')
 
     for (const server of servers) mount(server.directory, 256 * MIB)
     await eventually('writes again', async () => (await write(first)) === 'STORED', 30_000)

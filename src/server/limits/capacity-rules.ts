@@ -296,9 +296,9 @@ export function diskFaults(condition: Condition): HealthCondition[] {
   const { room, freeBytes, keptBytes, slowForMs, owedIndex, mendedCount } = condition
   const faults: HealthCondition[] = []
   const add = (code: ConditionCode, text: string): void => void faults.push({ code, text })
-  if (owedIndex > 0) add('logCorrupt', `log damaged: gets entries up to ${owedIndex} from others`)
+  if (owedIndex > 0) add('logCorrupt', `log damaged: fetching entries up to ${owedIndex}`)
   if (mendedCount > 0) {
-    add('diskCorrupt', `disk rots: ${mendedCount} damaged places replaced since its start`)
+    add('diskCorrupt', `disk rots: ${mendedCount} corrupt regions repaired since startup`)
   }
   if (room !== 'enough') {
     add('diskFull', `out of disk space: ${sizeText(freeBytes)} free, ${sizeText(keptBytes)} kept`)

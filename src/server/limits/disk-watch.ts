@@ -264,10 +264,10 @@ export class DiskWatch {
   async #makeRoom(error: unknown, isAgain: boolean): Promise<void> {
     if (this.#leftBytes === null) {
       const isFull = error instanceof Error && 'code' in error && error.code === 'ENOSPC'
-      const what = isFull ? 'the disk takes no more' : 'a quota is reached'
+      const what = isFull ? 'the disk is full' : 'the disk quota is exceeded'
       this.#options.logger.warn(
         { directory: this.#options.directory, saidBytes: this.#heardBytes },
-        `${what}, whatever is said to be free: writes wait, or are refused, until there is room`,
+        `${what}, regardless of reported free space: writes wait or are refused until space is freed`,
       )
     }
     if (await this.#giveUpFile()) return

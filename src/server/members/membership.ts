@@ -277,7 +277,7 @@ class Membership {
     const old = this.#old()
     const why =
       old.length > 0
-        ? `${old.join(', ')}: of an older version, to be upgraded`
+        ? `${old.join(', ')}: older version, upgrade required`
         : silent.length > 0
           ? `${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer`
           : this.#voters.length >= votersMax && learners.length > 0

@@ -181,7 +181,7 @@ export class BalancerLink {
       : ''
     this.#options.logger.warn(
       {},
-      `load balancer ${nameOf(balancer)} does not answer: trying on${rest}`,
+      `load balancer ${nameOf(balancer)} does not answer: retrying${rest}`,
     )
   }
 

@@ -526,7 +526,7 @@ export class Peers {
         // lengths that can't be a peer's
       }
       // The leader of another shard may have taken this server for a learner while it was joining this one.
-      return route && !isNeighbour ? drop('senseless', `a frame of ${route.from}`) : drop('foreign')
+      return route && !isNeighbour ? drop('senseless', `frame from ${route.from}`) : drop('foreign')
     }
     stream.handle({
       onData: (chunk) => {

@@ -9,7 +9,7 @@ import type { Lack, WriteOutcome } from './peer-messages.ts'
 export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every server to this version`
 
 export const WHY_UNSURE =
-  'shard 0 was recovered, and has not heard from all other shards yet: store shards says which it waits for'
+  'shard 0 was recovered, and has not heard from all other shards yet: run store shards to list the missing ones'
 
 export const WHY_UNAWARE =
   'this server does not know yet that keys have moved between shards: try again, or ask another server'
@@ -48,7 +48,7 @@ export function refusalText(refusal: Refusal['refused']): string {
     case 'busy':
       return 'too many writes are in flight'
     default:
-      return 'the server asked does not lead'
+      return 'the server is not the leader'
   }
 }
 

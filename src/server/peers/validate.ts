@@ -47,7 +47,7 @@ export class Sense {
   refusalOf(message: PeerMessage, raft: Core, protocol: number | null): Refusal | null {
     const why = this.#whyNot(message, raft)
     if (why !== null)
-      return { reason: 'senseless', why: `${message.type} of ${message.from}: ${why}` }
+      return { reason: 'senseless', why: `${message.type} from ${message.from}: ${why}` }
     if (OF_LEADERS.has(message.type) && 'term' in message) {
       const { from: id, term = 0 } = message
       const isNews = term !== this.#leader?.term || id !== this.#leader.id
@@ -76,16 +76,16 @@ export class Sense {
         return whyNoLeader(message, raft)
       case 'preVote':
       case 'vote':
-        return message.last.term > term ? 'an entry of a term that is still to come' : null
+        return message.last.term > term ? 'an entry from a future term' : null
       case 'appendResp': {
         const { matchIndex: index } = message
         const isAhead = leads && index > raft.log.lastIndex
-        return isAhead ? `an answer to entry ${index} of ${raft.log.lastIndex}` : null
+        return isAhead ? `acknowledges entry ${index} of ${raft.log.lastIndex}` : null
       }
       case 'heartbeatResp':
       case 'confirmResp':
         return leads && message.round > raft.round
-          ? 'an answer to a round that has not begun'
+          ? 'acknowledges a round that has not started'
           : null
     }
     return null
@@ -107,14 +107,14 @@ export class Sense {
 function whyNotAppended({ term, prev, entries }: Append<LogEntry>, { log }: Core): string | null {
   let before = prev.term
   for (const entry of entries) {
-    if (entry.term < before) return 'entries whose terms go back'
+    if (entry.term < before) return 'entries with decreasing terms'
     before = entry.term
     const isCommitted = entry.index > log.base.index && entry.index <= log.commitIndex
     if (isCommitted && log.termAt(entry.index) !== entry.term) {
-      return `another entry ${entry.index} than the one that is committed`
+      return `entry ${entry.index} conflicts with the committed entry`
     }
   }
-  return before > term ? 'an entry of a term that is still to come' : null
+  return before > term ? 'an entry from a future term' : null
 }
 
 function whyNoLeader(

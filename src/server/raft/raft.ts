@@ -593,7 +593,7 @@ export class Raft<E extends Entry> {
   step(message: Message<E>): void {
     if (message.term > this.#term) {
       if (message.type === 'vote' && !message.handover && this.#isWithholding) {
-        return this.#explainVote(message, 'a leader was heard lately')
+        return this.#explainVote(message, 'a leader was in contact recently')
       }
       const keepsTerm =
         message.type === 'preVote' || (message.type === 'preVoteResp' && message.granted)
@@ -894,7 +894,7 @@ export class Raft<E extends Entry> {
       message.term <= this.#term
         ? `this server is in term ${this.#term}`
         : this.#isWithholding
-          ? 'a leader was heard lately'
+          ? 'a leader was in contact recently'
           : this.#whyBehind(message.last)
     const granted = whyNot === null
     this.#explainVote(message, whyNot)
@@ -922,9 +922,9 @@ export class Raft<E extends Entry> {
     // brought this server to the new term since.
     const isPromised = this.#keepsPromises && this.#isWithholding && !message.handover
     const whyNot = !isFree
-      ? `it went to ${this.#vote}`
+      ? `already voted for ${this.#vote}`
       : isPromised
-        ? "a leader's lease may rest on it"
+        ? "a leader's lease may still be valid"
         : this.#whyBehind(message.last)
     const granted = whyNot === null
     this.#explainVote(message, whyNot)
@@ -946,8 +946,8 @@ export class Raft<E extends Entry> {
 
   #explainVote({ type, from, term }: PreVote | Vote, whyNot: string | null): void {
     if (!this.#explain) return
-    const what = type === 'vote' ? 'vote' : 'vote in advance'
-    const outcome = whyNot === null ? 'given' : `refused: ${whyNot}`
+    const what = type === 'vote' ? 'vote' : 'pre-vote'
+    const outcome = whyNot === null ? 'granted' : `refused: ${whyNot}`
     this.#explain(`${what} for ${from} in term ${term} ${outcome}`)
   }
 

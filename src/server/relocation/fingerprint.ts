@@ -93,7 +93,7 @@ async function settleIfRoom(io: Io, directory: string, settlement: Settlement): 
 
 /** Why a directory that was at `known` is not there any more; null if it is. Pure. */
 export function whyMoved(known: Place, now: Place): string | null {
-  if (known.file === ANOTHER) return 'another process has been this server'
+  if (known.file === ANOTHER) return 'another process has run with its id'
   if (known.file !== '' && known.file !== now.file) return 'its files were copied'
   if (known.boot !== '' && known.boot === now.boot) {
     return known.device === now.device ? null : 'it is on another device'

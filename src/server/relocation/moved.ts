@@ -16,7 +16,7 @@ export interface Moved extends Identity {
 export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
   const { disk, clock, random } = io
   if ((await disk.readFile(`${directory}/identity`)) === null) {
-    throw new Error(`${directory} is no server's data: name the directory that was moved`)
+    throw new Error(`${directory} is not a data directory: specify the directory that was moved`)
   }
   const lock = await disk.lock(`${directory}/lock`)
   if (!lock) throw new Error(`${directory} is in use: stop the server first`)

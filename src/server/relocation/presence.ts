@@ -126,8 +126,8 @@ export class Presence {
     const missing = progress.kind === 'asking' ? progress.missing.join(', ') : ''
     const what = missing
       ? `waits until ${missing} confirm${missing.includes(',') ? '' : 's'} that no other process has its id`
-      : 'knows nobody who could confirm that no other process has its id'
-    return `${what}, as ${why}; if the original is stopped for good, stop this one, type ${this.#options.moveCommand} and start it again`
+      : 'knows no server that could confirm that no other process has its id'
+    return `${what}, as ${why}; if the original is permanently stopped, stop this server, run ${this.#options.moveCommand} and start it again`
   }
 
   #ask(): void {

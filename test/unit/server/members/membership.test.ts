@@ -547,14 +547,14 @@ describe('what all speak', () => {
       'a:3',
       'b:?',
       3,
-      'b or its load balancer: of an older version, to be upgraded',
+      'b or its load balancer: older version, upgrade required',
     ],
     ['one has not said', 'a:3 b:?', '', undefined, ALL_VOTE],
     ['one is down, and may come back as an older one', 'a:3 b:3!', '', undefined, ALL_VOTE],
-    ['one is older', 'a:3 b:2', '', undefined, 'b: of an older version, to be upgraded'],
+    ['one is older', 'a:3 b:2', '', undefined, 'b: older version, upgrade required'],
     ['it is said already', 'a:3 b:3', '', 3, ALL_VOTE],
     // Their configuration never says less.
-    ['one has gone back', 'a:3 b:2', '', 3, 'b: of an older version, to be upgraded'],
+    ['one has gone back', 'a:3 b:2', '', 3, 'b: older version, upgrade required'],
     [
       'one that registers is older, and joins first',
       'a:3',
@@ -564,13 +564,7 @@ describe('what all speak', () => {
     ],
     ['one that registers does not say', 'a:3', 'b:?', undefined, 'a -b floor 2 protocol ?'],
     ['one that registers speaks it too', 'a:3', 'b:3', undefined, 'a floor 2 protocol 3'],
-    [
-      'an older one can not join any more',
-      'a:3',
-      'b:2',
-      3,
-      'b: of an older version, to be upgraded',
-    ],
+    ['an older one can not join any more', 'a:3', 'b:2', 3, 'b: older version, upgrade required'],
     ['others can, behind it', 'a:3', 'b:2 c:3', 3, 'a -c floor 2 protocol 3'],
   ])('%s', (_, spoken, others, protocol, decision) => {
     expect(next(spoken, others, protocol)).toBe(decision)

@@ -90,8 +90,8 @@ test('says which one is silent, and that they all are, once', () => {
   after(2_000)
   after(2_000)
   expect(said).toEqual([
-    'load balancer first:5001 does not answer: trying on',
-    'load balancer second:5001 does not answer: trying on; the servers elect a leader themselves',
+    'load balancer first:5001 does not answer: retrying',
+    'load balancer second:5001 does not answer: retrying; the servers elect a leader themselves',
   ])
   hear(1)
   expect(said.at(-1)).toBe('load balancer second:5001 answers again')

@@ -125,5 +125,5 @@ test('a person confirms a copy, which then has no vote left in its term', async 
   expect(settlement.settledMs).toBeGreaterThan(0)
   const { hardState } = await VoteFile.open(there.disk, DATA, 'a')
   expect(hardState).toEqual({ term: 3, vote: 'a' })
-  await expect(confirmMoved(there, 'elsewhere')).rejects.toThrow("no server's data")
+  await expect(confirmMoved(there, 'elsewhere')).rejects.toThrow('not a data directory')
 })
