@@ -1,8 +1,8 @@
 /**
- * Lines of text with a checksum, which shows damage: `<text> <crc32, 8 hex digits>\n`.
+ * Text lines with a checksum that detects corruption: `<text> <crc32, 8 hex digits>\n`.
  *
- * The checksum can start from a seed that is made of the line's owner (a cluster, a server). Then a
- * line that was copied from another owner does not verify.
+ * The checksum can be seeded with the line's owner (a cluster or a server), so that a line copied
+ * from another owner fails verification.
  */
 import { crc32 } from 'node:zlib'
 
@@ -18,9 +18,7 @@ export function checkedLine(text: string, seed = 0): string {
   return `${text} ${crcHex(crc32(text, seed))}\n`
 }
 
-/**
- * @returns the text of one checked line (with or without its line end), or null if it is damaged.
- */
+/** @returns the text of a checked line (line ending optional), or null if it is corrupt. */
 export function readCheckedLine(line: string, seed = 0): string | null {
   const match = /^(.*) ([0-9a-f]{8})\n?$/s.exec(line)
   const text = match?.[1]

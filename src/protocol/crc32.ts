@@ -1,9 +1,8 @@
 /**
- * CRC-32 (as in zlib, Ethernet and PNG) of a range of bytes, fast for short ranges too.
+ * CRC-32 (as in zlib, Ethernet and PNG) of a byte range, optimized for short ranges.
  *
- * A call into zlib, with the Buffer view that it needs, costs as much as 300 bytes cost here. So
- * short ranges are computed with tables, eight bytes a step ("slicing by 8", Kounavis and Berry,
- * 2005), and longer ones by zlib.
+ * A zlib call and its Buffer view cost as much as checksumming 300 bytes here. Short ranges
+ * therefore use lookup tables ("slicing by 8", Kounavis and Berry, 2005), and long ranges use zlib.
  */
 import { crc32 } from 'node:zlib'
 
@@ -11,8 +10,8 @@ const POLYNOMIAL = 0xedb88320
 /** Up to this length the tables are faster than zlib. */
 const TABLE_BYTES_MAX = 320
 
-/** The table of how each byte value changes the checksum when `zeros` zero bytes follow it. */
-function tableBehind(zeros: number): Int32Array {
+/** Each byte value's contribution to the checksum when `zeros` zero bytes follow it. */
+function sliceTable(zeros: number): Int32Array {
   const table = new Int32Array(256)
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte
@@ -24,17 +23,17 @@ function tableBehind(zeros: number): Int32Array {
   return table
 }
 
-const T0 = tableBehind(0)
-const T1 = tableBehind(1)
-const T2 = tableBehind(2)
-const T3 = tableBehind(3)
-const T4 = tableBehind(4)
-const T5 = tableBehind(5)
-const T6 = tableBehind(6)
-const T7 = tableBehind(7)
+const T0 = sliceTable(0)
+const T1 = sliceTable(1)
+const T2 = sliceTable(2)
+const T3 = sliceTable(3)
+const T4 = sliceTable(4)
+const T5 = sliceTable(5)
+const T6 = sliceTable(6)
+const T7 = sliceTable(7)
 
 /**
- * @param before The checksum of the bytes before these, or a seed.
+ * @param before The checksum of the preceding bytes, or a seed.
  * @returns an unsigned 32-bit number.
  */
 export function crc32Of(bytes: Buffer, start: number, end: number, before = 0): number {

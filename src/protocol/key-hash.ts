@@ -1,16 +1,15 @@
 /**
- * The hash of a key: 32 bits. It must be the same on all servers and in all versions, because it
- * decides when expired items are swept, and replicas must agree on that. It is FNV-1a, followed by
- * the finalizer of MurmurHash3 so that every bit can be used.
+ * The 32-bit key hash: FNV-1a, followed by MurmurHash3's finalizer so that every bit is usable. It
+ * must be identical on all servers and in all versions, because it determines when expired items
+ * are swept and replicas must agree on that.
  *
- * Somebody can make up keys that share a hash. Only requests for these keys become slower: they
- * have to walk past the others.
+ * A client can construct colliding keys, but that slows down only the requests for those keys.
  */
 
 const FNV_OFFSET = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 
-/** @param key A string with one character for each byte. */
+/** @param key A latin1 string (one character per byte). */
 export function hashOf(key: string): number {
   let hash = FNV_OFFSET
   const { length } = key
@@ -18,7 +17,6 @@ export function hashOf(key: string): number {
   return finalize(hash)
 }
 
-/** The hash of the key in `bytes` from `start` to `end`. */
 export function hashOfBytes(bytes: Buffer, start: number, end: number): number {
   let hash = FNV_OFFSET
   for (let at = start; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), FNV_PRIME)

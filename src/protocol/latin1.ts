@@ -1,4 +1,4 @@
-/** Servers hold keys, names and passwords as latin1 text, one character for each byte of their UTF-8. */
+/** Servers hold keys, names and passwords as latin1 strings: one character per UTF-8 byte. */
 
 export function bytesOf(text: string): string {
   return Buffer.from(text).toString('latin1')

@@ -1,25 +1,19 @@
 /**
- * Makes text from users, files and the network safe to print: it stays on one line, can't control a
- * terminal, and shows what would not be seen.
+ * Escapes untrusted text so that it stays on one line, cannot control a terminal, and hides no
+ * characters. `printable` takes raw bytes, and Bash's `printf %b` reverses it:
  *
- * `printable` is for one such text, as bytes. Bash's `printf %b` turns the result back into the same
- * bytes.
+ * - A backslash becomes `\\`; line endings and tabs become `\n`, `\r`, `\t`.
+ * - Other control characters become `\xHH`, byte by byte. So do invisible characters such as U+202E
+ *   (right-to-left override), unless they are part of an emoji or join two letters.
+ * - If the input is not valid UTF-8, every non-ASCII byte becomes `\xHH`.
  *
- * - A backslash becomes `\\`; line ends and tabs become `\n`, `\r`, `\t`.
- * - Other control characters become `\xHH`, byte by byte. So do characters that are not seen, such
- *   as U+202E, which turns around what comes after it. Those that belong to an emoji or to a letter
- *   that they join stay.
- * - If the bytes are not UTF-8, so does each byte that is not ASCII.
- * - Everything else stays as it is.
- *
- * `onOneLine` does the same for programs, which see all characters: it escapes only what controls
- * lines or terminals. `printableMessage` is for a message that may have such texts in it: its backslashes stay, since
- * they may come from `printable`. `printableJson` is for an object.
+ * `onOneLine` is for output read by programs, and leaves invisible characters unescaped.
+ * `printableMessage` keeps backslashes, because a message may contain output of `printable`.
  */
 const PLAIN = /^[ -[\]-~]*$/
 const NOT_PLAIN = /[^ -[\]-~]/g
 
-/** Emoji, and the scripts from Arabic to Mongolian, whose letters joiners join or part. */
+/** Emoji, and the scripts from Arabic to Mongolian, which use zero-width (non-)joiners. */
 const JOINED = String.raw`[\p{Extended_Pictographic}\p{Emoji_Modifier}\u0620-\u109f\u1780-\u18af]`
 const SEEN = [
   String.raw`${JOINED}\ufe0f?[\u200c\u200d](?=${JOINED})`,
@@ -59,12 +53,12 @@ export function printableMessage(message: string): string {
   return message.replace(UNPRINTABLE, (character) => escaped(character, 'utf8'))
 }
 
-/** @returns JSON on one line, of the same value as JSON.stringify gives. */
+/** @returns single-line JSON that parses to the same value as JSON.stringify's output. */
 export function printableJson(value: object): string {
   return escapeJson(JSON.stringify(value))
 }
 
-/** @param json As JSON.stringify writes it, which escapes only some of these characters. */
+/** @param json Output of JSON.stringify, which escapes only some unprintable characters. */
 export function escapeJson(json: string): string {
   return json.replace(UNPRINTABLE, (character) =>
     Array.from({ length: character.length }, (_, at) => {

@@ -1,18 +1,18 @@
 /**
- * The datagrams between load balancers and servers: their types, encoding and decoding.
+ * Datagrams between load balancers and servers: types, encoding and decoding.
  *
- * Each UDP datagram is one JSON object. A server sends from its peer port; the load balancer
- * answers to the address that a datagram came from.
+ * Each UDP datagram is one JSON object, so all property names here are wire format. A server sends
+ * from its peer port, and the load balancer replies to the source address.
  *
  *     server            load balancer
- *     register     ->                     every second, and at every change of role
- *                  <-   registered        the cluster, and the servers known
- *                  <-   form              this server shall form the cluster
- *                  <-   lbHeartbeat       to the leader
+ *     register     ->                     every second, and on every role change
+ *                  <-   registered        the cluster ID and the known servers
+ *                  <-   form              bootstrap the cluster
+ *                  <-   lbHeartbeat       sent to the leader
  *     lbHeartbeatResp ->
- *                  <-   status            when the leader is silent
+ *                  <-   status            sent when the leader is unresponsive
  *     statusResp   ->
- *                  <-   campaign          stand for election; the voters decide
+ *                  <-   campaign          start an election
  */
 import { areConditions, type Noted } from './conditions.ts'
 import { type HashRange, isRange, RANGES_MAX } from './hash-ranges.ts'
@@ -43,78 +43,67 @@ import {
 
 /** What a server reports about itself. */
 export interface Report extends ServerAddress {
-  /** The cluster's id; null until the server has joined one. */
+  /** The cluster ID; null until the server has joined a cluster. */
   readonly cluster: string | null
   readonly role: Role
   readonly voter: boolean
   readonly term: number
-  /** The id of the leader that it follows; null when it knows none. */
+  /** The leader's ID; null if unknown. */
   readonly leader: string | null
   readonly lastTerm: number
   readonly lastIndex: number
   readonly commitIndex: number
   readonly appliedIndex: number
-  /**
-   * A random name of this process, which tells two processes with the same id apart. Servers of
-   * earlier versions do not send it.
-   */
+  /** Random incarnation ID; distinguishes processes with one server ID. Absent in old versions. */
   readonly life?: string | undefined
-  /** The `life` of each other process that uses the same id, as load balancers told this one. */
+  /** Incarnation IDs of other processes with this server ID, as reported by load balancers. */
   readonly others?: readonly string[] | undefined
-  /** How long the process has run since it started, or since its machine woke from suspension. */
+  /** Time since the process started or its machine resumed from suspension. */
   readonly runsMs?: number | undefined
-  /** The path of its data directory, shown to people. */
+  /** The path of the data directory, for display. */
   readonly directory?: string | undefined
-  /**
-   * Why the server does not join the cluster that a load balancer knows, or takes no part in its
-   * own.
-   */
+  /** Why the server is not joining the load balancer's cluster, or is inactive in its own. */
   readonly waits?: string | undefined
-  /** The server has data of `cluster` and is still loading it; its term and indexes are 0 until then. */
+  /** The server is still loading its data for `cluster`; until then, term and indexes are 0. */
   readonly isLoading?: boolean | undefined
-  /** How many requests of clients it has taken since it started. */
+  /** Client requests accepted since the process started. */
   readonly requestCount: number
-  /** The port on which it answers HTTP, at `cip`; absent if it does not. */
+  /** The HTTP port at `cip`; absent if HTTP is disabled. */
   readonly hport?: number | undefined
-  /** The machine, rack or site whose failure would take it along; absent: its host. */
+  /** The failure domain (machine, rack or site); defaults to the host. */
   readonly zone?: string | undefined
-  /** What it requires of its clients; absent from earlier versions. */
+  /** Client security requirements; absent in old versions. */
   readonly access?: ClientAccess | undefined
-  /** The shard that a server without a cluster will join, as the first load balancer said. */
+  /** The shard that the first load balancer assigned to a server that has not joined yet. */
   readonly joins?: number | undefined
-  /** The id that this process had before it changed shards: that server is gone. */
+  /** The server ID that this process gave up when it changed shards. */
   readonly was?: string | undefined
-  /** How many shards its cluster has; absent if it does not know that, or has just one. */
+  /** The shard count; absent if unknown or if the cluster is unsharded. */
   readonly shards?: number | undefined
-  /** The hashes of its shard's keys; absent as long as it has the part with which it was founded. */
+  /** The hash ranges that its shard owns; absent while the shard has its initial range. */
   readonly ranges?: readonly HashRange[] | undefined
-  /** What is planned about the shards, as far as the server knows; absent as long as nothing was. */
+  /** The latest resharding plan known to the server, if any. */
   readonly division?: Division | undefined
-  /** Load balancers in its list that don't know shards, as `host:port`. */
+  /** Its load balancers that do not support shards, as `host:port`. */
   readonly olderBalancers?: readonly string[] | undefined
-  /**
-   * The version of the protocol between servers (versions.ts); servers before version 3 do not send
-   * it.
-   */
+  /** The peer protocol version (versions.ts); absent before version 3. */
   readonly protocol?: number | undefined
-  /**
-   * Only a leader sends these four: how reads are confirmed, what changes of the membership are
-   * under way or why none are, who the members are, and whether there is one copy of each key.
-   */
+  /** Only a leader sends this field and the next three. */
   readonly reads?: ReadMode | undefined
+  /** The membership change in progress, or the reason why there is none. */
   readonly membership?: string | undefined
   readonly members?: readonly MemberNote[] | undefined
-  /** Each key is on one server only: there is no failover. */
+  /** The replication factor is 1, so there is no failover. */
   readonly isSingle?: boolean | undefined
 }
 
-/** A part of the plan (shards.ts). */
+/** The part of a `Plan` (shard-map.ts) that load balancers need. */
 export interface Division {
-  /** The highest counts. */
+  /** The plan with the highest number wins. */
   readonly number: number
-  /** How many shards are to have keys. */
+  /** The target number of shards that own keys. */
   readonly wanted: number
-  /** The group of each shard that there is; null for one that has to be founded. */
+  /** The group ID of each shard; null for a shard that is not bootstrapped yet. */
   readonly groups: readonly (string | null)[]
   readonly ended: readonly string[]
 }
@@ -123,11 +112,11 @@ export interface MemberNote extends ServerAddress, Noted {
   readonly voter: boolean
 }
 
-/** A server that a load balancer knows. */
+/** A server registered with a load balancer. */
 export interface Registration extends ServerAddress {
-  /** How long ago the balancer last heard from it. */
+  /** Time since the load balancer last received a datagram from the server. */
   readonly silentMs: number
-  /** The version of the protocol between servers that it reported. */
+  /** The server's peer protocol version. */
   readonly protocol?: number | undefined
   readonly hport?: number | undefined
   readonly zone?: string | undefined
@@ -135,7 +124,7 @@ export interface Registration extends ServerAddress {
 
 /** A server of another shard. */
 export interface Neighbour extends ServerAddress {
-  /** The id of its group. */
+  /** Its group ID. */
   readonly cluster: string
   readonly hport?: number | undefined
 }
@@ -149,9 +138,9 @@ export type ToBalancer =
   | {
       readonly type: 'register'
       readonly server: Report
-      /** The position of this balancer in the server's list of balancers, from 0. */
+      /** This load balancer's zero-based position in the server's `--lb` list. */
       readonly place: number
-      /** Whether there are others before it in that list, and all of them are silent. */
+      /** This load balancer is not first in that list, and all before it are unresponsive. */
       readonly isNext?: boolean | undefined
     }
   | { readonly type: 'lbHeartbeatResp'; readonly server: Report }
@@ -162,54 +151,48 @@ export type ToServer =
       readonly type: 'registered'
       readonly cluster: string | null
       readonly servers: readonly Registration[]
-      /** The `place` that the server's `register` had. */
+      /** Echoes `place` from `register`. */
       readonly place: number
-      /** Why the load balancer does not take this server into the cluster. */
+      /** Why the load balancer refuses to admit this server. */
       readonly refused?: string | undefined
-      /** The `life` of each other process that uses this server's id. */
+      /** Incarnation IDs of other processes with this server ID. */
       readonly others?: readonly string[] | undefined
-      /**
-       * The `life` of the process that is refused because it runs on a copy of another one's data.
-       * That process ends.
-       */
+      /** Incarnation ID of a process that must exit because it runs on a copy of another's data. */
       readonly copy?: string | undefined
-      /**
-       * Why a server without a cluster does not join this one yet. Servers of earlier versions
-       * ignore it and join.
-       */
+      /** Why a new server must not join yet. Old versions ignore this and join. */
       readonly waits?: string | undefined
-      /** Which shard the server belongs to or is to join; absent if there is one. */
+      /** The server's current or assigned shard; absent in an unsharded cluster. */
       readonly shard?: ShardPlace | undefined
-      /** Servers of the other shards; absent from load balancers that don't know shards. */
+      /** Servers of the other shards; absent if the load balancer does not support shards. */
       readonly neighbours?: readonly Neighbour[] | undefined
-      /** Where the load balancer answers HTTP; without a host where it listens on all addresses. */
+      /** The load balancer's HTTP address; has no host if it listens on all addresses. */
       readonly http?: BalancerHttp | undefined
-      /** The load balancer's version (versions.ts); earlier ones than 10 do not say. */
+      /** The load balancer's protocol version (versions.ts); absent before version 10. */
       readonly protocol?: number | undefined
     }
   | {
       readonly type: 'form'
-      /** The server that is meant: no other may form it. Earlier versions do not say. */
+      /** The only server that may bootstrap the group. Absent in old versions. */
       readonly founder?: string | undefined
       readonly cluster: string
-      /** The `place` that the server's `register` had. */
+      /** Echoes `place` from `register`. */
       readonly place?: number | undefined
-      /** Which shard of its cluster the new group is; absent if there is one. */
+      /** The new group's shard; absent in an unsharded cluster. */
       readonly shard?: ShardPlace | undefined
-      /** Each key shall be on one server only. */
+      /** Bootstrap with a replication factor of 1. */
       readonly isSingle?: boolean | undefined
     }
   | { readonly type: 'lbHeartbeat' }
   | { readonly type: 'status' }
   | { readonly type: 'campaign' }
 
-/** A load balancer knows at most this many servers; so many fit into one datagram. */
+/** The maximum number of servers per load balancer. The list must fit in one datagram. */
 export const SERVERS_MAX = 64
-/** The longest name of a zone: that datagram has one for each server. */
+/** The maximum length of a zone name. That datagram contains one per server. */
 export const ZONE_LENGTH_MAX = 100
-/** At most this many processes that use one id are told apart. */
+/** The maximum number of processes tracked per server ID. */
 export const LIVES_MAX = 8
-/** At most this many of the load balancers in a server's list are named. */
+/** The maximum number of load balancers listed in a report. */
 export const BALANCERS_MAX = 8
 
 const isText = (value: unknown): boolean => typeof value === 'string'
@@ -222,7 +205,7 @@ const isShardCount = countWithin(1, SHARDS_MAX)
 
 export const SHARD: Shape = { index: isShard, count: isShardCount }
 
-const DIVISION: Shape = {
+const RESHARDING_PLAN: Shape = {
   number: isCount,
   wanted: isShardCount,
   groups: listOf(isNameOrNull, SHARDS_MAX, 1),
@@ -254,7 +237,7 @@ const REPORT: Shape = {
   was: optional(isName),
   shards: optional(isShardCount),
   ranges: optional(listOf(isRange, RANGES_MAX)),
-  division: optional(shaped(DIVISION)),
+  division: optional(shaped(RESHARDING_PLAN)),
   olderBalancers: optional(listOf(isName, BALANCERS_MAX)),
   protocol: optional(isCount),
   reads: optional(oneOf(...READ_MODES)),
@@ -319,7 +302,7 @@ export function decodeToBalancer(bytes: Buffer): ToBalancer | null {
   return decode(parseObject(bytes.toString()), TO_BALANCER) as ToBalancer | null
 }
 
-/** @param object The datagram as `parseObject` read it. */
+/** @param object The datagram, as returned by `parseObject`. */
 export function decodeToServer(object: Record<string, unknown> | null): ToServer | null {
   return decode(object, TO_SERVER) as ToServer | null
 }

@@ -1,11 +1,10 @@
 /**
- * Cluster ids, and how they change when a cluster is recovered.
+ * Cluster IDs and recovery epochs.
  *
- * A new cluster's id is `<hex digits>`. A recovery without a quorum (`store recover`) appends an
- * epoch and the id of the server that survived: `<hex digits>.<epoch>-<server>`. The cluster with
- * the higher epoch replaces the one with the lower epoch, whose members do not belong to it any
- * more. If two survivors are recovered separately they form two clusters, which never talk to each
- * other.
+ * A new cluster's ID is `<hex digits>`. Recovery without a quorum (`store recover`) appends an
+ * epoch and the surviving server's ID: `<hex digits>.<epoch>-<server>`. A higher epoch supersedes a
+ * lower one and excludes its members. Two survivors that are recovered separately form two
+ * clusters, which never communicate.
  */
 const RECOVERED = /\.(\d+)-[0-9a-z]+$/
 
@@ -23,12 +22,12 @@ export function isSuccessor(clusterId: string, other: string): boolean {
   return originOf(clusterId) === originOf(other) && epochOf(clusterId) > epochOf(other)
 }
 
-/** The part that recoveries appended to the id; empty for a cluster that was never recovered. */
+/** The recovery suffix; empty for a cluster that was never recovered. */
 export function recoveryOf(clusterId: string): string {
   return clusterId.slice(originOf(clusterId).length)
 }
 
-/** The id without what recoveries have appended to it. */
+/** The ID without its recovery suffix. */
 export function originOf(clusterId: string): string {
   return clusterId.replace(RECOVERED, '')
 }

@@ -1,15 +1,13 @@
 /**
- * Conditions: the typed facts about health that servers and load balancers report in `status`.
- * admin/diagnosis.ts turns them into problems.
- *
- * Codes are stable. A reader must accept codes that it does not know.
+ * Health conditions that servers and load balancers report in `status`. admin/diagnosis.ts turns
+ * them into problems. Codes are stable, and readers must accept unknown codes.
  */
 import { isCount, isName, listOf, optional, shaped } from './shape.ts'
 
-/** The states of a member that are not a problem. */
+/** Member states that are not problems. */
 export const NORMAL_STATES = ['notMember', 'catchingUp', 'standby'] as const
 
-/** What is reported about a member, by itself, its leader or a load balancer. */
+/** Conditions of a member, reported by the member, its leader or a load balancer. */
 type MemberCode =
   | (typeof NORMAL_STATES)[number]
   | 'cutOff'
@@ -22,7 +20,7 @@ type MemberCode =
   | 'serverStarting'
   | 'unknownCondition'
 
-/** What the process that answers `status` has observed itself. */
+/** Conditions observed by the process that serves `status`. */
 type ProcessCode =
   | 'memoryFull'
   | 'diskRefusals'
@@ -35,9 +33,9 @@ export type ConditionCode = MemberCode | ProcessCode
 
 export interface HealthCondition<Code extends string = ConditionCode> {
   readonly code: Code
-  /** For people; only admin/legacy-status.ts may parse it. */
+  /** Human-readable. Only admin/legacy-status.ts may parse it. */
   readonly text: string
-  /** The shard that it is about, if any. */
+  /** The affected shard, if any. */
   readonly shard?: number
 }
 
@@ -45,12 +43,9 @@ export const NOT_MEMBER: HealthCondition = { code: 'notMember', text: 'no member
 
 /** The conditions of a member. */
 export interface Noted {
-  /**
-   * Their texts; null for a healthy voter. Releases 8ffca87 and older parse it, so its wording must
-   * not change.
-   */
+  /** The joined texts; null for a healthy voter. Frozen: releases up to 8ffca87 parse it. */
   readonly note: string | null
-  /** Absent if there are none, or if a server or load balancer of those releases reported the note. */
+  /** Absent if there are none, or if the note comes from one of those releases. */
   readonly conditions?: readonly HealthCondition[] | undefined
 }
 

@@ -1,5 +1,5 @@
 /**
- * Frames, the messages on a stream between servers: a header of text and a payload of bytes.
+ * Message framing for streams between servers: a text header and a binary payload.
  *
  *     <header bytes, uint32><payload bytes, uint32><header><payload>     big-endian
  */
@@ -8,10 +8,7 @@ const PREFIX_BYTES = 8
 export const HEADER_BYTES_MAX = 1024 * 1024
 export const PAYLOAD_BYTES_MAX = 64 * 1024 * 1024
 
-/**
- * Sizes of a decoder's own memory, which holds frames that arrive in parts. It starts small, as
- * many streams are quiet.
- */
+/** Sizes of the buffer for partial frames. It starts small because many streams are idle. */
 const MEMORY_BYTES_MIN = 4 * 1024
 const MEMORY_BYTES_MAX = 256 * 1024
 const NO_MEMORY: Buffer = Buffer.alloc(0)
@@ -23,7 +20,7 @@ export interface Frame {
 
 export function encodeFrame(header: string, payload: readonly Buffer[] = []): Buffer[] {
   const headerBytes = Buffer.byteLength(header)
-  const payloadBytes = payload.reduce((sum, piece) => sum + piece.length, 0)
+  const payloadBytes = payload.reduce((sum, buffer) => sum + buffer.length, 0)
   const start = Buffer.allocUnsafe(PREFIX_BYTES + headerBytes)
   start.writeUInt32BE(headerBytes, 0)
   start.writeUInt32BE(payloadBytes, 4)
@@ -32,25 +29,22 @@ export function encodeFrame(header: string, payload: readonly Buffer[] = []): Bu
 }
 
 /**
- * Splits the chunks of a stream into frames, and copies only frames that arrive in parts.
+ * Splits a stream into frames, copying only those that span chunks.
  *
- * A payload is a part of the chunk or of the decoder's memory, so it can be used only until
- * `settle` is called. Call `settle` when all frames of a chunk are taken, and before the chunk's
- * memory is used for the next one.
+ * A payload is a view of the chunk or of the decoder's buffer, and is valid only until `settle`.
+ * Call `settle` after consuming all frames of a chunk and before reusing the chunk's memory.
  */
 export class FrameDecoder {
-  /**
-   * Longer headers and payloads are refused. Lower these limits while it is not known who sends.
-   */
+  /** Longer headers and payloads are rejected. Lower these until the sender is identified. */
   headerBytesMax = HEADER_BYTES_MAX
   payloadBytesMax = PAYLOAD_BYTES_MAX
-  /** The bytes between `#start` and `#end` have arrived and are not taken yet. */
+  /** The bytes from `#start` to `#end` are received but not yet consumed. */
   #bytes = NO_MEMORY
   #start = 0
   #end = 0
-  /** This decoder's own memory. `#bytes` is either this or the last chunk. */
+  /** The decoder's own buffer. `#bytes` is either this or the last chunk. */
   #memory = NO_MEMORY
-  /** The length of the frame that has begun; 0 while it is not known. */
+  /** The length of the partial frame; 0 while unknown. */
   #frameBytes = 0
 
   push(chunk: Buffer): void {
@@ -66,15 +60,15 @@ export class FrameDecoder {
   }
 
   /**
-   * @returns the next frame, or null until more bytes come.
-   * @throws Error if the lengths are larger than any that a peer sends.
+   * @returns the next frame, or null if more bytes are needed.
+   * @throws Error if the frame exceeds the size limits.
    */
   next(): Frame | null {
     if (this.#end - this.#start < PREFIX_BYTES) return null
     const headerBytes = this.#bytes.readUInt32BE(this.#start)
     const payloadBytes = this.#bytes.readUInt32BE(this.#start + 4)
     if (headerBytes > this.headerBytesMax || payloadBytes > this.payloadBytesMax) {
-      throw new Error(`a frame of ${headerBytes} + ${payloadBytes} bytes`)
+      throw new Error(`frame too large: ${headerBytes} + ${payloadBytes} bytes`)
     }
     this.#frameBytes = PREFIX_BYTES + headerBytes + payloadBytes
     if (this.#end - this.#start < this.#frameBytes) return null
@@ -88,12 +82,12 @@ export class FrameDecoder {
     }
   }
 
-  /** Whether a part of a frame has arrived, and the rest has not. */
+  /** Whether an incomplete frame is buffered. */
   get isPartial(): boolean {
     return this.#start < this.#end
   }
 
-  /** Ends the use of the last chunk and of all payloads; copies what is left of the chunk. */
+  /** Releases the last chunk, copying its unconsumed bytes, and invalidates all payloads. */
   settle(): void {
     if (this.#start < this.#end) {
       if (this.#bytes !== this.#memory) this.#keep(0)
@@ -105,10 +99,7 @@ export class FrameDecoder {
     if (this.#memory.length > MEMORY_BYTES_MAX) this.#memory = NO_MEMORY
   }
 
-  /**
-   * Copies what is left to the start of the decoder's own memory, with room for `moreBytes` more
-   * and for the whole frame.
-   */
+  /** Moves the unconsumed bytes to `#memory`, sized for `moreBytes` more and the whole frame. */
   #keep(moreBytes: number): void {
     const left = this.#end - this.#start
     const needed = Math.max(left + moreBytes, this.#frameBytes)

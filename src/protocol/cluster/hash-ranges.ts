@@ -1,15 +1,15 @@
-/** Ranges of hashes, and what is left of them when a piece comes or goes. Pure. */
+/** Set operations on hash ranges. Pure. */
 
-/** From the first hash to the last one, both included. */
+/** Both bounds are inclusive. */
 export type HashRange = readonly [first: number, last: number]
 
 export const HASHES = 2 ** 32
 export const ALL_HASHES: HashRange = [0, HASHES - 1]
 
-/** A shard has fewer ranges than that. */
+/** Upper bound on the number of ranges per shard. */
 export const RANGES_MAX = 64
 
-/** Whether this is a range: what others say may be anything. */
+/** Validates a range from untrusted input. */
 export function isRange(value: unknown): boolean {
   if (!Array.isArray(value) || value.length !== 2 || !value.every(Number.isSafeInteger))
     return false
@@ -25,27 +25,27 @@ export function widthOf(ranges: readonly HashRange[]): number {
   return ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0)
 }
 
-/** The part that both have; null if there is none. */
+/** The intersection; null if it is empty. */
 export function overlap(a: HashRange, b: HashRange): HashRange | null {
   const first = Math.max(a[0], b[0])
   const last = Math.min(a[1], b[1])
   return first <= last ? [first, last] : null
 }
 
-/** @returns the ranges without the piece, in order. */
-export function without(ranges: readonly HashRange[], piece: HashRange): HashRange[] {
+/** @returns `ranges` minus `removed`, in order. */
+export function without(ranges: readonly HashRange[], removed: HashRange): HashRange[] {
   return ranges.flatMap((range): HashRange[] => {
-    const taken = overlap(range, piece)
-    if (!taken) return [range]
+    const common = overlap(range, removed)
+    if (!common) return [range]
     const parts: HashRange[] = [
-      [range[0], taken[0] - 1],
-      [taken[1] + 1, range[1]],
+      [range[0], common[0] - 1],
+      [common[1] + 1, range[1]],
     ]
     return parts.filter(([first, last]) => first <= last)
   })
 }
 
-/** The parts of `ranges` that the others lack. */
+/** The parts of `ranges` that are not in `others`. */
 export function difference(
   ranges: readonly HashRange[],
   others: readonly HashRange[],
@@ -56,9 +56,9 @@ export function difference(
   )
 }
 
-/** @returns the ranges and the piece, in order; those that follow each other closely are one. */
-export function withPiece(ranges: readonly HashRange[], piece: HashRange): HashRange[] {
-  const all = [...without(ranges, piece), piece].sort((a, b) => a[0] - b[0])
+/** @returns the union of `ranges` and `added`, sorted, with adjacent ranges merged. */
+export function withPiece(ranges: readonly HashRange[], added: HashRange): HashRange[] {
+  const all = [...without(ranges, added), added].sort((a, b) => a[0] - b[0])
   const joined: [number, number][] = []
   for (const [first, last] of all) {
     const before = joined.at(-1)

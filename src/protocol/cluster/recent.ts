@@ -1,7 +1,4 @@
-/**
- * The answer to `stats recent`: what a server has seen lately, as one line of JSON. The web page is
- * made of these. Pure.
- */
+/** The reply to `stats recent`: a server's recent history in JSON, for the web page. Pure. */
 import {
   type Check,
   hasShape,
@@ -22,19 +19,20 @@ const NAMES_MAX = 64
 const START = 'STAT recent '
 
 export interface Recent {
+  /** Leader history. Like all property names here, `reigns` is part of the JSON format. */
   readonly reigns: readonly SeenReign[]
-  /** One for each second, the newest last. */
+  /** One entry per second, newest last. */
   readonly requests: readonly Requests[]
-  /** When the newest of those seconds ended. */
+  /** When the newest second ended. */
   readonly countedMsAgo: number
-  /** Why requests were refused in the last seconds, as `Tally` names it. */
+  /** Reasons for recently rejected requests, as named by `RequestMetrics`. */
   readonly refusals: readonly string[]
-  /** The mean time of a sync of the log, in the last second that had any. */
+  /** Mean log sync latency in the last second that had a sync. */
   readonly syncUs: number | null
   readonly events: readonly LoggedEvent[]
-  /** Its load balancers that do not answer, as `host:port`. */
+  /** Unresponsive load balancers, as `host:port`. */
   readonly silentBalancers: readonly string[]
-  /** How the keys are to be divided (`Plan`); null if nobody has ever asked for that. */
+  /** The resharding plan (`Plan`); null if resharding was never requested. */
   readonly plan: {
     readonly number: number
     readonly firsts: readonly number[]
@@ -44,7 +42,7 @@ export interface Recent {
 
 export type Requests = readonly [reads: number, writes: number, errors: number]
 
-/** A leader, and when this server first and last knew it to lead. */
+/** A leadership period, as observed by this server. */
 export interface SeenReign {
   readonly term: number
   readonly leader: string
@@ -86,12 +84,12 @@ const SHAPE = {
   plan: orNull(shaped({ number: isCount, firsts: listOf(isCount, SHARDS_MAX), isHeld: isBoolean })),
 }
 
-/** The whole reply, with a character for each byte. */
+/** The complete reply as a latin1 string. */
 export function recentReply(recent: Recent): string {
   return `${START}${Buffer.from(JSON.stringify(recent)).toString('latin1')}\r\nEND\r\n`
 }
 
-/** @returns null if that is no such reply, as from an older server. */
+/** @returns null for any other reply, such as that of an older server. */
 export function readRecent([line = '']: readonly string[]): Recent | null {
   const object = parseObject(Buffer.from(line.slice(START.length), 'latin1').toString())
   return hasShape(object, SHAPE) ? (object as unknown as Recent) : null

@@ -1,7 +1,4 @@
-/**
- * Checks that untrusted JSON has the fields that a message needs, each with the right kind of
- * value.
- */
+/** Validates the fields and value types of untrusted JSON. */
 
 export type Check = (value: unknown) => boolean
 
@@ -9,10 +6,7 @@ export type Shape = Readonly<Record<string, Check>>
 
 export const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 export const isBoolean: Check = (value) => typeof value === 'boolean'
-/**
- * Ids and host names: 1 to 255 printable characters without spaces, and without those that JSON
- * would escape.
- */
+/** IDs and host names: 1 to 255 printable ASCII characters, except spaces and JSON escapes. */
 export const isName: Check = (value) =>
   typeof value === 'string' && /^[!#-[\]-~]{1,255}$/.test(value)
 export const isNameOrNull: Check = (value) => value === null || isName(value)
@@ -50,7 +44,7 @@ export function hasShape(value: unknown, shape: Shape): boolean {
   return true
 }
 
-/** @returns the object that a JSON text has, or null if it has none. */
+/** @returns null unless the text is a JSON object or array. */
 export function parseObject(text: string): Record<string, unknown> | null {
   try {
     const value: unknown = JSON.parse(text)

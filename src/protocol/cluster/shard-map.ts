@@ -1,114 +1,112 @@
 /**
- * How a cluster is divided into shards. Pure.
+ * Shards and hash range ownership. Pure.
  *
- * Each shard is a Raft group of its own, and has the keys whose hashes are in its range. The ranges
- * are equal parts of all hashes. A shard's group has an id that begins with the cluster's, as no log
- * may ever take another group's entries; that of the first shard is the cluster's own:
+ * Each shard is a separate Raft group and owns the keys whose hashes are in its ranges. Initially
+ * the hash space is split equally. Group IDs start with the cluster ID but differ from each other,
+ * because a log must never accept another group's entries:
  *
- *     <cluster>                    shard 0, or a cluster that is not divided
- *     <cluster>-<shard>            those that were founded together with it
- *     <cluster>-<shard>-<random>   those that came later
+ *     <cluster>                    shard 0, or an unsharded cluster
+ *     <cluster>-<shard>            a shard bootstrapped with the cluster
+ *     <cluster>-<shard>-<random>   a shard added later
  *
- * What a recovery appends (cluster-id.ts) comes behind that.
+ * A recovery suffix (cluster-id.ts) may follow. The state types below are serialized as they are,
+ * so their property names are disk and wire format.
  */
 
 import { hashOf } from '../key-hash.ts'
 import { HASHES, type HashRange, isIn } from './hash-ranges.ts'
 
-/** Which shard this is, of how many. */
+/** A shard's index and the total shard count. */
 export interface ShardPlace {
   readonly index: number
   readonly count: number
 }
 
-/**
- * Which shard a group is, and which keys it has. Who owns a hash stands in its owner's own log, and
- * nowhere else: what others know of it is advice.
- */
+/** Only the owner's log is authoritative for a hash range; what other shards know is a hint. */
 export interface ShardState extends ShardPlace {
-  /** Absent as long as no keys have moved: then it has its equal part. */
+  /** Absent until the first migration; until then the shard owns its equal share. */
   readonly moves?: Moves | undefined
-  /** Somebody has left it so many servers on purpose: no other shard makes up for that, until the next plan. */
+  /** Server count left after an operator moved a server out. Not rebalanced until the next plan. */
   readonly serversMin?: number | undefined
 }
 
 export interface Moves {
-  /** Grows with each change of the ranges. Of two shards that name the same hash, the higher one has it. */
+  /** Increases with each range change. If two shards claim a hash, the higher epoch wins. */
   readonly epoch: number
   readonly ranges: readonly HashRange[]
-  /** All that it has ever had. */
+  /** All ranges that the shard has ever owned. */
   readonly had: readonly HashRange[]
-  /** The piece that came back last, and with which epoch. */
+  /** The range that most recently returned to this shard, and the epoch of its return. */
   readonly returned: { readonly range: HashRange; readonly epoch: number } | null
-  /** The epoch since which it has had all its other keys without a pause. */
+  /** The epoch since which the shard has continuously owned all its other ranges. */
   readonly since: number
-  /** What it is giving away. Its items stay until the other shard has them. */
+  /** `gift` is the serialized name of the outgoing migration. Items stay until imported. */
   readonly gift: Gift | null
-  /** The last gift of each other shard, by the first id of its group, and what came of it. */
+  /** The outcome of the last migration from each source shard, by original group ID. */
   readonly taken: Readonly<Record<string, Taken>>
-  /** Is added to the places of all commands, so that no CAS unique of an item that came fits a later version. */
+  /** Offset for command sequence numbers; keeps new CAS uniques above those of imported items. */
   readonly firstPlace: number
   readonly plan: Plan | null
   /**
-   * The shard was recovered from the data of one server, which may be old: it has no keys until it has heard
-   * from the others which ones they have.
+   * The shard was recovered from one server's possibly stale data. It owns no keys until the other
+   * shards have reported their ranges.
    */
   readonly isUnsure?: boolean | undefined
-  /** The recovered groups of other shards that it knows of, and the highest place of these or itself at that time. */
+  /** Known recovered groups of other shards, and the highest sequence number (ours too) then. */
   readonly heard?: { readonly groups: readonly string[]; readonly place: number }
 }
 
-/** A piece on its way to another shard. */
+/** A hash range that is migrating to another shard. */
 export interface Gift {
-  /** The epoch with which the giver gave it. */
+  /** The source shard's epoch when the migration started. */
   readonly id: number
   readonly range: HashRange
-  /** The id with which the other shard's group was founded. */
+  /** The target shard's original group ID. */
   readonly to: string
 }
 
 export interface Taken {
   readonly id: number
-  /** Whether it was taken; if not, the giver has it again. */
+  /** Whether the target accepted the range. If not, it returns to the source. */
   readonly isTaken: boolean
 }
 
-/** Which keys each shard is to have. The first shard decides it, and the others have copies. */
+/** A resharding plan. Shard 0 decides it, and the other shards store copies. */
 export interface Plan {
   readonly number: number
-  /** The first hash of each shard, in their order; one that is to have no keys has that of the next. */
+  /** The first hash of each shard, in order. A shard without keys has the next shard's value. */
   readonly firsts: readonly number[]
   /**
-   * The groups of all shards that there are, by the ids with which they were founded; null for one that
-   * still has to be founded. Those behind `firsts` end once they have no keys any more.
+   * The original group ID of each shard; null if it is not bootstrapped yet. Shards beyond the end
+   * of `firsts` are retired once they own no keys.
    */
   readonly groups: readonly (string | null)[]
-  /** Groups that have ended lately. Servers that still have data of them begin anew. */
+  /** Recently retired groups. Servers that still have their data start again empty. */
   readonly ended: readonly string[]
-  /** The number of the newest `flush_all` when the plan was made. */
+  /** Sequence number of the latest `flush_all` when the plan was created. */
   readonly flush: number
-  /** Somebody wants that no more keys move for now. */
+  /** An operator has paused migration. */
   readonly isHeld: boolean
-  /** Those of the first shard, with which later ones begin. */
+  /** The settings of shard 0, which new shards inherit. */
   readonly settings: PlanSettings
 }
 
-/** Settings of the cluster, as each group's configuration has them (`Config`). */
+/** Cluster-wide settings, as stored in each group's `Config`. */
 export interface PlanSettings {
   readonly itemSizeMax?: number
   readonly reads?: 'lease'
 }
 
-/** The settings that a group takes from its first plan; none if it was founded together with its cluster. */
+/** The settings that a shard inherits from its first plan; none for the initial shards. */
 export function firstSettings(before: ShardState, next: ShardState): PlanSettings {
   const { plan, had } = before.moves ?? {}
   return plan === null && had?.length === 0 ? (next.moves?.plan?.settings ?? {}) : {}
 }
 
-/** What a new group has: those that are founded later than their cluster have no keys yet. */
-export function foundedState(groupId: string, place: ShardPlace): ShardState {
+/** The state of a new group. Shards added after the cluster's bootstrap start without keys. */
+export function foundedState(groupId: string, position: ShardPlace): ShardState {
   const isLater = GROUP_ID.exec(groupId)?.[3] !== undefined
-  return isLater ? { ...place, moves: NO_KEYS } : place
+  return isLater ? { ...position, moves: NO_KEYS } : position
 }
 
 const NO_KEYS: Moves = {
@@ -122,13 +120,13 @@ export function movesOf(state: ShardState): Moves {
   return { ...NO_KEYS, ranges, had: ranges }
 }
 
-/** The groups of all shards as in `Plan`, by what one of them has in its log. */
+/** The group IDs of all shards, as in `Plan`, according to one shard's state. */
 export function groupsOf({ moves, count }: ShardState, group: string): Plan['groups'] {
   if (moves?.plan) return moves.plan.groups
   return Array.from({ length: count }, (_, shard) => groupIdOf(clusterOfGroup(group), shard))
 }
 
-/** The ranges that a shard has. */
+/** The ranges that the shard owns. */
 export function rangesOf(state: ShardState): readonly HashRange[] {
   const { moves } = state
   if (moves?.isUnsure) return []
@@ -144,9 +142,9 @@ export function hasHash(state: ShardState, hash: number): boolean {
 }
 
 /**
- * Whether a request belongs here that was sent when its sender knew the ranges of that epoch. If the key
- * has left since then, and come back, it does not: others that were sent before it may have been refused,
- * and would come later.
+ * Whether to accept a request routed with the ranges of `epoch`. It is rejected if the key has
+ * migrated away and back since then: earlier requests may have been rejected in between, and their
+ * retries would be applied after this one.
  */
 export function takesHash(state: ShardState, hash: number, epoch: number): boolean {
   if (!hasHash(state, hash)) return false
@@ -156,10 +154,10 @@ export function takesHash(state: ShardState, hash: number, epoch: number): boole
   return epoch >= (returned && isIn(returned.range, hash) ? returned.epoch : since)
 }
 
-/** So many groups that have ended are remembered. */
+/** The number of retired groups that a plan remembers. */
 export const ENDED_MAX = 16
 
-/** More would have more members than fit into a datagram. */
+/** With more shards, the member list would not fit in a datagram. */
 export const SHARDS_MAX = 16
 
 const GROUP_ID = /^([^.-]+)(?:-(\d+)(?:-([0-9a-f]+))?)?/
@@ -172,13 +170,13 @@ export function shardOfKey(key: string, count: number): number {
   return shardOfHash(hashOf(key), count)
 }
 
-/** The first and the last hash of a shard's range. */
+/** A shard's equal share of the hash space. */
 export function rangeOf({ index, count }: ShardPlace): HashRange {
   const firstOf = (shard: number) => Math.ceil((shard * HASHES) / count)
   return [firstOf(index), firstOf(index + 1) - 1]
 }
 
-/** Divides all hashes into equal parts. @returns the first hash of each (`Plan`). */
+/** Splits the hash space equally. @returns the first hash of each range (`Plan.firsts`). */
 export function equalFirsts(count: number): number[] {
   return Array.from({ length: count }, (_, index) => rangeOf({ index, count })[0])
 }
@@ -187,12 +185,12 @@ export function groupIdOf(clusterId: string, shard: number): string {
   return shard === 0 ? clusterId : `${clusterId}-${shard}`
 }
 
-/** The id of the cluster that a group belongs to, without anything about its recoveries. */
+/** The ID of the group's cluster, without a recovery suffix. */
 export function clusterOfGroup(groupId: string): string {
   return GROUP_ID.exec(groupId)?.[1] ?? groupId
 }
 
-/** The id as people are shown it: without the shard, and with all recoveries. */
+/** The ID for display: without the shard, but with the recovery suffix. */
 export function withoutShard(groupId: string): string {
   return groupId.replace(GROUP_ID, '$1')
 }
@@ -203,9 +201,9 @@ export function shardOfGroup(groupId: string): number {
 
 /** What the other shards know about a shard that has lost all its servers. */
 export interface LostShard {
-  /** The id that its group had last. */
+  /** Its last group ID. */
   readonly group: string
-  /** How many shards there are. */
+  /** The total shard count. */
   readonly count: number
   readonly isSingle: boolean
 }

@@ -1,46 +1,45 @@
 /**
- * The answer to `status`, from a load balancer or from a server: one line of JSON. Pure.
+ * The reply to `status` from a load balancer or a server: one line of JSON. Pure.
  *
- * A load balancer hears all servers. A server knows less about the others, and says null for what
- * it does not know.
+ * A load balancer receives reports from all servers. A server knows less about its peers and uses
+ * null for unknown values. Property names are part of the public JSON format.
  */
 
 import type { HealthCondition, Noted } from './conditions.ts'
 import type { HashRange } from './hash-ranges.ts'
 import { isBoolean, oneOf, optional, shaped } from './shape.ts'
 
-/** How a read is confirmed: by a quorum each time, or by the leader alone while it has a lease. */
+/** How reads are confirmed: by a quorum each time, or by the leader alone under a lease. */
 export const READ_MODES = ['quorum', 'lease'] as const
 export type ReadMode = (typeof READ_MODES)[number]
 
 export interface ClusterStatus {
   readonly cluster: string | null
-  /** The id of the server that leads; null when none does. */
+  /** The leader's ID; null if there is no leader. */
   readonly leader: string | null
   readonly whyNoLeader: string | null
-  /** What the leader is changing about the membership, or why it changes nothing. */
+  /** The membership change in progress, or the reason why there is none. */
   readonly membership: string | null
-  /** How reads are confirmed, as far as the process that answers knows. */
   readonly reads: ReadMode | null
-  /** Of all shards. */
+  /** The members of all shards. */
   readonly members: readonly MemberStatus[]
-  /** Absent if there is one: `leader` and `membership` are those of the first. */
+  /** Absent in an unsharded cluster. If present, `leader` and `membership` describe shard 0. */
   readonly shards?: readonly ShardStatus[]
-  /** Each key is on one server only, by choice: there is no failover. Absent otherwise. */
+  /** Present if the replication factor is deliberately 1, so there is no failover. */
   readonly isSingle?: boolean
-  /** How far the keys are from where they shall be; absent if all are there, or the server does not know. */
+  /** Migration progress; absent if no migration is pending or the server does not know. */
   readonly moving?: string
   /** With `moving`: how long the server has seen the migration make no progress. */
   readonly stalledMs?: number
   /** Client ports for which `store up` found server data but started no server. */
   readonly unusedDataPorts?: readonly number[] | undefined
-  /** The id of the server that answers; absent from load balancers and old versions. */
+  /** The responding server's ID; absent for load balancers and old versions. */
   readonly server?: string
-  /** What the process that answers has observed itself; absent from old versions. */
+  /** Conditions observed by the responding process; absent in old versions. */
   readonly conditions?: readonly HealthCondition[]
-  /** Of the process that answers; absent from earlier versions. */
+  /** The responding process's peer transport; absent in old versions. */
   readonly gate?: GateStatus
-  /** Likewise. */
+  /** The responding process's client security requirements; absent in old versions. */
   readonly access?: ClientAccess
 }
 
@@ -63,7 +62,7 @@ export const isClientAccess = shaped({
   certificateLeftS: optional(Number.isSafeInteger),
 })
 
-/** Why a datagram or a stream was dropped at a port for members, and the words for that. */
+/** Why a datagram or stream was dropped at a peer port: stable label and display text. */
 export const DROP_REASONS = {
   plain: 'without a key',
   unknownKey: 'with an unknown key',
@@ -74,28 +73,28 @@ export const DROP_REASONS = {
 } as const
 export type DropReason = keyof typeof DROP_REASONS
 
-/** How a process talks to servers and load balancers. */
+/** How a process authenticates its traffic with servers and load balancers. */
 export interface GateStatus {
-  /** The ids of the cluster keys that it accepts; it sends with the first. */
+  /** The IDs of the accepted cluster keys. The first key is used for sending. */
   readonly keys: readonly string[]
   readonly acceptsPlain: boolean
-  /** Since its start; reasons that never were are absent. */
+  /** Counts since the process started; zero counts are omitted. */
   readonly dropped: Readonly<Partial<Record<DropReason, number>>>
 }
 
 export interface ShardStatus {
-  /** From 0 on. */
+  /** Zero-based. */
   readonly shard: number
-  /** The id of its group (shards.ts), for programs; people are shown the cluster's. */
+  /** The group ID (shard-map.ts), for programs. Users are shown the cluster ID. */
   readonly group: string | null
   readonly leader: string | null
   readonly whyNoLeader: string | null
   readonly membership: string | null
-  /** The ids of its servers. */
+  /** Server IDs. */
   readonly members: readonly string[]
-  /** The hashes of its keys, as pairs of the first and the last one; absent if that is not known. */
+  /** The hash ranges that the shard owns; absent if unknown. */
   readonly ranges?: readonly HashRange[]
-  /** Reported by servers of other shards: how long they have had no contact with a leader of it. */
+  /** How long servers of other shards have had no contact with a leader of this shard. */
   readonly unreachableMs?: number | undefined
 }
 
@@ -122,33 +121,33 @@ export interface MemberStatus extends ServerAddress, Noted {
   readonly appliedIndex: number | null
   readonly lastHeardMsAgo: number | null
   readonly alive: boolean | null
-  /** The approximate size of the entries that it lacks; only its leader reports it. */
+  /** Approximate size of the entries that the member lacks. Only its leader reports it. */
   readonly lagBytes?: number | null
-  /** What fails together with it; absent if there is one shard, or it is not known. */
+  /** The failure domain; absent if unknown or if the cluster is unsharded. */
   readonly zone?: string
-  /** Only load balancers know it, and only of servers that report it. */
+  /** Reported only by load balancers, for servers that send it. */
   readonly access?: ClientAccess | undefined
 }
 
 /**
- * Says which servers have to be started before there can be a leader.
- * @param members With `voter` as the cluster's own configuration has it.
- * @returns null if enough voters answer.
+ * Describes which servers must be started before a leader can be elected.
+ * @param members With `voter` taken from the cluster's own configuration.
+ * @returns null if a quorum of voters is responding.
  */
 export function lackOfVoters(members: readonly MemberStatus[]): string | null {
   const voters = members.filter(({ voter }) => voter)
-  const silent = voters.filter(({ alive }) => alive !== true)
-  const liveCount = voters.length - silent.length
+  const unresponsive = voters.filter(({ alive }) => alive !== true)
+  const liveCount = voters.length - unresponsive.length
   const majority = Math.floor(voters.length / 2) + 1
   const missing = majority - liveCount
   if (voters.length === 0 || missing <= 0) return null
-  const names = silent
+  const names = unresponsive
     .map(({ id, cip, cport }) => `${id} at ${cip.includes(':') ? `[${cip}]` : cip}:${cport}`)
     .join(', ')
   const which =
-    silent.length === 1
+    unresponsive.length === 1
       ? 'server'
-      : missing === silent.length
+      : missing === unresponsive.length
         ? 'the servers'
         : `${missing} of the servers`
   return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters is lost see "store recover --help"`

@@ -1,9 +1,9 @@
 /**
- * Versions of the protocol between servers. The releases speak 6 and 10.
+ * Peer protocol versions. The releases speak 6 and 10.
  *
- * A server names its version in its hello, and sends no message that its peer's version lacks. Once
- * all members speak a later version, the configuration records it, and from then on the log may hold
- * what that version added. This makes rolling upgrades possible.
+ * To allow rolling upgrades, a server announces its version in its hello and sends only messages
+ * that the peer's version supports. Once all members speak a later version, the configuration
+ * records it, and from then on the log may use that version's features.
  */
 
 /** The version of this program. */
@@ -12,7 +12,7 @@ export const PROTOCOL = 11
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
 
-/** The version of a configuration that names none, such as the first of an unsharded cluster. */
+/** The version of a configuration that records none, such as an unsharded cluster's first. */
 export const FIRST_PROTOCOL = 2
 
 /** Whether a peer may speak this version. No release spoke 2 to 5 or 7 to 9. */
@@ -20,13 +20,13 @@ export function isSupportedPeer(protocol: number): boolean {
   return protocol === OLDEST_PEER_PROTOCOL || protocol >= 10
 }
 
-/** The version that added each feature. Those below 10 determine how logs and keystore files are read. */
+/** The version that added each feature. Those below 10 determine how stored data is read. */
 export const SINCE = {
-  /** Commands other than plain `set`, `add`, `cas` and `delete`; format 2 of keystore files. */
+  /** Commands other than plain `set`, `add`, `cas` and `delete`; snapshot format 2. */
   commands: 3,
   /** Entries with several commands. */
   groups: 5,
-  /** Sessions, which make retries of writes idempotent; format 3 of keystore files. */
+  /** Sessions, which make retries of writes idempotent; snapshot format 3. */
   sessions: 8,
   /** Clusters of several shards, and migration of keys between them. */
   shards: 10,
@@ -34,7 +34,7 @@ export const SINCE = {
   keep: 10,
   /** The option `replaced` of canonical commands. */
   replaced: 10,
-  /** Sessions of clients that belong to one user. */
+  /** Client sessions that belong to one user. */
   owners: 10,
   /** A `leave` names the term of its sender. */
   leaveTerm: 10,

@@ -1,22 +1,21 @@
 /**
- * Converts expiry times that clients give as Unix time, in canonical commands.
+ * Converts absolute expiry times (Unix time) in canonical commands to relative ones.
  *
- * In: a command, the wall clock's time, and by how much log time differs from it. Out: the same
- * command with the seconds that are left, which count from the log time of its entry. So the item
- * lives as long as the client meant, whatever log time is.
+ * A relative time counts from the log time of its entry, so the item lives as long as the client
+ * intended even if log time differs from the wall clock.
  */
 
 import { EXPTIME_MAX, RELATIVE_EXPTIME_MAX } from '../numbers.ts'
 import { PlainCommand } from './plain-commands.ts'
 import { COMMANDS } from './table.ts'
 
-/** Where log time and wall clocks differ by no more than this, Unix times are used as they are. */
+/** Unix times are left unchanged while log time is at most this far from the wall clock. */
 export const APART_MS = 1_000
 
 const TIMES = /^(exptime|vivify|recache)=(\d+)$/
 
 export interface Now {
-  /** Unix time by the wall clocks of the voters. */
+  /** Unix time according to the voters' wall clocks. */
   readonly wallMs: number
   /** How far log time is ahead of `wallMs`; negative where it is behind. */
   readonly aheadMs: number
@@ -25,8 +24,8 @@ export interface Now {
 const plain = new PlainCommand()
 
 /**
- * Whether any of these commands may have an expiry time in Unix time.
- * @param commands One or more canonical commands, one after the other.
+ * Whether any of these commands may have an absolute expiry time.
+ * @param commands One or more concatenated canonical commands.
  */
 export function hasAbsoluteTime(commands: Buffer): boolean {
   for (let at = 0; at < commands.length; at = plain.end) {
@@ -38,18 +37,18 @@ export function hasAbsoluteTime(commands: Buffer): boolean {
 }
 
 /**
- * Replaces Unix times in a command by the seconds that are left; if that is more than 30 days, by
- * the same moment in log time.
- * @returns the same buffer where the command has no such time.
+ * Replaces each Unix time in a command with the remaining seconds or, beyond 30 days, with the
+ * equivalent log time.
+ * @returns the same buffer if the command has no Unix time.
  */
 export function withTimeLeft(command: Buffer, now: Now): Buffer {
   const lineEnd = command.indexOf('\r\n')
   const words = command.toString('latin1', 0, lineEnd).split(' ')
   const [verb = ''] = words
   const operands = COMMANDS.get(verb)?.operands ?? []
-  const replaced = words.map((word, place) => {
-    if (operands[place - 1] === 'exptime') return timeLeft(word, now, verb === 'flush_all')
-    const [, name, seconds = ''] = (place > 1 && TIMES.exec(word)) || []
+  const replaced = words.map((word, index) => {
+    if (operands[index - 1] === 'exptime') return timeLeft(word, now, verb === 'flush_all')
+    const [, name, seconds = ''] = (index > 1 && TIMES.exec(word)) || []
     return name === undefined ? word : `${name}=${timeLeft(seconds, now, false)}`
   })
   const line = replaced.join(' ')
@@ -58,8 +57,8 @@ export function withTimeLeft(command: Buffer, now: Now): Buffer {
 }
 
 /**
- * @param isFlush A `flush_all` for a time in the past does nothing, but one with -1 flushes at
- * once. So a past time is replaced by another past time there, and by -1 elsewhere.
+ * @param isFlush A `flush_all` with a past time does nothing, but with -1 it flushes immediately.
+ * So its past time stays a past time, while that of other commands becomes -1.
  */
 function timeLeft(word: string, { wallMs, aheadMs }: Now, isFlush: boolean): string {
   const seconds = Number(word)

@@ -1,4 +1,4 @@
-/** Finds out which shard a canonical command is for. Pure. */
+/** Routes canonical commands to shards. Pure. */
 
 import { hashOf, hashOfBytes } from '../key-hash.ts'
 import { isOnceAt, isOpen, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
@@ -8,7 +8,7 @@ const SPACE = 32
 const LF = 10
 const BASE64 = Buffer.from(' base64\r\n')
 
-/** Where a command goes: to the shard that has this hash, to a shard by its number, or to all of them. */
+/** The shard that owns a hash, a shard by its index, or all shards (null). */
 export type CommandGoal =
   | { readonly hash: number }
   | { readonly shard: number }
@@ -17,8 +17,8 @@ export type CommandGoal =
 const TO_ALL: CommandGoal = { shard: null }
 
 /**
- * A command with a client's number is for the shard that the number's session belongs to: it knows whether
- * the command was applied before. One that opens a session is for the shard that it names. A `flush_all` is for all.
+ * An idempotent write goes to its session's shard, which knows whether it was already applied. An
+ * `open` goes to the shard that it names, and a `flush_all` to all shards.
  */
 export function goalOf(command: Buffer): CommandGoal {
   if (isOnceAt(command, 0)) {
@@ -30,7 +30,7 @@ export function goalOf(command: Buffer): CommandGoal {
   return hash === null ? TO_ALL : { hash }
 }
 
-/** @param command Without a client's number. @returns the hash of its key; null if it has none. */
+/** @param command Without a `once` line. @returns the hash of its key; null if it has no key. */
 export function hashOfCommand(command: Buffer): number | null {
   if (!hasKey(command, 0)) return null
   const start = command.indexOf(SPACE) + 1
@@ -38,10 +38,10 @@ export function hashOfCommand(command: Buffer): number | null {
   while (command[end] !== SPACE && command[end] !== LF) end++
   if (command[end] === LF) return hashOfBytes(command, start, end - 1)
   const lineEnd = command.indexOf(LF, end) + 1
-  const isCoded = command.subarray(lineEnd - BASE64.length, lineEnd).equals(BASE64)
-  if (!isCoded) return hashOfBytes(command, start, end)
-  const coded = command.toString('latin1', start, end)
-  return hashOf(Buffer.from(coded, 'base64').toString('latin1'))
+  const isBase64 = command.subarray(lineEnd - BASE64.length, lineEnd).equals(BASE64)
+  if (!isBase64) return hashOfBytes(command, start, end)
+  const encoded = command.toString('latin1', start, end)
+  return hashOf(Buffer.from(encoded, 'base64').toString('latin1'))
 }
 
 function hasKey(bytes: Buffer, start: number): boolean {

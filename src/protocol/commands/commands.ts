@@ -1,38 +1,34 @@
 /**
  * Canonical commands: the form in which changes are proposed, logged, replicated and applied.
  *
- * A canonical command is memcached's own syntax with one spelling only: single spaces, plain
- * decimal numbers, no noreply, `\r\n` at the end of line and block. table.ts lists the verbs with
- * their operands and options:
+ * A canonical command uses memcached's syntax with exactly one spelling: single spaces, plain
+ * decimal numbers, no noreply, and `\r\n` after the line and the data block. table.ts lists the
+ * verbs with their operands and options:
  *
  *     <verb> <operands> <options>\r\n[<value>\r\n]
  *
- * What only meta commands can ask for is written as options after the operands. A client that
- * "wins" is the one that is told to fetch the value anew; the others go on with the old value:
+ * Features of the meta commands are written as options. A client that "wins" is told to refresh
+ * the value, while other clients keep using the old value:
  *
  *     compare=<cas unique>    do nothing if the item has another CAS unique
  *     unique=<cas unique>     the item's new CAS unique, instead of the log's index
  *     win                     the first client that asks for a stale item wins
- *     stale                   keep the item, marked as out of date
- *     clear                   keep the item, without its value
- *     flags=<flags>           the new flags of an item that is cleared
+ *     stale                   keep the item, but mark it stale
+ *     clear                   keep the item, but remove its value
+ *     flags=<flags>           the new flags of a cleared item
  *     exptime=<seconds>       the item's new exptime
- *     vivify=<seconds>        if there is no item, make one with this exptime
- *     recache=<seconds>       the first client that asks when less than this is left wins
- *     initial=<number>        the value of an item that `vivify` makes
- *     keep                    an existing item keeps its expiry, whatever <exptime> says
- *     replaced                the reply is REPLACED instead of STORED if there was an item
+ *     vivify=<seconds>        create a missing item with this exptime
+ *     recache=<seconds>       the first client that asks when the TTL is below this wins
+ *     initial=<number>        the value of an item created by `vivify`
+ *     keep                    an existing item keeps its expiry, regardless of <exptime>
+ *     replaced                reply REPLACED instead of STORED if the item existed
+ *     base64                  the key is base64-encoded because it has a space or a line feed
  *
- *     base64                  the key is written in base64, as it has bytes that no line can have
+ * The options of a get or an incr apply in the order written. An exptime is stored as the client
+ * gave it and counts from the entry's log time.
  *
- * Options of a get or an incr take effect in the order in which they are written. An exptime stays
- * as the client gave it; it counts from the log time of the entry.
- *
- * An entry of the log may have several commands, one after the other (`commandEnd`).
- *
- * A client's number may stand before a command, on a line of its own (session-lines.ts).
- *
- * Members of earlier versions do not know all commands and options (`protocolFor`).
+ * A log entry may hold several commands (`commandEnd`), each optionally preceded by a `once` line
+ * (session-lines.ts). Older members do not support every command and option (`protocolFor`).
  */
 
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
@@ -68,12 +64,10 @@ const NO_VALUE = Buffer.alloc(0)
 
 export { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../bounds.ts'
 
-/** An entry of the log has at most this many commands. */
+/** The maximum number of commands in a log entry. */
 export const GROUP_COMMANDS_MAX = 256
 
-/**
- * Options in the order in which they are written, with their values; 0 for those without a value.
- */
+/** Options in the order written. An option without a value maps to 0. */
 export type Options = ReadonlyMap<OptionName, CasUnique>
 
 export const NO_OPTIONS: Options = new Map()
@@ -83,7 +77,7 @@ export interface Command {
   readonly verb: Verb
   readonly key: string
   readonly flags: number
-  /** In seconds, as in memcached: 0 is never, up to 30 days count from now, more is Unix time. */
+  /** Seconds, as in memcached: 0 is never, up to 30 days is relative, more is Unix time. */
   readonly exptime: number
   readonly casUnique: CasUnique
   /** An unsigned 64-bit number. */
@@ -91,11 +85,11 @@ export interface Command {
   /** Lets each shard apply a `flush_all` once; 0 if shard 0 is to assign it. */
   readonly number: number
   readonly options: Options
-  /** A part of the command's buffer, not a copy. */
+  /** A view of the command's buffer, not a copy. */
   readonly value: Buffer
 }
 
-/** @param options The text of the options, each with a space before it. */
+/** @param options The options as text, each preceded by a space. */
 export function canonicalStore(
   verb: StoreVerb,
   key: string,
@@ -135,29 +129,24 @@ export function canonicalGet(key: string, options: Options): Buffer {
   return keyCommand('get', key, words)
 }
 
-/**
- * How a key is written in a command: as it is or, if a line can't have its bytes, in base64 and
- * with the option `base64`.
- */
+/** The key as written in a command: verbatim or, if necessary, encoded and with `base64`. */
 export function keyWord(key: string): readonly [word: string, ...option: 'base64'[]] {
   return needsBase64(key) ? [Buffer.from(key, 'latin1').toString('base64'), 'base64'] : [key]
 }
 
-/** Whether a key can be written: in base64 one of more than 186 bytes is longer than a command may have it. */
+/** Whether the key fits in a command. In base64, a key of more than 186 bytes does not. */
 export function fitsCommand(key: string): boolean {
   return keyWord(key)[0].length <= KEY_BYTES_MAX
 }
 
-/** Whether a key has a space or a line end. Only meta commands can ask for such keys. */
+/** Whether the key has a space or a line feed, which classic text commands cannot express. */
 export function needsBase64(key: string): boolean {
   return key.includes(' ') || key.includes('\n')
 }
 
 const plain = new PlainCommand()
 
-/**
- * The version of the protocol that all members must speak before this command may be in the log.
- */
+/** The protocol version that all members must speak before this command may be logged. */
 export function protocolFor(command: Buffer): number {
   if (isOpen(command) && ownerIn(command)) return SINCE.owners
   if (isOpen(command)) return shardToOpenIn(command) ? SINCE.shards : SINCE.sessions
@@ -230,8 +219,8 @@ function splitOption(word: string): [name: OptionName, value: string] {
 }
 
 /**
- * Finds the end of the canonical command that begins at `start`; others may follow it.
- * @returns -1 if no command is complete before `end`.
+ * Finds the end of the canonical command at `start`. Other commands may follow it.
+ * @returns -1 if the command is not complete before `end`.
  */
 export function commandEnd(bytes: Buffer, start: number, end: number): number {
   if (plain.readFirst(bytes, start, end)) return plain.end
@@ -248,9 +237,7 @@ export function commandEnd(bytes: Buffer, start: number, end: number): number {
   return valueEnd <= end ? valueEnd : -1
 }
 
-/**
- * Splits an entry's body into its commands. If the last one is incomplete it is all that is left.
- */
+/** Splits an entry's body into commands. An incomplete last command is returned as it is. */
 export function commandsIn(body: Buffer): Buffer[] {
   const commands: Buffer[] = []
   for (let start = 0; start < body.length; ) {
@@ -262,10 +249,7 @@ export function commandsIn(body: Buffer): Buffer[] {
   return commands
 }
 
-/**
- * Parses a canonical command.
- * @throws Error if it is not one. As the log's checksum was right, another version wrote it.
- */
+/** @throws Error on an unknown verb. The log checksum was valid, so another version wrote it. */
 export function parseCommand(command: Buffer): Command {
   const valueStart = command.indexOf(LF) + 1
   const words = command.toString('latin1', 0, valueStart - 2).split(' ')

@@ -1,13 +1,13 @@
 /**
- * The log's lines about keys that move between shards. Only leaders write them.
+ * Log lines for key migration between shards. Only leaders write them.
  *
- *     moved\r\n                     stands for a command whose key is another shard's by now
- *     wipe <first> <last>\r\n       removes items with hashes in this range, so many at a time
+ *     moved\r\n                     replaces a command whose key now belongs to another shard
+ *     wipe <first> <last>\r\n       deletes up to `WIPED_MAX` items in this hash range
  *     load <key> <flags> <ms left, 0 for ever> <bytes> <cas unique> <marks> <flush>\r\n<value>\r\n
- *                                   an item that comes from another shard
+ *                                   imports an item from the source shard
  *
- * `flush` is the number of the newest `flush_all` that the other shard had carried out. A key that no
- * line can have is in base64, as in other commands, and `base64` stands at the end of the line.
+ * `marks` holds the item's state bits, and `flush` the sequence number of the last `flush_all` that
+ * the source had applied. As in other commands, an encoded key adds a final `base64`.
  */
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import type { HashRange } from '../cluster/hash-ranges.ts'
@@ -16,21 +16,21 @@ import { keyCommand } from './commands.ts'
 const LF = 10
 
 export const MOVED = Buffer.from('moved\r\n')
-/** The reply to it, which no client gets to see. */
+/** The internal reply to `moved`; never sent to clients. */
 export const MOVED_REPLY = 'MOVED'
 /**
- * What a client is told whose write had a number: that is used up, and nothing was stored. Where the shard is
- * known that has the key, its number stands behind it.
+ * The reply to an idempotent write whose key has migrated: nothing was stored, but its sequence
+ * number is consumed. The index of the owning shard follows, if it is known.
  */
 export const MOVED_NUMBER = 'SERVER_ERROR not stored: its key has moved to another shard'
 
-/** @returns the shard to ask; null if that is not known yet; undefined if the reply is another one. */
+/** @returns the shard to retry at; null if it is not known yet; undefined for any other reply. */
 export function shardMovedTo(reply: string): number | null | undefined {
   if (!reply.startsWith(MOVED_NUMBER)) return undefined
   const shard = reply.slice(MOVED_NUMBER.length + 1)
   return /^\d{1,2}$/.test(shard) ? Number(shard) : null
 }
-/** So many items one line removes at most. */
+/** The maximum number of items that one `wipe` deletes. */
 export const WIPED_MAX = 1_000
 
 export interface LoadedItem {
@@ -67,14 +67,14 @@ export function rangeToWipe(command: Buffer): HashRange {
   return [Number(first), Number(last)]
 }
 
-/** @param command A `load`. The value is a part of it, and no copy. */
+/** @param command A `load`. The returned value is a view of it, not a copy. */
 export function itemToLoad(command: Buffer): LoadedItem {
   const lineEnd = command.indexOf(LF) + 1
   const words = command.toString('latin1', 0, lineEnd - 2).split(' ')
   const [, word = '', flags, leftMs, bytes, cas = '', marks, flush] = words
-  const isCoded = words.length === 9
+  const isBase64 = words.length === 9
   return {
-    key: isCoded ? Buffer.from(word, 'base64').toString('latin1') : word,
+    key: isBase64 ? Buffer.from(word, 'base64').toString('latin1') : word,
     flags: Number(flags),
     leftMs: Number(leftMs),
     casUnique: parseCas(cas) ?? 0,

@@ -1,13 +1,12 @@
 /**
- * Parses plain commands: a set or a delete in canonical form, without options. Nearly all writes
- * are.
+ * Fast-path parser for plain commands, which nearly all writes are: a canonical set or delete
+ * without options.
  *
  *     set <key> <flags> <exptime> <bytes>\r\n<value>\r\n
  *     delete <key>\r\n
  *
- * In: bytes. Out: the offsets of key and value, and the numbers. For speed it makes no string, no
- * Buffer and no object. `parseCommand` reads the same from every command that this accepts. A
- * command that this rejects may still be canonical.
+ * It yields offsets and numbers and allocates nothing. `parseCommand` gives the same result for
+ * every command accepted here. A command rejected here may still be canonical.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
 import { UNSIGNED_MINUS_ONE } from '../numbers.ts'
@@ -26,20 +25,20 @@ const FLAGS_MAX = 2 ** 32 - 1
 const DIGITS_MAX = 11
 const NO_BYTES: Buffer = Buffer.alloc(0)
 
-/** The parser. It is used again and again: its fields describe the command that was read last. */
+/** A reusable parser. Its fields describe the last command read. */
 export class PlainCommand {
   isDelete = false
   bytes = NO_BYTES
   keyStart = 0
   keyEnd = 0
-  /** The key's hash. The parser does not set it: callers that look the key up keep it here. */
+  /** The key's hash. Set by callers that look up the key, not by the parser. */
   hash = 0
-  /** The four fields from here on are only set for a `set`. */
+  /** This field and the next three are valid only for a `set`. */
   flags = 0
   exptime = 0
   valueStart = 0
   valueEnd = 0
-  /** The offset of the next byte to read, and the end of the bytes. */
+  /** The offset of the next byte to read, and the end of the input. */
   #at = 0
   #end = 0
 
@@ -48,10 +47,7 @@ export class PlainCommand {
     return this.#at
   }
 
-  /**
-   * Reads a command that fills the range from `start` to `end`.
-   * @returns false if there is anything else than exactly one plain command.
-   */
+  /** @returns false unless the range from `start` to `end` is exactly one plain command. */
   read(bytes: Buffer, start: number, end: number): boolean {
     return this.readFirst(bytes, start, end) && this.#at === end
   }
@@ -64,10 +60,10 @@ export class PlainCommand {
     switch (bytes[start]) {
       case LOWER_S:
         this.isDelete = false
-        return this.#takes(SET) && this.#readSet()
+        return this.#consume(SET) && this.#readSet()
       case LOWER_D:
         this.isDelete = true
-        return this.#takes(DELETE) && this.#readKey(CR) && this.#takesLineEnd()
+        return this.#consume(DELETE) && this.#readKey(CR) && this.#consumeLineEnd()
     }
     return false
   }
@@ -83,14 +79,14 @@ export class PlainCommand {
     const valueBytes = this.#number(CR)
     if (!(this.exptime >= 0 && valueBytes <= ITEM_SIZE_BOUNDS.max)) return false
     if (this.exptime === UNSIGNED_MINUS_ONE) return false // a client's -1, but a time in the log
-    if (!this.#takesLineEnd()) return false
+    if (!this.#consumeLineEnd()) return false
     this.valueStart = this.#at
     this.valueEnd = this.valueStart + valueBytes
     this.#at = this.valueEnd
-    return this.#takesLineEnd()
+    return this.#consumeLineEnd()
   }
 
-  #takes(word: Buffer): boolean {
+  #consume(word: Buffer): boolean {
     const { bytes } = this
     const start = this.#at
     this.#at += word.length
@@ -117,9 +113,7 @@ export class PlainCommand {
     return false
   }
 
-  /**
-   * Reads a number in canonical spelling, up to the byte `ending`. @returns NaN if there is none.
-   */
+  /** Reads a canonical number, up to the byte `ending`. @returns NaN if there is none. */
   #number(ending: number): number {
     const { bytes } = this
     const start = this.#at
@@ -138,7 +132,7 @@ export class PlainCommand {
     return Number.NaN
   }
 
-  #takesLineEnd(): boolean {
+  #consumeLineEnd(): boolean {
     const at = this.#at
     this.#at += 2
     return this.#at <= this.#end && this.bytes[at] === CR && this.bytes[at + 1] === LF

@@ -1,25 +1,25 @@
 /**
- * The log's lines about sessions. With them writes are sent again whose outcome is not known, and each
- * takes effect once.
+ * Log lines for sessions, which deduplicate retried writes so that each takes effect once.
  *
- *     open\r\n                                  opens a session; its place in the log is its id
- *     by <session> <run> <heard> <count>\r\n    the next `count` commands are one run of that session
- *     void\r\n                                  stands for a command that is not to happen any more
+ * A server forwards writes in runs: batches with a sequence number that starts at 1.
  *
- * The runs of a session are numbered from 1 on. The sender knows the outcomes of all runs up to
- * `heard`. A line without commands only says that.
+ *     open\r\n                                  opens a session; its log position is its ID
+ *     by <session> <run> <heard> <count>\r\n    the next `count` commands are one run
+ *     void\r\n                                  replaces a cancelled command
  *
- * Those are the sessions of servers. Clients have sessions too:
+ * `heard` acknowledges the outcomes of all runs up to that number. A `by` line without commands is
+ * only an acknowledgement. Clients have sessions too:
  *
- *     open client\r\n                           opens one
- *     open client <shard> <shards>\r\n          opens one in a cluster of several shards
- *     once <session> <number> <heard>\r\n       the next command is the one that has this number
+ *     open client\r\n                           opens a client session
+ *     open client <shard> <shards>\r\n          the same in a sharded cluster
+ *     once <session> <number> <heard>\r\n       the sequence number of the next command
  *
- * Where there are users, servers end an `open` with ` of <owner>`, a number that stands for the user, and the
- * `once` of a user who has only some keys too. That one counts only in a session of the same owner.
+ * If users are configured, servers append ` of <owner>`, a number that identifies the user, to each
+ * `open`, and to the `once` of a user restricted to some keys. Such a `once` is valid only in a
+ * session with the same owner.
  *
- * A session belongs to one shard, and its id ends with that shard's number. So no two shards have
- * sessions with the same id, and a number that comes to the wrong shard is never taken for another one.
+ * A session belongs to one shard, and its ID ends with that shard's index. IDs are thus unique
+ * across shards, and a misrouted write is never mistaken for one of another session.
  */
 
 import type { ShardPlace } from '../cluster/shard-map.ts'
@@ -29,19 +29,19 @@ const ZERO = 48
 const NINE = 57
 const SPACE = 32
 const CR = 13
-const DAMAGED = 'a line about a session is damaged'
+const CORRUPT = 'a session line in the log is corrupt'
 
 export const OPEN = Buffer.from('open\r\n')
 export const VOID = Buffer.from('void\r\n')
 
-/** Replies that no client gets to see: why a run was not applied, or what it was. */
+/** Internal replies that report the outcome of a run; never sent to clients. */
 export const GAP = 'GAP'
 export const NO_SESSION = 'NO_SESSION'
 export const HEARD = 'HEARD'
 export const VOIDED = 'VOID'
-/** With the id behind it: a client has its session. */
+/** The reply to `open client`, followed by the session ID. */
 export const SESSION_REPLY = 'SESSION'
-/** A write with a number was not applied, as there is no such session any more. */
+/** An idempotent write was not applied because its session no longer exists. */
 export const SESSION_OVER = 'SERVER_ERROR session over'
 
 export interface Run {
@@ -59,7 +59,7 @@ export function isOpen(command: Buffer): boolean {
   return hasVerb(command, 'open')
 }
 
-/** The last two digits of a session's id are for its shard. */
+/** The last two digits of a session ID are the shard index. */
 export const IDS_PER_SHARD = 100
 
 export function shardOfSession(id: number): number {
@@ -69,19 +69,19 @@ export function shardOfSession(id: number): number {
 const OPEN_CLIENT_LINE = /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d))?(?: of [1-9]\d{0,14})?\r\n$/
 
 /**
- * Reads which shard a client's session is to be opened in.
- * @returns null if the client names none; undefined if the command does not open a client's session.
+ * Parses the shard of an `open client` line.
+ * @returns null if the line names no shard; undefined for any other command.
  */
 export function shardToOpenIn(command: Buffer): ShardPlace | null | undefined {
   if (!isOpen(command)) return undefined
   const match = OPEN_CLIENT_LINE.exec(command.toString('latin1'))
   if (!match) return undefined
   if (match[1] === undefined) return null
-  const place = { index: Number(match[1]), count: Number(match[2]) }
-  return place.index < place.count ? place : undefined
+  const position = { index: Number(match[1]), count: Number(match[2]) }
+  return position.index < position.count ? position : undefined
 }
 
-/** A write of a client, under its number. */
+/** Identifies a client's idempotent write. */
 export interface Once {
   readonly session: number
   readonly number: number
@@ -92,30 +92,29 @@ export interface Once {
 
 const OWNER = / of ([1-9]\d{0,14})$/
 
-/** @param line One that opens a client's session, or has a client's number. */
+/** @param line An `open client` or `once` line. */
 export function withOwner(line: Buffer, owner: number): Buffer {
   return Buffer.from(`${line.toString('latin1', 0, line.length - 2)} of ${owner}\r\n`)
 }
 
-/** The owner that the first line names, which is one of those; undefined if it names none. */
+/** The owner named by the leading `open client` or `once` line, if any. */
 export function ownerIn(bytes: Buffer): number | undefined {
   const [, owner] = OWNER.exec(bytes.toString('latin1', 0, bytes.indexOf(CR))) ?? []
   return owner === undefined ? undefined : Number(owner)
 }
 
-/** Whether the log may have this line before a command. @param line Without its end. */
+/** Whether this is a valid `once` line for the log. @param line Without its line ending. */
 export function isOnceLine(line: string): boolean {
   return ONCE_LINE.test(line.replace(OWNER, ''))
 }
 
 const ONCE_LINE = /^once( (0|[1-9]\d{0,15})){3}$/
 
-/** @param line Without its end. @returns the whole line if it is one with a number; else null. */
+/** @param line Without its line ending. @returns the terminated `once` line; null if invalid. */
 export function onceOf(line: string): Buffer | null {
   return ONCE_LINE.test(line) ? Buffer.from(`${line}\r\n`) : null
 }
 
-/** Whether a command with a client's number begins here. */
 export function isOnceAt(bytes: Buffer, start: number): boolean {
   return hasVerb(bytes, 'once', start)
 }
@@ -124,22 +123,22 @@ export function onceLine({ session, number, heard }: Once): string {
   return `once ${session} ${number} ${heard}\r\n`
 }
 
-/** The command itself, if a client's number stands before it. */
+/** The command without its `once` line, if it has one. */
 export function withoutNumber(command: Buffer): Buffer {
   return isOnceAt(command, 0) ? command.subarray(readOnce(command, 0).end) : command
 }
 
-/** Reads the line that begins at `start`. @throws Error if it is none. */
+/** Parses the `once` line at `start`. @throws Error if it is malformed. */
 export function readOnce(bytes: Buffer, start: number): Once & { readonly end: number } {
   const [[session, number, heard], end] = readNumbers(bytes, start + 4, 3)
   const once = { session, number, heard, end } as Once & { readonly end: number }
   if (bytes[end - 2] === CR) return once
   const owner = ownerIn(bytes.subarray(start))
-  if (owner === undefined) throw new Error(DAMAGED)
+  if (owner === undefined) throw new Error(CORRUPT)
   return { ...once, owner, end: bytes.indexOf(CR, start) + 2 }
 }
 
-/** Whether this is a line of the log that only servers write: a run begins, or a command is void. */
+/** Whether this is a `by` or `void` line, which only servers write. */
 export function isRunLine(bytes: Buffer): boolean {
   return bytes.equals(VOID) || /^by( (0|[1-9]\d*)){4}\r\n$/.test(bytes.toString('latin1'))
 }
@@ -148,19 +147,19 @@ export function runLine({ session, run, heard, count }: Run): string {
   return `by ${session} ${run} ${heard} ${count}\r\n`
 }
 
-/** Reads the line that begins at `start`. @throws Error if it is none. */
+/** Parses the `by` line at `start`. @throws Error if it is malformed. */
 export function readRun(bytes: Buffer, start: number): Run & { readonly end: number } {
   const [[session, run, heard, count], end] = readNumbers(bytes, start + 2, 4)
-  if (bytes[end - 2] !== CR) throw new Error(DAMAGED)
+  if (bytes[end - 2] !== CR) throw new Error(CORRUPT)
   return { session, run, heard, count, end } as Run & { readonly end: number }
 }
 
-/** Reads so many numbers, each with a space before it, and where the line ends if they are its last. */
+/** Parses `count` numbers, each preceded by a space. `end` assumes that the line ends there. */
 function readNumbers(bytes: Buffer, start: number, count: number): [number[], end: number] {
   const numbers: number[] = []
   let at = start
   while (numbers.length < count) {
-    if (bytes[at++] !== SPACE) throw new Error(DAMAGED)
+    if (bytes[at++] !== SPACE) throw new Error(CORRUPT)
     let value = 0
     for (let byte = bytes[at] ?? 0; byte >= ZERO && byte <= NINE; byte = bytes[++at] ?? 0) {
       value = 10 * value + byte - ZERO

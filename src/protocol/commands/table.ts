@@ -6,7 +6,7 @@
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
 import { canonicalFlags, canonicalSeconds, canonicalUint64 } from '../numbers.ts'
 
-/** The options (see commands.ts), each with the function that spells its value, if it has one. */
+/** The options (see commands.ts), each with the function that normalizes its value, if any. */
 export const OPTIONS = {
   compare: canonicalUint64,
   unique: canonicalUint64,

@@ -1,10 +1,9 @@
 /**
- * The replies of memcached's binary protocol, as bytes or as text with one character for each byte.
+ * Encodes replies of memcached's binary protocol, as bytes or as latin1 strings.
  *
- * What the text protocol would answer in a line becomes a status here, with a sentence for people.
- * The first statuses are memcached's. It has none for what can happen in a replicated store, so these
- * have the numbers that other servers of this protocol use: 0x86 says that the request certainly
- * had no effect, 0x84 that it may have had one, and 0x24 that the user has no right to it.
+ * Each reply line of the text protocol maps to a status and a message. memcached has no statuses
+ * for the failures of a replicated store, so these follow other servers of this protocol: 0x86
+ * means that the request had no effect, 0x84 that its outcome is unknown, and 0x24 access denied.
  *
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
@@ -14,7 +13,7 @@ import { type CasUnique, highWordOf, lowWordOf, parseCas } from '../cas-unique.t
 import { errorLine, type ReplyError } from './replies.ts'
 
 export const HEADER_BYTES = 24
-/** What stands before the value of a get: the item's flags. */
+/** The extras of a get reply: the item's flags. */
 export const FLAGS_BYTES = 4
 
 const REPLY_MAGIC = 0x81
@@ -36,7 +35,7 @@ export const STATUS = {
 } as const
 type Status = (typeof STATUS)[keyof typeof STATUS]
 
-/** Requests, but for the quiet ones. */
+/** Request opcodes, excluding the quiet variants. */
 export const OPCODE = {
   get: 0x00,
   set: 0x01,
@@ -61,22 +60,22 @@ export const OPCODE = {
   getKeyAndTouch: 0x23,
 } as const
 
-/** What is needed of a request to build its reply. */
+/** The parts of a request that are needed to build its reply. */
 export interface Packet {
-  /** As the client sent it; a quiet one has a number of its own. */
+  /** The opcode as sent, which may be a quiet variant. */
   readonly sentOpcode: number
-  /** The same without the difference between quiet and not. */
+  /** The equivalent non-quiet opcode. */
   readonly opcode: number
-  /** Whether only failures are answered; of a get, only what was found. */
+  /** Whether to reply only to failures or, for a get, only to hits. */
   readonly isQuiet: boolean
-  /** Four bytes that the client wants back, as a signed number. */
+  /** Four bytes to echo to the client, as a signed number. */
   readonly opaque: number
   readonly key: string
 }
 
 const header = Buffer.alloc(HEADER_BYTES)
 
-/** Writes the header of a reply. @param bodyBytes The length of extras, key and value together. */
+/** Writes a reply header. @param bodyBytes The total length of extras, key and value. */
 export function writeHeader(
   bytes: Buffer,
   at: number,
@@ -101,16 +100,13 @@ export function writeHeader(
   writeWord(bytes, at + 20, lowWordOf(cas))
 }
 
-/** What the reply to a get says of the item. */
+/** The item metadata in a get reply. */
 export interface Described {
   readonly flags: number
   readonly casUnique: CasUnique
 }
 
-/**
- * Writes all of the reply to a get but the value itself.
- * @returns where the value follows.
- */
+/** Writes a get reply up to its value. @returns the offset of the value. */
 export function writeValueHead(
   bytes: Buffer,
   at: number,
@@ -129,13 +125,13 @@ export function writeValueHead(
 
 const valueHead = Buffer.alloc(HEADER_BYTES + FLAGS_BYTES + KEY_BYTES_MAX)
 
-/** All of the reply to a get but the value itself. */
+/** A get reply up to its value. */
 export function valueHeadPacket(packet: Packet, item: Described, valueBytes: number): string {
   const end = writeValueHead(valueHead, 0, packet, item, valueBytes)
   return valueHead.toString('latin1', 0, end)
 }
 
-/** Whether the reply names the key. */
+/** Whether the reply includes the key. */
 function hasKey({ opcode }: Packet): boolean {
   return opcode === OPCODE.getKey || opcode === OPCODE.getKeyAndTouch
 }
@@ -157,7 +153,7 @@ function textOf(
   return header.toString('latin1') + key + value
 }
 
-/** The reply to a request that succeeded and has no more to say than this. */
+/** The reply to a successful request; empty if the request is quiet. */
 export function successPacket(packet: Packet, value = ''): string {
   return packet.isQuiet ? '' : textOf(packet, STATUS.success, { value })
 }
@@ -172,12 +168,12 @@ export function missPacket(packet: Packet): string {
   return textOf(packet, STATUS.notFound, { key: packet.key })
 }
 
-/** The end of statistics. */
+/** The packet that terminates a `stats` reply. */
 export function endPacket(packet: Packet): string {
   return textOf(packet, STATUS.success)
 }
 
-/** @param text Whole lines of the text protocol's statistics, without their end. */
+/** @param text Complete `STAT` lines of the text protocol, without the final `END`. */
 export function statPackets(packet: Packet, text: string): string {
   const lines = text.matchAll(/^STAT (\S+) (.*)\r\n/gm)
   return [...lines]
@@ -195,7 +191,7 @@ export function statsPackets(packet: Packet, text: string): string {
 
 /**
  * The replies to plain sets that were logged together.
- * @param lastUnique The CAS unique of the last one; the others have those before it.
+ * @param lastUnique The CAS unique of the last set. The uniques are consecutive.
  */
 export function storedPackets(packets: readonly Packet[], lastUnique: number): string {
   const bytes = packets.length === 1 ? header : Buffer.allocUnsafe(packets.length * HEADER_BYTES)
@@ -226,7 +222,7 @@ export function writePacket(packet: Packet, line: string, cas: CasUnique): strin
   return textOf(packet, STATUS.success, { value, cas: isStored || isNumber ? cas : 0 })
 }
 
-/** An unsigned number of 64 bits. */
+/** Encodes an unsigned 64-bit number. */
 function numberText(number: CasUnique): string {
   writeWord(header, 0, highWordOf(number))
   writeWord(header, 4, lowWordOf(number))
@@ -240,7 +236,7 @@ export function failurePacket(packet: Packet, failure: ReplyError | string): str
   return errorPacket(packet, status, why)
 }
 
-/** Takes the place of a request that is refused before it is executed. */
+/** A substitute for a request that is rejected before execution. */
 export function refusal(packet: Packet, error: ReplyError) {
   return { kind: 'answer', line: errorLine(error), bytes: failurePacket(packet, error) } as const
 }

@@ -1,15 +1,14 @@
 /**
- * Finds requests in the bytes of a client's connection that speaks memcached's binary protocol.
+ * Streaming decoder for memcached's binary protocol.
  *
- * A request is a header of 24 bytes, and behind it extras, key and value, whose lengths the header has:
+ * A request is a 24-byte header followed by extras, key and value. The header holds:
  *
- *     magic 0x80, opcode, key length (2), extras length, data type, reserved (2), length of all
- *     three (4), opaque (4), CAS unique (8)
+ *     magic 0x80, opcode, key length (2), extras length, data type, reserved (2),
+ *     body length (4), opaque (4), CAS unique (8)
  *
- * In: chunks as they arrive, split anywhere. Out: the same requests as from text (memcached.ts), each
- * with the packet that its reply is made from (binary-replies.ts). What this decoder promises about
- * bad input, memory and the bytes of commands is what the other one promises. Where a header makes no
- * sense the connection ends after an error, as nobody can tell where the next request begins.
+ * It yields the same requests as text.ts, each with the packet needed for its reply, and gives the
+ * same guarantees about bad input, memory and buffer lifetimes. After an invalid header it replies
+ * with an error and closes the connection, because the start of the next request is unknown.
  *
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
@@ -42,17 +41,17 @@ export const REQUEST_MAGIC = 0x80
 const STORE_EXTRAS_BYTES = 8
 const ARITHMETIC_EXTRAS_BYTES = 20
 const EXPTIME_BYTES = 4
-/** An `incr` with this exptime makes no item. */
+/** An `incr` with this exptime does not create a missing item. */
 const NO_INITIAL = 0xffff_ffff
-/** A longer request is not even skipped. */
+/** A longer request closes the connection instead of being skipped. */
 const BODY_BYTES_MAX = 1024 * 1024 * 1024
 const LOGIN_BYTES_MAX = 16_384
-/** A longer request that is not complete counts in the memory of all clients. */
+/** A longer incomplete request counts toward the client memory limit. */
 const LONG_BYTES = 16 * 1024
 const MECHANISM = 'PLAIN'
 
-/** Quiet requests, and what they are without that. */
-const LOUD = new Map<number, number>([
+/** Maps quiet opcodes to their non-quiet equivalents. */
+const NON_QUIET = new Map<number, number>([
   [0x09, OPCODE.get],
   [0x0d, OPCODE.getKey],
   [0x11, OPCODE.set],
@@ -78,13 +77,12 @@ const STORE_VERBS: Readonly<Record<number, StoreVerb>> = {
 }
 
 const QUIET_SET = 0x11
-/** Where a header has its opaque. */
 const OPAQUE_AT = 12
 const EMPTY = Buffer.alloc(0)
-/** All connections write their sets here, each only until the request is taken. */
+/** Shared by all connections. Its contents are valid only until the request is consumed. */
 const sets = new SetsText()
 
-/** A request whose header, extras and key are here; its value may still be coming in. */
+/** A request whose header, extras and key have arrived. Its value may be incomplete. */
 interface Head {
   readonly packet: Packet
   readonly extrasBytes: number
@@ -95,7 +93,7 @@ interface Head {
 }
 
 export interface BinaryLimits extends DecoderLimits {
-  /** Whether clients have to say who they are. */
+  /** Whether clients must authenticate. */
   readonly needsAuth: boolean
 }
 
@@ -103,15 +101,15 @@ export class BinaryDecoder {
   #buffer: Buffer = EMPTY
   #start = 0
   #end = 0
-  /** Whether `#buffer` is the decoder's own memory, which it may write to, and not a chunk. */
+  /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
   #owned = false
-  /** How many bytes are still to be dropped, and what to answer after that. */
-  #swallow: { left: number; readonly request: Request } | null = null
-  /** Whether the connection ends behind what was returned last. */
+  /** The number of bytes left to discard, and the reply to send afterwards. */
+  #discard: { left: number; readonly request: Request } | null = null
+  /** Whether to close the connection after the last returned request. */
   #isLast = false
   #closed = false
   readonly #limits: BinaryLimits
-  /** Whether the client has to log in before its requests are taken. */
+  /** Whether the client must authenticate before its requests are accepted. */
   needsAuth: boolean
   /** The length of the last request without its value. */
   lineBytes = 0
@@ -139,8 +137,8 @@ export class BinaryDecoder {
   }
 
   /**
-   * Ends the use of the last chunk; copies what is left of it.
-   * @param hasRoom Whether there may be memory now for the whole unfinished request.
+   * Releases the last chunk, copying its unconsumed bytes.
+   * @param hasRoom Whether memory for the entire incomplete request may be allocated now.
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
@@ -156,56 +154,52 @@ export class BinaryDecoder {
     this.#start = 0
   }
 
-  /** How many bytes of the unfinished request are here. */
+  /** The number of buffered bytes of the incomplete request. */
   get heldBytes(): number {
     return this.#end - this.#start
   }
 
-  /** How long the unfinished request gets if it is a long one; otherwise 0. */
+  /** The full size of the incomplete request if it is long; otherwise 0. */
   get awaitedBytes(): number {
     const bytes = this.#unfinishedBytes
     return bytes > LONG_BYTES ? bytes : 0
   }
 
   /**
-   * How long the unfinished request gets; 0 if its header is not here, or it will not be kept: it is
-   * being dropped, is longer than any that is taken, or comes from a client that has not logged in.
+   * The full size of the incomplete request. 0 if its header is incomplete or if it will not be
+   * kept: it is being discarded, is too large, or comes from an unauthenticated client.
    */
   get #unfinishedBytes(): number {
-    const isKept = !this.#swallow && !this.#closed && !this.needsAuth
+    const isKept = !this.#discard && !this.#closed && !this.needsAuth
     if (!isKept || this.heldBytes < HEADER_BYTES) return 0
     const bodyBytes = this.#buffer.readUInt32BE(this.#start + 8)
     const bodyBytesMax = STORE_EXTRAS_BYTES + KEY_BYTES_MAX + this.#limits.itemSizeMax
     return bodyBytes <= bodyBytesMax ? HEADER_BYTES + bodyBytes : 0
   }
 
-  /**
-   * Gives up the unfinished request, for which there is no memory. Its rest is dropped as it comes,
-   * and then an error is answered.
-   */
+  /** Rejects the incomplete request for lack of memory: discards it, then replies with an error. */
   refuse(): void {
     const left = this.#unfinishedBytes
     if (left === 0) return
-    // its key may not be here, and the reply does not need it
-    this.#swallow = { left, request: refusal(this.#packet(''), NO_MEMORY) }
-    this.next() // drops what is here
+    // The key may not have arrived, and the reply does not need it.
+    this.#discard = { left, request: refusal(this.#packet(''), NO_MEMORY) }
+    this.next() // discards the buffered bytes
   }
 
   /**
-   * @returns the next request, or null until more bytes come. Nothing follows a `quit`.
-   * @param setsMax Up to this many plain sets that have arrived completely are returned as one
-   * request.
+   * @returns the next request, or null if more bytes are needed. Nothing follows a `quit`.
+   * @param setsMax The maximum number of complete plain sets to return as one request.
    */
   next(setsMax = 1): Request | null {
     while (!this.#closed) {
       if (this.#isLast) return this.close()
-      if (this.#swallow) {
-        const dropped = Math.min(this.#swallow.left, this.heldBytes)
+      if (this.#discard) {
+        const dropped = Math.min(this.#discard.left, this.heldBytes)
         this.#start += dropped
-        this.#swallow.left -= dropped
-        if (this.#swallow.left > 0) return null
-        const { request } = this.#swallow
-        this.#swallow = null
+        this.#discard.left -= dropped
+        if (this.#discard.left > 0) return null
+        const { request } = this.#discard
+        this.#discard = null
         return request
       }
       if (this.#start === this.#end) {
@@ -223,13 +217,13 @@ export class BinaryDecoder {
     return null
   }
 
-  /** Ends the input here. @returns the last request. */
+  /** Stops decoding. @returns the final request. */
   close(): Request {
     this.#closed = true
     return { kind: 'quit' }
   }
 
-  /** @returns what can't be read, or null if it has not arrived. */
+  /** @returns the head, a request that rejects an invalid head, or null if it is incomplete. */
   #readHead(): Head | Request | null {
     const buffer = this.#buffer
     const start = this.#start
@@ -253,20 +247,20 @@ export class BinaryDecoder {
     return { packet, extrasBytes, valueBytes, cas, at }
   }
 
-  /** What the header that is next says about the reply. */
+  /** Builds the packet from the header at `#start`. */
   #packet(key: string): Packet {
     const sentOpcode = this.#buffer[this.#start + 1] as number
-    const loud = LOUD.get(sentOpcode)
+    const nonQuiet = NON_QUIET.get(sentOpcode)
     return {
       sentOpcode,
-      opcode: loud ?? sentOpcode,
-      isQuiet: loud !== undefined,
+      opcode: nonQuiet ?? sentOpcode,
+      isQuiet: nonQuiet !== undefined,
       opaque: this.#buffer.readInt32BE(this.#start + OPAQUE_AT),
       key,
     }
   }
 
-  /** Answers an error, and then ends the connection. */
+  /** Replies with an error, then closes the connection. */
   #endWith(packet: Packet, status: Parameters<typeof errorPacket>[1], why: string): Request {
     this.#isLast = true
     return reply(errorPacket(packet, status, why))
@@ -276,21 +270,21 @@ export class BinaryDecoder {
     return this.#endWith(packet, STATUS.invalid, 'Invalid arguments')
   }
 
-  /** Drops a request as it comes in and then answers this, so that the next request is found. */
+  /** Discards a request as it arrives, to stay in sync with the stream, then yields `request`. */
   #drop({ valueBytes }: Head, request: Request): Request | null {
-    this.#swallow = { left: this.lineBytes + valueBytes, request }
+    this.#discard = { left: this.lineBytes + valueBytes, request }
     return this.next()
   }
 
-  /** Refuses to write a key that is too long in base64: log and keystore file have no room for it. */
+  /** Rejects a write whose key, in base64, is too long for the log and snapshot formats. */
   #dropKey(head: Head): Request | null {
-    const why = 'Key too long for one with blanks or line ends'
+    const why = 'Key too long: at most 186 bytes if it has a space or line feed'
     return this.#drop(head, reply(errorPacket(head.packet, STATUS.invalid, why)))
   }
 
   // ---------------------------------------------------------------- requests
 
-  /** @returns null while the value is awaited. */
+  /** @returns null while the value is incomplete. */
   #take(head: Head): Request | null {
     const { packet, extrasBytes, valueBytes } = head
     const { opcode, key } = packet
@@ -371,7 +365,7 @@ export class BinaryDecoder {
     return this.#drop(head, reply(errorPacket(packet, STATUS.unknownCommand, 'Unknown command')))
   }
 
-  /** The exptime at this offset. It has no sign: all bits set are a Unix time, as in memcached. */
+  /** The exptime is unsigned: as in memcached, 0xffffffff is a Unix time. */
   #exptime(at: number): string {
     return String(this.#buffer.readUInt32BE(at))
   }
@@ -391,10 +385,10 @@ export class BinaryDecoder {
   #arithmetic(head: Head): Request | null {
     const { packet, at } = head
     const number = (offset: number) => String(this.#buffer.readBigUInt64BE(at + offset))
-    const isMaking = this.#buffer.readUInt32BE(at + 16) !== NO_INITIAL
-    const making = isMaking ? [`vivify=${this.#exptime(at + 16)}`, `initial=${number(8)}`] : []
+    const mayCreate = this.#buffer.readUInt32BE(at + 16) !== NO_INITIAL
+    const creation = mayCreate ? [`vivify=${this.#exptime(at + 16)}`, `initial=${number(8)}`] : []
     const verb = packet.opcode === OPCODE.increment ? 'incr' : 'decr'
-    return this.#line(head, verb, [number(0)], [...comparing(head), ...making])
+    return this.#line(head, verb, [number(0)], [...comparing(head), ...creation])
   }
 
   #takeStore(head: Head): Request | null {
@@ -413,7 +407,7 @@ export class BinaryDecoder {
     return this.#done(head, { kind: 'write', command, noreply: false, packet })
   }
 
-  /** The only way to log in is to name user and password in one message: SASL's PLAIN. */
+  /** SASL PLAIN is the only supported mechanism. */
   #takeLogin(head: Head): Request | null {
     const { packet, extrasBytes, valueBytes } = head
     const { opcode, key } = packet
@@ -439,9 +433,8 @@ export class BinaryDecoder {
   }
 
   /**
-   * Takes the most frequent writes together: sets that have arrived completely and compare no CAS
-   * unique.
-   * @returns null for any other request; then nothing was taken.
+   * Fast path: batches consecutive complete sets that have no CAS unique.
+   * @returns null, consuming nothing, for any other request.
    */
   #takeSets(max: number): Request | null {
     const buffer = this.#buffer
@@ -467,18 +460,18 @@ export class BinaryDecoder {
   }
 }
 
-/** The set's own length is a part of its bytes: `sets.add` checks all of them. */
+/** Checks only the opcode; `sets.add` validates the rest of the packet. */
 function isSet(buffer: Buffer, start: number): boolean {
   const opcode = buffer[start + 1]
   return opcode === OPCODE.set || opcode === QUIET_SET
 }
 
-/** How a key with several words asks for a kind of statistics: `detail on`. */
+/** The key of a `stat` request holds its arguments, such as `detail on`. */
 function wordsOf(key: string): string[] {
   return key.split(' ').filter((word) => word !== '')
 }
 
-/** The option of a command that does nothing if the item has another CAS unique. */
+/** The `compare` option, if the request has a CAS unique. */
 function comparing({ cas }: Head): string[] {
   return cas === 0 ? [] : [`compare=${cas}`]
 }

@@ -1,6 +1,6 @@
 /**
- * The keys of a get whose line is long. They are made into strings a few at a time, as they are
- * needed: all at once would hold up everybody else, and take several times the memory.
+ * The keys of a long get line, decoded lazily. Decoding them all at once would stall other clients
+ * and use several times the memory.
  */
 import { KEY_BYTES_MAX } from '../bounds.ts'
 
@@ -10,12 +10,12 @@ export class KeyLine {
   readonly #bytes: Buffer
   #at = 0
 
-  /** @param bytes Keys with blanks between them. They must not change. */
+  /** @param bytes Space-separated keys. The buffer must not be modified afterwards. */
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
-  /** @returns the next keys, `max` at most; none at the end. */
+  /** @returns up to `max` keys; an empty array at the end. */
   take(max: number): string[] {
     const keys: string[] = []
     const { length } = this.#bytes
@@ -28,7 +28,7 @@ export class KeyLine {
     return keys
   }
 
-  /** @returns the first of the keys left that does not begin with this prefix, if there is any. */
+  /** @returns the first remaining key that lacks this prefix, or an empty array. */
   firstWithout(prefix: string): string[] {
     if (prefix === '') return []
     const bytes = this.#bytes
@@ -43,7 +43,7 @@ export class KeyLine {
   }
 }
 
-/** Whether these bytes are keys with blanks between them: at least one, and none too long. */
+/** Whether the bytes hold at least one space-separated key, and no key that is too long. */
 export function isKeyLine(bytes: Buffer): boolean {
   let longest = 0
   let length = 0

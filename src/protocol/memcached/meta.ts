@@ -1,12 +1,11 @@
 /**
- * memcached's meta commands: parses their lines, and builds the replies.
+ * Parses memcached's meta commands and builds their replies.
  *
  *     mg <key> <flag>*             ms <key> <bytes> <flag>*\r\n<value>
  *     md <key> <flag>*             ma <key> <flag>*
  *
- * A flag is one letter, with its token directly after it: `T30`. Flags that ask for something are
- * answered in the order in which they were sent. With the flag `b` the key is in base64, and may be
- * any bytes.
+ * A flag is one letter, directly followed by its token: `T30`. Return flags are answered in request
+ * order. With the `b` flag the key is base64-encoded and may contain any bytes.
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
@@ -30,7 +29,7 @@ import {
 import { FORMAT_ERROR, type ItemReply } from './replies.ts'
 
 const WORDS_MAX = 20
-/** Of the flag O, with its letter. */
+/** The maximum length of the O flag, including its letter. */
 const OPAQUE_LENGTH_MAX = 32
 
 const BAD_TOKEN = 'CLIENT_ERROR bad token in command line format'
@@ -39,11 +38,11 @@ const BAD_MA_FLAG = 'CLIENT_ERROR invalid or duplicate flag'
 
 export type MetaCode = 'mg' | 'ms' | 'md' | 'ma'
 
-/** What is needed of a request to build its reply. */
+/** The parts of a request that are needed to build its reply. */
 export interface MetaRequest {
   readonly code: MetaCode
   readonly key: string
-  /** The key as a reply shows it: as the client sent it, and with ` b` if that was base64. */
+  /** The key for replies: as the client sent it, followed by ` b` if it is base64. */
   readonly keyText: string
   /** As the client sent them. */
   readonly flags: readonly string[]
@@ -52,7 +51,7 @@ export interface MetaRequest {
   readonly valueBytes: number
 }
 
-/** The error line to answer, or what was parsed. */
+/** The parsed value, or the error line to reply with. */
 type Parsed<T> = { readonly error: string } | T
 
 interface Flags extends MetaRequest {
@@ -60,10 +59,7 @@ interface Flags extends MetaRequest {
   readonly tokens: ReadonlyMap<string, string>
 }
 
-/**
- * Flags whose token is a number: how it is parsed, and the error if that fails (null for the
- * default).
- */
+/** Flags with a numeric token: the parser, and its error (null for the default). */
 const NUMBERS: Readonly<Record<string, readonly [(text: string) => string | null, string | null]>> =
   {
     N: [canonicalExptime, BAD_TOKEN],
@@ -75,22 +71,17 @@ const NUMBERS: Readonly<Record<string, readonly [(text: string) => string | null
     D: [canonicalUint64, 'CLIENT_ERROR invalid numeric delta value'],
     J: [canonicalUint64, 'CLIENT_ERROR invalid numeric initial value'],
   }
-/** The other flags that are known. Their tokens are not checked here. */
+/** The other known flags. Their tokens are not validated here. */
 const OTHERS = 'bOPLkstcfvhluqxIM'
-/** A flag of `ms` that memcached does not have: an existing item keeps its expiry. */
+/** An `ms` flag that extends memcached's protocol: an existing item keeps its expiry. */
 const KEEP = 'K'
 
-/**
- * Whether these words can be flags. If not, memcached ignores even the length of the data block.
- */
+/** Whether these words can be flags. If not, memcached ignores even the data block's length. */
 export function areFlags(words: readonly string[]): boolean {
   return words.every((word) => /^[A-z0-9]/.test(word))
 }
 
-/**
- * @param words All words of the line.
- * @param first The index of the first flag among them.
- */
+/** @param first The index of the first flag in `words`, which is the whole line. */
 function parseFlags(code: MetaCode, words: readonly string[], first: number): Parsed<Flags> {
   let key = words[1] ?? ''
   let keyText = key
@@ -114,11 +105,11 @@ function parseFlags(code: MetaCode, words: readonly string[], first: number): Pa
         key = decoded
       }
     } else if (Object.hasOwn(NUMBERS, letter)) {
-      const [canonical, complaint] = NUMBERS[letter] as (typeof NUMBERS)[string]
+      const [canonical, message] = NUMBERS[letter] as (typeof NUMBERS)[string]
       const number = canonical(token)
       if (number === null) {
         isBad = true
-        error = complaint ?? error
+        error = message ?? error
       } else token = number
     } else if (!OTHERS.includes(letter) && !(letter === KEEP && code === 'ms')) {
       return { error: 'CLIENT_ERROR invalid flag' }
@@ -133,7 +124,7 @@ function parseFlags(code: MetaCode, words: readonly string[], first: number): Pa
   return { code, key, keyText, flags, isQuiet, valueBytes: 0, tokens }
 }
 
-/** @returns the bytes as latin1 text, one character for each; null if the text is not base64. */
+/** @returns the bytes as a latin1 string; null if the text is not base64. */
 export function decodeBase64(text: string): string | null {
   if (text === '' || text.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(text)) return null
   return Buffer.from(text, 'base64').toString('latin1')
@@ -148,7 +139,7 @@ function optionWords(
   for (const [letter, token] of tokens) {
     const name = names[letter]
     if (name === undefined) continue
-    // No item has the CAS unique 0; memcached takes it for "do not compare".
+    // No item has the CAS unique 0; memcached treats it as "do not compare".
     if (name === 'compare' && token === '0') continue
     words.push(OPTIONS[name] === null ? name : `${name}=${token}`)
   }
@@ -159,13 +150,13 @@ function optionWords(
 
 export interface MetaGet {
   readonly meta: MetaRequest
-  /** The canonical command, which has to go through the log if it would change the item. */
+  /** The canonical command, which must be logged if it would change the item. */
   readonly command: Buffer
   readonly options: Options
-  /** Whether the read leaves the item's time of last access as it is (flag u). */
+  /** Whether the read leaves the item's last access time unchanged (flag u). */
   readonly isUnnoticed: boolean
   readonly wantsValue: boolean
-  /** The CAS unique of the value that the client has already: that value is not sent again. */
+  /** The CAS unique of the client's cached value. A matching value is not sent again. */
   readonly known: CasUnique | null
 }
 
@@ -188,14 +179,14 @@ export function parseMetaGet(words: readonly string[]): Parsed<MetaGet> {
   }
 }
 
-/** How an item was used before. Each server knows only about its own reads. */
+/** An item's access history. Each server tracks only its own reads. */
 export interface Usage {
   readonly isFetched: boolean
   /** Seconds since the item was last read or written. */
   readonly idleS: number
 }
 
-/** @returns the line of the reply, with its line end, and whether the value follows. */
+/** @returns the terminated reply line, and whether the value follows. */
 export function metaGetReply(
   { meta, wantsValue, known }: MetaGet,
   item: ItemReply | null,
@@ -239,7 +230,7 @@ export function metaGetReply(
   return { line: `${line}\r\n`, hasValue }
 }
 
-/** @returns the reply to an `me`, with its line end. */
+/** @returns the terminated reply to an `me`. */
 export function metaDebugReply(
   keyText: string,
   item: ItemReply | null,
@@ -267,7 +258,7 @@ const MODES: Readonly<Record<string, StoreVerb>> = {
   P: 'prepend',
 }
 
-/** @param valueBytes The length of the value, as the line announces it. */
+/** @param valueBytes The value length announced in the line. */
 export function parseMetaSet(words: readonly string[], valueBytes: number): Parsed<MetaSet> {
   const flags = parseFlags('ms', words, 3)
   if ('error' in flags) return flags
@@ -277,7 +268,7 @@ export function parseMetaSet(words: readonly string[], valueBytes: number): Pars
   const cas = tokens.get('C')
   const verb = cas !== undefined && (mode === 'set' || mode === 'replace') ? 'cas' : mode
   const isJoin = verb === 'append' || verb === 'prepend'
-  const isMaking = !isJoin || tokens.has('N')
+  const mayCreate = !isJoin || tokens.has('N')
   const options = optionWords(flags, {
     E: 'unique',
     ...(verb === 'cas' ? { I: 'stale' } : {}),
@@ -289,7 +280,7 @@ export function parseMetaSet(words: readonly string[], valueBytes: number): Pars
   const header = canonicalStore(
     verb,
     word,
-    isMaking ? (tokens.get('F') ?? '0') : '0',
+    mayCreate ? (tokens.get('F') ?? '0') : '0',
     isJoin ? '0' : (tokens.get('T') ?? '0'),
     valueBytes,
     cas ?? '0',
@@ -352,12 +343,10 @@ const CODES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Builds the reply to a meta command that writes.
- * @param line The reply that the classic command would get.
- * @param item The item, if the command's reply has one.
- * @param index The index of the log entry, which is the item's CAS unique unless the client set
- * one.
- * @returns the reply with its line end; empty if the request was quiet and succeeded.
+ * Builds the reply to a meta write.
+ * @param line The reply that the equivalent classic command would get.
+ * @param index The entry's log index, which is the item's CAS unique unless the client set one.
+ * @returns the terminated reply; empty if the request was quiet and succeeded.
  */
 export function metaWriteReply(
   meta: MetaRequest,
@@ -395,7 +384,7 @@ function newUnique({ flags }: MetaRequest, index: number): string {
   return given === undefined ? String(index) : (canonicalUint64(given.slice(1)) ?? '')
 }
 
-/** The parts that every reply has: the key and the opaque token, if the client asked for them. */
+/** The key and the opaque token, which every reply echoes if the client asked for them. */
 function echo(meta: MetaRequest): string {
   return meta.flags.map((flag) => echoOf(meta, flag)).join('')
 }

@@ -1,46 +1,38 @@
-/** The result of a command, before it is written in the form that the client's request asks for. */
+/** The result of a command, independent of the client's protocol. */
 import type { CasUnique } from '../cas-unique.ts'
 
 export const FORMAT_ERROR = 'CLIENT_ERROR bad command line format'
 
-/**
- * The error for a command that some members are too old to know; the client library looks for it.
- */
+/** The error for a command that some members do not support. The client library matches it. */
 export const OLDER_SERVERS = 'the cluster has servers of an older version'
 
 export interface CommandReply {
-  /**
-   * The reply of the classic command, without its line end: a word, a number or an error. Empty for
-   * entries that no client sent.
-   */
+  /** The unterminated classic reply: a word, a number or an error. Empty for internal entries. */
   readonly line: string
-  /**
-   * Always there for a get; for other commands only if the reply can't be made from the command
-   * alone.
-   */
+  /** Present for a get, and for other commands whose reply needs more than the command itself. */
   readonly item?: ItemReply | undefined
 }
 
 export interface ItemReply {
   readonly flags: number
-  /** Seconds until the item expires, before the command and after it; -1 if it never expires. */
+  /** TTL in seconds before and after the command; -1 if the item never expires. */
   readonly ttlBeforeS: number
   readonly ttlS: number
   readonly casUnique: CasUnique
   readonly valueBytes: number
   /**
-   * The letters of the meta protocol that apply, in this order. Z: another client was already told
-   * to fetch the value anew. X: the item is stale. W: this client shall fetch the value anew.
+   * The item's meta protocol state flags, in this order. Z: another client was already told to
+   * refresh the value. X: the item is stale. W: this client must refresh the value.
    */
   readonly marks: string
-  /** Only there for a get. */
+  /** Present only for a get. */
   readonly value?: Buffer | undefined
 }
 
-/** With the reason behind it: the user has no right to this request, and it had no effect. */
+/** Followed by the reason. The user lacks permission, and the request had no effect. */
 export const DENIED = 'CLIENT_ERROR access denied'
 
-/** Why a request failed. Each protocol maps the code to its own status; the message is for people. */
+/** Why a request failed. Each protocol maps the code to its own status. */
 export interface ReplyError {
   readonly code:
     | 'denied'
@@ -56,7 +48,7 @@ export interface ReplyError {
 export const TOO_LARGE: ReplyError = { code: 'tooLarge', message: 'object too large for cache' }
 export const NO_MEMORY: ReplyError = { code: 'noRoom', message: 'out of memory storing object' }
 
-/** The reply of the text and meta protocols, without its line end. */
+/** The unterminated error reply of the text and meta protocols. */
 export function errorLine({ code, message }: ReplyError): string {
   return `${code === 'denied' || code === 'notNumber' ? 'CLIENT' : 'SERVER'}_ERROR ${message}`
 }

@@ -1,5 +1,5 @@
 /**
- * The requests that clients can make, and a parser for lines that no data block follows. Pure.
+ * Client request types, and the parser for commands without a data block. Pure.
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
@@ -21,21 +21,18 @@ import {
 } from './meta.ts'
 import { FORMAT_ERROR } from './replies.ts'
 
-/**
- * The version of memcached whose protocol this is. Client libraries expect three numbers, the first
- * of them at least 1.
- */
+/** The emulated memcached version. Client libraries expect three numbers, the first at least 1. */
 export const PROTOCOL_VERSION = '1.6.45'
 
 export type Request =
   | {
       readonly kind: 'get'
       readonly keys: readonly string[]
-      /** The rest of the keys, if the line is long. */
+      /** The remaining keys of a long line. */
       readonly more?: KeyLine
       readonly withCas: boolean
     }
-  /** Not in memcached's protocol: a read of what this server has applied so far. */
+  /** An extension: reads this server's applied state, which may be stale. */
   | { readonly kind: 'getLocal'; readonly keys: readonly string[]; readonly more?: KeyLine }
   /** Get and touch. */
   | {
@@ -51,71 +48,68 @@ export type Request =
       readonly command: Buffer
       readonly noreply: boolean
       readonly meta?: MetaRequest
-      /** The line with its number, by which the client may send it again. */
+      /** The `once` line that makes the write idempotent. */
       readonly once?: Buffer
-      /** Of a client that speaks binary, here and below. */
+      /** Present for binary protocol clients, here and below. */
       readonly packet?: Packet
     }
-  /** Plain sets, one after the other, as the client sent them. */
+  /** Consecutive plain sets, as the client sent them. */
   | {
       readonly kind: 'sets'
       readonly commands: Buffer
       readonly count: number
       readonly packets?: readonly Packet[]
     }
-  /** The client speaks binary: another decoder has to go on with these bytes (binary.ts). */
+  /** The client uses the binary protocol: pass these bytes to a `BinaryDecoder`. */
   | { readonly kind: 'binary'; readonly rest: Buffer }
   | { readonly kind: 'packetGet'; readonly packet: Packet }
-  /** A read that sets the item's expiry; of a touch the value is not answered. */
+  /** A read that sets the item's expiry. The reply to a touch omits the value. */
   | { readonly kind: 'packetTouch'; readonly packet: Packet; readonly options: Options }
   | {
       readonly kind: 'stats'
       readonly words: readonly string[]
-      /** Lists have only the keys that begin with this. */
+      /** Restricts key listings to this prefix. */
       readonly prefix?: string
       readonly packet?: Packet
     }
   | { readonly kind: 'verbosity'; readonly level: number; readonly noreply: boolean }
   | { readonly kind: 'memoryLimit'; readonly limitBytes: number; readonly noreply: boolean }
   | { readonly kind: 'shutdown'; readonly isValid: boolean; readonly noreply: boolean }
-  /** A login, which comes before all other requests. */
+  /** A login, which precedes all other requests. */
   | {
       readonly kind: 'auth'
       readonly user: string
       readonly password: string
       readonly packet?: Packet
     }
-  /**
-   * From here to `backup`: requests about the cluster. memcached has none of them, and would answer
-   * ERROR.
-   */
+  /** From here to `backup`: cluster commands, which extend memcached's protocol. */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
   | {
       readonly kind: 'remove'
       readonly server: string
-      /** Whether it may leave its shard with two voters, where there were more. */
-      readonly isInsisted?: true
+      /** Allows the removal even if it reduces the shard to two voters. */
+      readonly isForced?: true
     }
-  /** Another server than this one shall lead. */
-  | { readonly kind: 'handOver'; readonly server: string }
+  /** Transfers leadership away from this server. */
+  | { readonly kind: 'transferLeadership'; readonly server: string }
   | { readonly kind: 'itemSizeMax'; readonly bytes: number }
   | { readonly kind: 'readMode'; readonly mode: string }
-  /** Lets a server become a member of another shard. */
+  /** Reassigns a server to another shard. */
   | { readonly kind: 'moveServer'; readonly server: string; readonly shard: number }
-  /** How many shards there shall be; `stop` ends what is under way. */
-  | { readonly kind: 'division'; readonly wanted: string }
+  /** Resharding: the target shard count, or `stop` to halt the migration in progress. */
+  | { readonly kind: 'reshard'; readonly wanted: string }
   | { readonly kind: 'backup' }
-  /** Answer the requests before this one, then close the connection. */
+  /** Reply to the preceding requests, then close the connection. */
   | { readonly kind: 'quit' }
   /**
-   * Answer this line and go on. It is empty if `noreply` suppresses it.
-   * @param bytes What a client that speaks binary gets instead, one character for each byte.
+   * Reply with this line and continue. It is empty if `noreply` suppresses it.
+   * @param bytes The reply for binary protocol clients, as a latin1 string.
    */
   | { readonly kind: 'answer'; readonly line: string; readonly bytes?: string }
 
 /**
- * The first word of a `stats` request that stands for a list of all keys. No client can ask for one
- * with `stats` itself, as the words of a line have no blanks.
+ * The first word of an internal `stats` request that lists all keys. It contains a space, so no
+ * client can send it with `stats`.
  */
 export const DUMPS = { metadump: 'lru_crawler metadump', mgdump: 'lru_crawler mgdump' } as const
 
@@ -128,9 +122,9 @@ export function answer(line: string): Request {
 }
 
 /**
- * Parses a line that no data block follows.
+ * Parses a command without a data block.
  * @param words The words of the line; at least one.
- * @returns null if the connection is to be closed without an answer.
+ * @returns null to close the connection without a reply.
  */
 export function parseLine(words: readonly string[]): Request | null {
   switch (words[0]) {
@@ -171,10 +165,10 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'remove-server':
       return {
         ...{ kind: 'remove', server: words[1] ?? '' },
-        ...(words[2] === 'anyway' ? { isInsisted: true } : {}),
+        ...(words[2] === 'anyway' ? { isForced: true } : {}),
       }
     case 'hand-over':
-      return { kind: 'handOver', server: words[1] ?? '' }
+      return { kind: 'transferLeadership', server: words[1] ?? '' }
     case 'item-size-max':
       return { kind: 'itemSizeMax', bytes: Number(canonicalUint32(words[1] ?? '') ?? Number.NaN) }
     case 'read-mode':
@@ -184,7 +178,7 @@ export function parseLine(words: readonly string[]): Request | null {
       return { kind: 'moveServer', server: words[1] ?? '', shard }
     }
     case 'shard-count':
-      return { kind: 'division', wanted: words[1] ?? '' }
+      return { kind: 'reshard', wanted: words[1] ?? '' }
     case 'backup':
       return { kind: 'backup' }
     case 'quit':
@@ -194,7 +188,7 @@ export function parseLine(words: readonly string[]): Request | null {
   return first === 'key' ? parseWrite(words, operand) : parseOther(words)
 }
 
-/** With noreply even an error is not sent: its line becomes empty. */
+/** `noreply` suppresses even errors. */
 function silently(noreply: boolean, request: Request): Request {
   return noreply && request.kind === 'answer' ? { ...request, line: '' } : request
 }
@@ -262,9 +256,8 @@ function parseFlush(words: readonly string[], noreply: boolean): Request {
 }
 
 /**
- * Parses commands about the server as a whole, and unknown ones. Only these may have spaces before
- * them.
- * @returns null if the connection is to be closed without an answer.
+ * Parses server-wide and unknown commands. Only these may have leading spaces.
+ * @returns null to close the connection without a reply.
  */
 export function parseOther(words: readonly string[]): Request | null {
   const noreply = isNoreply(words)

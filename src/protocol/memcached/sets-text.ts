@@ -1,7 +1,4 @@
-/**
- * Writes sets that came in binary packets as plain commands, one after the other, as clients of the
- * text protocol send them. For speed it makes no string and no object.
- */
+/** Converts binary protocol sets to concatenated plain commands, without allocating. */
 import { KEY_BYTES_MAX } from '../bounds.ts'
 import { writeNumber } from '../digits.ts'
 import { SETS_BYTES_MAX } from './text.ts'
@@ -11,9 +8,9 @@ const HEADER_BYTES = 24
 const EXTRAS_BYTES = 8
 /** Up to this length a loop copies a value faster than `Buffer.copy`. */
 const LOOP_BYTES_MAX = 128
-/** What a command has besides key and value: its verb, three numbers of up to ten digits, blanks, line ends. */
+/** A command's overhead: the verb, three numbers of up to ten digits, spaces and line endings. */
 const WORDS_BYTES_MAX = 4 + 3 * 11 + 4
-/** The longest command. A longer one is left to others, as it is not worth the copy. */
+/** Longer commands take the slow path, because the extra copy is not worthwhile. */
 const TEXT_BYTES_MAX = 64 * 1024
 
 const SPACE = 32
@@ -29,14 +26,14 @@ export class SetsText {
     this.#end = 0
   }
 
-  /** All commands since `clear`. The bytes are valid until the next one. */
+  /** The commands added since `clear`. Valid until the next `clear`. */
   get text(): Buffer {
     return this.#bytes.subarray(0, this.#end)
   }
 
   /**
    * Adds the set whose packet begins at `start`.
-   * @returns where the packet ends; 0 if it is not complete before `end`, or is no plain command.
+   * @returns the packet's end offset; 0 if it is incomplete or is not a plain command.
    */
   add(from: Buffer, start: number, end: number, valueBytesMax: number): number {
     const keyStart = start + HEADER_BYTES + EXTRAS_BYTES
@@ -49,7 +46,7 @@ export class SetsText {
     const exptime = wordAt(from, start + HEADER_BYTES + 4)
     if (packetEnd > end || valueBytes < 0 || valueBytes > valueBytesMax) return 0
     if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) return 0
-    if (wordAt(from, start + 16) !== 0 || wordAt(from, start + 20) !== 0) return 0 // it compares
+    if (wordAt(from, start + 16) !== 0 || wordAt(from, start + 20) !== 0) return 0 // CAS unique
     const limit = this.#end === 0 ? TEXT_BYTES_MAX : SETS_BYTES_MAX
     if (this.#end + WORDS_BYTES_MAX + keyBytes + valueBytes > limit) return 0
 
@@ -71,7 +68,7 @@ export class SetsText {
   }
 }
 
-/** Reads an unsigned number of 32 bits. */
+/** Reads an unsigned 32-bit number. */
 function wordAt(bytes: Buffer, at: number): number {
   const high = (bytes[at] as number) * 0x100_0000 + ((bytes[at + 1] as number) << 16)
   return high + ((bytes[at + 2] as number) << 8) + (bytes[at + 3] as number)

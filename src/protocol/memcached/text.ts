@@ -1,14 +1,13 @@
 /**
- * Finds requests in the bytes of a client's connection: memcached's text protocol.
+ * Streaming decoder for memcached's text protocol.
  *
- * In: chunks as they arrive, split anywhere. Out: requests in order, each either something to do or
- * the error line to answer. Bad input never throws. Where memcached would find the next request
- * after an error, so does this. Memory is bounded by the largest request.
+ * It accepts chunks split at any byte and yields requests in order. Bad input never throws: it
+ * yields an error reply, and decoding resumes where memcached would resume. Memory is bounded by
+ * the largest request.
  *
- * Keys are latin1 strings, one character for each byte. A write comes out as a canonical command
- * (see commands.ts). If the client wrote it in canonical form it is a part of the chunk, not a
- * copy, and can be used only as long as the chunk. An owner that wants to reuse a chunk's memory
- * calls `settle` first, which copies the unfinished request.
+ * Keys are latin1 strings, and writes are canonical commands (commands.ts). A write that arrived in
+ * canonical form is a view of the chunk, and is valid only as long as the chunk. Before reusing a
+ * chunk's memory, call `settle`, which copies the incomplete request.
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
@@ -31,23 +30,18 @@ import { answer, parseLine, parseOther, type Request } from './requests.ts'
 
 export type { Request } from './requests.ts'
 
-/**
- * When a longer line has not ended yet the connection is closed, unless it is the line of a get.
- */
+/** A longer unterminated line closes the connection, unless it is a get. */
 const LINE_BYTES_MAX = 2_048
 const GET_LINE_BYTES_MAX = 1024 * 1024
-/** The keys of a longer line are made into strings as they are needed. */
+/** The keys of a longer line are decoded lazily. */
 const LONG_LINE_BYTES = 16 * 1024
-/** So many keys come with the request. */
+/** The number of keys of a long line that are decoded immediately. */
 const FIRST_KEYS = 100
-/** A shorter line, counted with its line end, is no command. */
+/** The shortest valid command, including its line ending. */
 const LINE_BYTES_MIN = 4
 const AUTH_LINE_BYTES_MIN = 7
 const AUTH_BYTES_MAX = 16_384
-/**
- * Plain sets that are returned as one request have at most this many bytes, which fit into an entry
- * of the log.
- */
+/** The maximum size of a batch of plain sets, which must fit in a log entry. */
 export const SETS_BYTES_MAX = 16 * 1024
 
 const BAD_CHUNK = 'CLIENT_ERROR bad data chunk'
@@ -67,12 +61,9 @@ const BINARY_MAGIC = 0x80
 const EMPTY = Buffer.alloc(0)
 const plain = new PlainCommand()
 
-/** A storage command whose data block has not arrived completely. */
+/** A storage command whose data block is incomplete. */
 interface PendingStore {
-  /**
-   * Where the command's line starts in the buffer if the client wrote it in canonical form;
-   * negative if not.
-   */
+  /** The buffer offset of the line if it is already canonical; otherwise negative. */
   readonly lineStart: number
   readonly valueStart: number
   readonly valueBytes: number
@@ -82,9 +73,8 @@ interface PendingStore {
   readonly meta: MetaRequest | undefined
 }
 
-/** The limits in force now; they may change while the decoder is used. */
+/** The current limits, which may change while the decoder is in use. */
 export interface DecoderLimits {
-  /** Longer values are refused. */
   readonly itemSizeMax: number
 }
 
@@ -94,33 +84,27 @@ export class RequestDecoder {
   #buffer: Buffer = EMPTY
   #start = 0
   #end = 0
-  /** There is no line end between `#start` and this offset. */
+  /** There is no line feed between `#start` and this offset. */
   #scanned = 0
-  /** Whether `#buffer` is the decoder's own memory, which it may write to, and not a chunk. */
+  /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
   #owned = false
   #pending: PendingStore | null = null
-  /**
-   * How many bytes of a refused data block are still to be dropped, and the line to answer after
-   * that.
-   */
-  #swallow: { left: number; readonly line: string } | null = null
-  /** Whether the rest of a line is dropped, as there is no memory for it. */
+  /** The bytes of a rejected data block left to discard, and the reply to send afterwards. */
+  #discard: { left: number; readonly line: string } | null = null
+  /** Whether the rest of the line is being discarded for lack of memory. */
   #isLineDropped = false
-  /** The length of the block with user and password, while it is awaited. */
+  /** The length of the pending data block with user and password. */
   #authBytes: number | null = null
   #atStart = true
-  /** The number that the next request has, if it is a write; canonical. */
+  /** The canonical `once` line for the next request, which must be a write. */
   #once: Buffer | null = null
   /** The end of the sets that `#readPlainSets` found last. */
   #setsEnd = 0
   #closed = false
   readonly #limits: DecoderLimits
-  /** Whether the client has to log in before its requests are taken. */
+  /** Whether the client must authenticate before its requests are accepted. */
   needsAuth = false
-  /**
-   * The length of the last request's line, with its line end. All of it stays in memory as long as
-   * any part of it is used.
-   */
+  /** The length of the last request's line. Any string sliced from it keeps all of it in memory. */
   lineBytes = 0
 
   constructor(limits = DEFAULT_LIMITS) {
@@ -149,9 +133,8 @@ export class RequestDecoder {
   }
 
   /**
-   * Counts the sets in a chunk that has only plain sets, if nothing of earlier chunks is left.
-   * @returns how many there are, up to `max`. 0 means that the chunk has something else: pass it to
-   * `push`.
+   * Fast path for a chunk that holds only plain sets, when no earlier input is buffered.
+   * @returns the number of sets, up to `max`; 0 if the chunk must be passed to `push` instead.
    */
   countSets(chunk: Buffer, max: number): number {
     if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return 0
@@ -162,9 +145,8 @@ export class RequestDecoder {
   }
 
   /**
-   * Finds the key in a chunk that is one plain get of one key, if nothing of earlier chunks is
-   * left.
-   * @returns null if the chunk has something else: pass it to `push`.
+   * Fast path for a chunk that is exactly one single-key get, when no earlier input is buffered.
+   * @returns the key; null if the chunk must be passed to `push` instead.
    */
   soleKey(chunk: Buffer): string | null {
     if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return null
@@ -175,8 +157,8 @@ export class RequestDecoder {
   }
 
   /**
-   * Ends the use of the last chunk; copies what is left of it.
-   * @param hasRoom Whether there may be memory now for the whole unfinished request.
+   * Releases the last chunk, copying its unconsumed bytes.
+   * @param hasRoom Whether memory for the entire incomplete request may be allocated now.
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
@@ -187,25 +169,22 @@ export class RequestDecoder {
     this.#rebase(kept)
   }
 
-  /** How many bytes of the unfinished request are here. */
+  /** The number of buffered bytes of the incomplete request. */
   get heldBytes(): number {
     return this.#end - this.#start
   }
 
-  /** How long the unfinished request gets, at most, if it is a long one; otherwise 0. */
+  /** The maximum size of the incomplete request if it is long; otherwise 0. */
   get awaitedBytes(): number {
     if (this.#pending) {
       const bytes = this.#blockEnd(this.#pending) - this.#start
       return bytes > LONG_LINE_BYTES ? bytes : 0
     }
-    if (this.#swallow || this.#authBytes !== null) return 0
+    if (this.#discard || this.#authBytes !== null) return 0
     return this.heldBytes > LONG_LINE_BYTES ? GET_LINE_BYTES_MAX : 0
   }
 
-  /**
-   * Gives up the unfinished request, for which there is no memory. Its rest is dropped as it comes,
-   * and then an error is answered.
-   */
+  /** Rejects the incomplete request for lack of memory: discards it, then replies with an error. */
   refuse(): void {
     const pending = this.#pending
     if (pending) {
@@ -214,13 +193,12 @@ export class RequestDecoder {
       this.#advance(valueStart)
       this.#refuseBlock(valueBytes, noreply ? '' : errorLine(NO_MEMORY))
     } else this.#isLineDropped = true
-    this.next() // drops what is here
+    this.next() // discards the buffered bytes
   }
 
   /**
-   * @returns the next request, or null until more bytes come. Nothing follows a `quit`.
-   * @param setsMax Up to this many plain sets that have arrived completely are returned as one
-   * request.
+   * @returns the next request, or null if more bytes are needed. Nothing follows a `quit`.
+   * @param setsMax The maximum number of complete plain sets to return as one request.
    */
   next(setsMax = 1): Request | null {
     const request = this.#next(setsMax)
@@ -233,13 +211,13 @@ export class RequestDecoder {
 
   #next(setsMax: number): Request | null {
     while (!this.#closed) {
-      if (this.#swallow) {
-        const dropped = Math.min(this.#swallow.left, this.#end - this.#start)
+      if (this.#discard) {
+        const dropped = Math.min(this.#discard.left, this.#end - this.#start)
         this.#advance(this.#start + dropped)
-        this.#swallow.left -= dropped
-        if (this.#swallow.left > 0) return null
-        const { line } = this.#swallow
-        this.#swallow = null
+        this.#discard.left -= dropped
+        if (this.#discard.left > 0) return null
+        const { line } = this.#discard
+        this.#discard = null
         return answer(line)
       }
       if (this.#isLineDropped) return this.#dropLine()
@@ -271,7 +249,7 @@ export class RequestDecoder {
     return null
   }
 
-  /** Ends the input here, and returns what was not taken. */
+  /** Stops decoding and returns the unconsumed bytes. */
   #takeRest(): Buffer {
     const rest = this.#buffer.subarray(this.#start, this.#end)
     this.#advance(this.#end)
@@ -279,18 +257,18 @@ export class RequestDecoder {
     return rest
   }
 
-  /** Ends the input here. @returns the last request. */
+  /** Stops decoding. @returns the final request. */
   close(): Request {
     this.#closed = true
     return { kind: 'quit' }
   }
 
-  /** Takes the bytes up to `offset` out of the buffer. */
+  /** Consumes the bytes up to `offset`. */
   #advance(offset: number): void {
     this.#start = this.#scanned = offset
   }
 
-  /** Goes on in another buffer, where the bytes from `#start` on were copied to its beginning. */
+  /** Switches to `buffer`, which starts with a copy of the unconsumed bytes. */
   #rebase(buffer: Buffer): void {
     const shift = this.#start
     this.#buffer = buffer
@@ -326,9 +304,8 @@ export class RequestDecoder {
   }
 
   /**
-   * Reads the most frequent requests in one pass over the bytes: a get of one key, or plain sets
-   * that have arrived completely. The only string that it makes is the key.
-   * @returns null for any other request; then nothing was taken.
+   * Single-pass fast path for a single-key get or complete plain sets. The key is its only string.
+   * @returns null, consuming nothing, for any other request.
    */
   #takePlain(setsMax: number): Request | null {
     const start = this.#start
@@ -344,7 +321,7 @@ export class RequestDecoder {
     return { kind: 'write', command: bytes, noreply: false }
   }
 
-  /** Finds plain sets that follow each other. @returns how many, up to `max`. */
+  /** @returns the number of consecutive plain sets at `start`, up to `max`. */
   #readPlainSets(buffer: Buffer, start: number, end: number, max: number): number {
     const bytesMax = this.#limits.itemSizeMax
     let count = 0
@@ -370,7 +347,7 @@ export class RequestDecoder {
     return { kind: 'get', keys: [key], withCas: false }
   }
 
-  /** Reads the line up to `lineEnd`. @returns null while its data block is awaited. */
+  /** Parses the line up to `lineEnd`. @returns null while its data block is incomplete. */
   #takeLine(lineEnd: number): Request | null {
     const lineStart = this.#start
     const hasCr = lineEnd > lineStart && this.#buffer[lineEnd - 1] === CR
@@ -425,8 +402,7 @@ export class RequestDecoder {
     const header = isJoin
       ? canonicalStore(verb, key, '0', '0', valueBytes, cas)
       : canonicalStore(verb, key, flags, exptime, valueBytes, cas)
-    // With numbers spelled canonically, the lengths are equal only if there is no extra word or
-    // space.
+    // If the numbers are canonical, equal lengths mean that there is no extra word or space.
     const isCanonical =
       !isJoin && lineLength === header.length - 2 && exptimeText === exptime && flagsText === flags
     this.#pending = {
@@ -437,7 +413,7 @@ export class RequestDecoder {
       noreply,
       meta: undefined,
     }
-    // A canonical command is returned as one piece, so its line is not taken out of the buffer yet.
+    // A canonical command is returned as one view, so its line stays in the buffer.
     this.#start = isCanonical ? lineStart : this.#start
     return this.#takeBlock(this.#pending)
   }
@@ -454,9 +430,9 @@ export class RequestDecoder {
     return this.#takeBlock(this.#pending)
   }
 
-  /** Drops the announced data block and then answers `line`, so that the next request is found. */
+  /** Discards the announced data block, to stay in sync with the stream, then replies `line`. */
   #refuseBlock(valueBytes: number, line: string): null {
-    this.#swallow = { left: valueBytes + 2, line }
+    this.#discard = { left: valueBytes + 2, line }
     return null
   }
 
@@ -485,8 +461,8 @@ export class RequestDecoder {
   // ---------------------------------------------------------------- login
 
   /**
-   * Reads the line of a login: `set <key> <flags> <exptime> <bytes>`, with `<user> <password>` as
-   * data block. Clients of memcached log in like this; key, flags and exptime mean nothing.
+   * Parses memcached's text login: `set <key> <flags> <exptime> <bytes>`, with `<user> <password>`
+   * as the data block. Key, flags and exptime are ignored.
    */
   #takeAuthLine(lineEnd: number): Request | null {
     const lineStart = this.#start
@@ -516,10 +492,7 @@ export class RequestDecoder {
   }
 }
 
-/**
- * @returns where the key ends of the plain get that begins at `start`; negative if it is anything
- * else, or has not arrived completely.
- */
+/** @returns the end of the key of a complete plain get at `start`; otherwise negative. */
 function plainKeyEnd(buffer: Buffer, start: number, end: number): number {
   const keyStart = start + GET_BYTES
   if (buffer[start + 1] !== LOWER_E || buffer[start + 2] !== LOWER_T) return -1
@@ -533,7 +506,7 @@ function plainKeyEnd(buffer: Buffer, start: number, end: number): number {
   return -1
 }
 
-/** @returns null if the line is anything else. */
+/** @returns null if the line is not a get. */
 function parseLongGet(line: Buffer): Request | null {
   const verbEnd = line.indexOf(SPACE)
   const verb = line.toString('latin1', 0, verbEnd)

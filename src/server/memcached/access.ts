@@ -1,7 +1,4 @@
-/**
- * Who the client of one connection is. It remembers what the client has logged in with, and checks that
- * again whenever the users have changed.
- */
+/** A connection's authentication state. Credentials are rechecked whenever the users change. */
 import { ownerOf, type User } from '../../auth/permissions.ts'
 import type { Credentials, Users, Verdict } from '../../auth/users.ts'
 import type { Timers } from '../../io/io.ts'
@@ -10,7 +7,7 @@ import { confined, denial, whyDenied } from '../service/permission.ts'
 import type { Stats } from '../service/stats.ts'
 
 const REVOKED = 'this user or password is not valid any more'
-/** How long the reply to a wrong password is delayed, and after how many the connection ends. */
+/** The delay before rejecting a wrong password, and the failures that close the connection. */
 const REFUSAL_MS = 300
 const REFUSALS_MAX = 5
 
@@ -20,19 +17,19 @@ export class Access {
   #credentials: Credentials | null = null
   #user: User | null = null
   #owner = 0
-  /** Of the users, when the credentials were checked last. */
+  /** The version of the user list at the last credential check. */
   #version = 0
   #isChecking = false
   #refusalCount = 0
   isRefusalDelayed = false
 
-  /** @param onKnown Called when `isKnown` has become true later. */
+  /** @param onKnown Called when an asynchronous password check completes. */
   constructor(users: Users, onKnown: () => void) {
     this.#users = users
     this.#onKnown = onKnown
   }
 
-  /** Whether it is known who the client is now. If not, its requests have to wait. */
+  /** False while a password check is pending. Requests must wait until it completes. */
   get isKnown(): boolean {
     const isOld = this.#version !== this.#users.version
     if (isOld && this.#credentials && this.#user && !this.#isChecking) {
@@ -43,21 +40,21 @@ export class Access {
     return !this.#isChecking
   }
 
-  /** Whether the client may get and set any key, so that such requests need no look. */
+  /** Whether the client may get and set any key, so those requests need no permission check. */
   get hasAllKeys(): boolean {
     return this.isKnown && this.#user?.prefix === '' && this.#user.right !== 'read'
   }
 
-  /** Whether the client had logged in, and that does not count any more. */
+  /** Whether the client logged in with credentials that are no longer valid. */
   get isRevoked(): boolean {
     return this.isKnown && this.#credentials !== null && this.#user === null
   }
 
-  /** @param done May be called at once. */
+  /** @param done May be called synchronously. */
   logIn({ user, password }: Credentials, done: (verdict: Verdict) => void): void {
     this.#check({ user, password }, false, (verdict) => {
       if (typeof verdict === 'string')
-        this.#version = 0 // a login before this one stays to be checked
+        this.#version = 0 // an earlier login must still be rechecked
       else {
         this.#credentials = { user, password }
         this.#user = verdict
@@ -67,7 +64,7 @@ export class Access {
     })
   }
 
-  /** Delays the reply to a wrong password, so that few can be tried. */
+  /** Delays the reply to a wrong password, to slow down guessing. */
   delayRefusal(timers: Timers, done: (isLast: boolean) => void): void {
     this.isRefusalDelayed = true
     timers.after(REFUSAL_MS, () => {
@@ -76,9 +73,9 @@ export class Access {
     })
   }
 
-  #check(credentials: Credentials, wasRight: boolean, done: (verdict: Verdict) => void): void {
+  #check(credentials: Credentials, wasValid: boolean, done: (verdict: Verdict) => void): void {
     this.#version = this.#users.version
-    const checked = this.#users.check(credentials, wasRight)
+    const checked = this.#users.check(credentials, wasValid)
     if (!(checked instanceof Promise)) return done(checked)
     this.#isChecking = true
     void checked.then((verdict) => {
@@ -88,7 +85,7 @@ export class Access {
     })
   }
 
-  /** @returns the request as it is to be carried out, or the answer that refuses it. */
+  /** @returns the request, restricted to the user's permissions, or the reply that denies it. */
   permit(request: Request, stats: Stats): Request {
     const user = this.#user
     if (NEED_NO_LOGIN.includes(request.kind)) return request

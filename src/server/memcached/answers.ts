@@ -9,29 +9,29 @@ type Kind =
   | 'memoryLimit'
   | 'cluster'
   | 'remove'
-  | 'handOver'
+  | 'transferLeadership'
   | 'itemSizeMax'
   | 'readMode'
-  | 'division'
+  | 'reshard'
   | 'moveServer'
 
-type About = Extract<Request, { readonly kind: Kind }>
+type AdminRequest = Extract<Request, { readonly kind: Kind }>
 
-/** What a leader says of a change of the cluster that has been made. */
-const IS_MADE = /^(done|removed) /
+/** Matches the reply to a completed cluster change. */
+const COMPLETED = /^(done|removed) /
 
 /**
- * A leader may have been deposed without knowing, and the next one may have changed the cluster again.
- * So it reports a change as made only after a majority has confirmed its term.
+ * A leader may have been deposed without knowing it, and its successor may have changed the cluster
+ * again. So a change is reported as complete only after a quorum has confirmed the leader's term.
  */
-export function answerAbout(request: About, store: ClientStore, replies: ReplyQueue): void {
+export function answerAbout(request: AdminRequest, store: ClientStore, replies: ReplyQueue): void {
   const reply = answerAtOnce(request, store)
-  if (!IS_MADE.test(reply)) return replies.add(reply)
+  if (!COMPLETED.test(reply)) return replies.add(reply)
   const slot = replies.push(new Slot(0))
   store.confirmTerm((why) => replies.fill(slot, why === null ? reply : `waiting ${why}\r\nend\r\n`))
 }
 
-function answerAtOnce(request: About, store: ClientStore): string {
+function answerAtOnce(request: AdminRequest, store: ClientStore): string {
   switch (request.kind) {
     case 'verbosity':
       store.setVerbosity(request.level)
@@ -42,8 +42,8 @@ function answerAtOnce(request: About, store: ClientStore): string {
     case 'cluster':
       return store.answer(request.question)
     case 'remove':
-      return store.remove(request.server, request.isInsisted)
-    case 'handOver':
+      return store.remove(request.server, request.isForced)
+    case 'transferLeadership':
       return store.handOver(request.server)
     case 'itemSizeMax':
       return store.changeItemSizeMax(request.bytes)
@@ -51,7 +51,7 @@ function answerAtOnce(request: About, store: ClientStore): string {
       return store.changeReadMode(request.mode)
     case 'moveServer':
       return store.moveServer(request.server, request.shard)
-    case 'division':
+    case 'reshard':
       return store.changeShardCount(request.wanted)
   }
 }

@@ -5,8 +5,8 @@
  * Writes overlap with writes, and reads with reads. A read waits for the writes before it on this
  * connection, and a write for the reads before it, so a client's requests take effect in order.
  *
- * What a client may have in flight is bounded, and a client that does not read its replies is not
- * read from. A client that has closed its sending half still gets every reply.
+ * Requests in flight are bounded, and a client that does not read its replies gets backpressure. A
+ * client that has half-closed the connection still gets every reply.
  */
 import { endStream } from '../../io/end-stream.ts'
 import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
@@ -33,9 +33,9 @@ import { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
 
-/** How many plain sets are written together at most. */
+/** The maximum number of plain sets in a batch. */
 const SETS_MAX = 64
-/** How long a reply to `stats` may be. */
+/** The memory that must be available before a `stats` reply is built. */
 const STATS_BYTES = 256 * 1024
 const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
 const LOWER_G = 103
@@ -56,14 +56,14 @@ export class Connection implements StreamHandler, Context {
   /** Created by the first read that cannot take the fast path. */
   #reads: ReadQueue | null = null
   #decoder: RequestDecoder | BinaryDecoder
-  /** The same decoder if the client speaks text, which has fast paths. */
+  /** The same decoder if the client uses the text protocol, which has fast paths. */
   #text: RequestDecoder | null
   /** null if no login is required. */
   readonly #access: Access | null
   #onDrained: (() => void) | null = null
   /** When the client last sent something or waited for a reply. */
   #activeMs = 0 // a number from the start: V8 then stores later fractions in place
-  /** Reused for sets or a get that arrive while nothing is in flight. With most clients, all do. */
+  /** Reused for sets or a get that arrive while nothing is in flight, which is the common case. */
   readonly #fastSets = new SetsSlot(this, this.client)
   readonly #fastGet = new GetSlot(this, this.client)
   #writesInFlight = 0
@@ -73,7 +73,7 @@ export class Connection implements StreamHandler, Context {
   #backup: BackupReply | null = null
   #isEnded = false
   #isPaused = false
-  // Fields that few requests use come last, so that the others fetch less memory.
+  // Rarely used fields come last, for cache locality.
   readonly #timers: Timers
   readonly #onClosed: () => void
 
@@ -143,7 +143,7 @@ export class Connection implements StreamHandler, Context {
     this.#onClosed()
   }
 
-  /** Writes the replies that are due, and resumes what waited for room. */
+  /** Writes the replies that are ready, and resumes work that was waiting for buffer space. */
   flush(): void {
     const { replies } = this
     if (!replies.isFlushDue || replies.isClosed) return
@@ -158,7 +158,7 @@ export class Connection implements StreamHandler, Context {
 
   // ---------------------------------------------------------------- the server
 
-  /** Whether the client has to log in and has not yet. */
+  /** Whether a login is required and has not succeeded yet. */
   get isStranger(): boolean {
     return this.#decoder.needsAuth
   }
@@ -263,7 +263,7 @@ export class Connection implements StreamHandler, Context {
     return true
   }
 
-  /** Called when the connection's memory use has changed, if it is or was more than a little. */
+  /** Updates the memory accounting. Needed only if usage is or was above `LITTLE_BYTES`. */
   countMemory(): void {
     if (this.replies.isClosed) return
     this.budget.count(this.#decoder.heldBytes, this.#held ? ownBytes(this.#held) : 0)
@@ -402,7 +402,7 @@ export class Connection implements StreamHandler, Context {
 
   /**
    * The fast path for a chunk that is exactly one plain get of one key, while nothing is in flight.
-   * @returns false if it does not apply; then nothing has happened.
+   * @returns false, with no effect, if it does not apply.
    */
   #takeGet(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_G || this.replies.first || this.#held || !this.#hasRoom()) return false
@@ -419,7 +419,7 @@ export class Connection implements StreamHandler, Context {
     return true
   }
 
-  /** Called with the result of that get's barrier. */
+  /** Called with the result of the fast-path get's barrier. */
   settleGet(slot: GetSlot, failure: string | null, view = this.store.localView): void {
     const { replies } = this
     const { key } = slot
@@ -437,14 +437,14 @@ export class Connection implements StreamHandler, Context {
     this.#answerAlone(key, items)
   }
 
-  /** Moves that get off the fast path, to wait until there is memory for its value. */
+  /** Moves the get off the fast path, to wait until there is memory for its value. */
   #getWhenRoom(key: string, view: ReadView): void {
     const slot = this.replies.replaceFirst()
     const execute = (items: Items) => valueReply(this, items, key, PLAIN_TEXT)
     this.#readQueue().addFirst({ slot, key, keys: undefined, packet: undefined, execute }, view)
   }
 
-  /** Answers a get while nothing else is in flight. @param items Or the error line. */
+  /** Answers a get while nothing else is in flight. @param items The items, or an error line. */
   #answerAlone(key: string, items: Items | string): void {
     const { replies } = this
     replies.isBuffering = true
@@ -486,7 +486,7 @@ export class Connection implements StreamHandler, Context {
 
   /**
    * The fast path for a chunk of complete plain sets and nothing else, while no request waits.
-   * @returns false if it does not apply; then nothing has happened.
+   * @returns false, with no effect, if it does not apply.
    */
   #takeSets(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_S || this.#held || this.#isAnyReadWaiting() || !this.#hasRoom())
@@ -505,7 +505,7 @@ export class Connection implements StreamHandler, Context {
     }
   }
 
-  /** @returns false if the sets cannot be written together; then nothing has happened. */
+  /** @returns false, with no effect, if the sets cannot be written as one batch. */
   #proposeSets(commands: Buffer, count: number, packets: SetsSlot['packets']): boolean {
     const { stats } = this.store
     if (stats.isDetailed) return false
@@ -517,7 +517,7 @@ export class Connection implements StreamHandler, Context {
     return true
   }
 
-  /** Called with the one outcome of plain sets that were written together. */
+  /** Called with the shared outcome of a batch of plain sets. */
   settleSets(slot: SetsSlot, outcome: WriteOutcome): void {
     this.#writesInFlight--
     if (outcome.kind === 'applied') this.store.stats.set(slot.count)

@@ -4,7 +4,7 @@ import type { MemoryBudget } from './memory-budget.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
 
-/** What reads need of their connection. */
+/** The parts of a connection that reads use. */
 export interface Context {
   readonly store: ClientStore
   readonly shared: Shared
@@ -13,6 +13,6 @@ export interface Context {
   readonly budget: MemoryBudget
   nowS(): number
   countMemory(): void
-  /** Whether a get on the fast path waits for its barrier. It is then the first request in flight. */
+  /** Whether a fast-path get is waiting for its barrier. It is then the first request in flight. */
   isFastGetWaiting(): boolean
 }

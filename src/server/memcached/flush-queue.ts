@@ -1,24 +1,20 @@
 /**
- * The connections of a server that have replies to write, and the buffers in which replies are put
- * together.
+ * The connections that have replies to write, and the shared buffers in which replies are built.
  *
- * Replies that become known together leave together. Whoever has made several known calls `run`, or
- * `runIfMany` while more are to come; replies for which nobody does are written at the end of the
- * event loop's turn. Each connection makes one write for all its replies.
+ * Each connection sends all its ready replies in one write. Code that completes several requests
+ * calls `run`, or `runIfMany` if more will follow. Otherwise the flush runs at the end of the event
+ * loop iteration.
  */
 import type { Timers } from '../../io/io.ts'
 import { ReplyBuffer } from './reply-buffer.ts'
 
-/**
- * With this many connections due, replies leave early. With fewer, the clients that they wake would
- * find little to do.
- */
+/** Flush early once this many connections are due. With fewer, woken clients have little to do. */
 const MANY = 20
 
 export class FlushQueue {
-  /** Replies that the connection which is taking requests gives at once. */
+  /** Immediate replies of the connection whose input is being processed. */
   readonly replies = new ReplyBuffer()
-  /** For whoever puts together a single reply, or a single write. */
+  /** Scratch space for building a single reply or a single write. */
   readonly scratch = new ReplyBuffer()
   readonly #timers: Timers
   #due: { flush(): void }[] = []
@@ -40,7 +36,7 @@ export class FlushQueue {
     this.run()
   }
 
-  /** Writes replies if many are due: their clients go on while others are answered. */
+  /** Flushes if many connections are due, so their clients proceed while others are served. */
   runIfMany(): void {
     if (this.#due.length >= MANY) this.run()
   }

@@ -1,36 +1,33 @@
 /**
- * Tells when memory is to be freed that clients have held: once much of it is not used any more, and
- * that has been so for a while. Node frees it late, and not at all while little happens.
+ * Decides when to force a garbage collection: once client memory use has stayed far below its peak
+ * for a while. Node.js frees that memory late, and not at all while it is mostly idle.
  */
 
-/** Less than that is not worth it. */
-const WORTH_BYTES = 32 * 1024 * 1024
-/** Much is free if clients hold no more than this part of what they held. */
-const LEFT_PART = 1 / 8
-const CALM_COUNT = 3
+/** A smaller peak is not worth a collection. */
+const PEAK_BYTES_MIN = 32 * 1024 * 1024
+/** Usage counts as low at or below this fraction of the peak. */
+const LOW_FRACTION = 1 / 8
+const LOW_CHECKS_MIN = 3
 
 export class Garbage {
-  /** The most that clients have held since memory was freed last. */
-  #mostBytes = 0
-  /** How often they have held little since then. */
-  #calmCount = 0
+  /** Peak client memory use since the last collection. */
+  #peakBytes = 0
+  /** The number of consecutive checks with low usage. */
+  #lowCount = 0
 
-  /** Whether there is or may come to be anything to free. */
+  /** Whether a collection is or may become worthwhile. */
   get isAny(): boolean {
-    return this.#mostBytes > WORTH_BYTES
+    return this.#peakBytes > PEAK_BYTES_MIN
   }
 
-  /**
-   * To be called now and then.
-   * @returns whether memory is to be freed now.
-   */
+  /** Called periodically. @returns whether to collect now. */
   check(heldBytes: number): boolean {
-    this.#mostBytes = Math.max(this.#mostBytes, heldBytes)
-    const isCalm = this.isAny && heldBytes <= this.#mostBytes * LEFT_PART
-    this.#calmCount = isCalm ? this.#calmCount + 1 : 0
-    if (this.#calmCount < CALM_COUNT) return false
-    this.#mostBytes = heldBytes
-    this.#calmCount = 0
+    this.#peakBytes = Math.max(this.#peakBytes, heldBytes)
+    const isLow = this.isAny && heldBytes <= this.#peakBytes * LOW_FRACTION
+    this.#lowCount = isLow ? this.#lowCount + 1 : 0
+    if (this.#lowCount < LOW_CHECKS_MIN) return false
+    this.#peakBytes = heldBytes
+    this.#lowCount = 0
     return true
   }
 }

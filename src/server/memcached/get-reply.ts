@@ -1,20 +1,17 @@
 /**
- * Builds the reply to a get of any number of keys, or a part of it. Short values are copied into its
- * text, and long ones are pieces of their own.
+ * Builds the reply to a get, or one part of it. Short values are copied into the reply's text, and
+ * long values stay separate fragments.
  */
 import type { Item } from '../keystore/arena.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
 import type { Items } from '../requests/read-view.ts'
 import type { Piece, ReplyBuffer } from './reply-buffer.ts'
 
-/**
- * Values up to this length are copied: that is cheaper than a piece of its own, and the reply
- * leaves in one write.
- */
+/** Shorter values are copied: that is cheaper than a fragment, and the reply needs one write. */
 const SHORT_BYTES_MAX = 2 * 1024
 /**
- * A longer reply to a get is made and written in parts of this size, or of this many keys. In between
- * others have their turn, and the client has to take what was written.
+ * A long get reply is built and written in parts of at most this many bytes or keys. Between parts,
+ * other clients are served and this client must read what was written.
  */
 export const PART_BYTES = 256 * 1024
 export const PART_KEYS = 250
@@ -27,10 +24,10 @@ export function isShort({ valueBytes }: FoundItem): boolean {
 export class Values {
   readonly #buffer: ReplyBuffer
   readonly #withCas: boolean
-  readonly #pieces: Piece[] = []
+  readonly #fragments: Piece[] = []
   #bytes = 0
 
-  /** @param buffer Empty, and used by nobody else until the reply is taken. */
+  /** @param buffer Must be empty, and is used exclusively until the reply is taken. */
   constructor(buffer: ReplyBuffer, withCas: boolean) {
     this.#buffer = buffer
     this.#withCas = withCas
@@ -44,7 +41,7 @@ export class Values {
       return
     }
     const buffer = this.#buffer
-    if (!buffer.hasRoomForItem(found)) this.#pieces.push(buffer.takeText())
+    if (!buffer.hasRoomForItem(found)) this.#fragments.push(buffer.takeText())
     const before = buffer.length
     buffer.addItem(key, found, this.#withCas)
     this.#bytes += buffer.length - before
@@ -54,27 +51,27 @@ export class Values {
     const cas = this.#withCas ? ` ${casUnique}` : ''
     const line = `VALUE ${key} ${flags} ${value.length}${cas}\r\n`
     this.#bytes += line.length + value.length
-    this.#pieces.push(this.#buffer.takeText() + line, value)
+    this.#fragments.push(this.#buffer.takeText() + line, value)
     this.#buffer.addText('\r\n')
   }
 
-  /** How long the reply is so far. */
+  /** The length of the reply so far. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Returns what was added, without the end of the reply: other parts follow. */
+  /** Returns the values added so far, without `END`, because more parts follow. */
   takePart(): readonly Piece[] {
-    this.#pieces.push(this.#buffer.takeText())
-    return this.#pieces
+    this.#fragments.push(this.#buffer.takeText())
+    return this.#fragments
   }
 
-  /** Finishes the reply; nothing can be added any more. */
+  /** Completes the reply. Nothing may be added afterwards. */
   take(): string | readonly Piece[] {
     const text = this.#buffer.takeText()
     const end = text + END_REPLY
-    if (this.#pieces.length === 0) return end
-    this.#pieces.push(end)
-    return this.#pieces
+    if (this.#fragments.length === 0) return end
+    this.#fragments.push(end)
+    return this.#fragments
   }
 }

@@ -1,13 +1,13 @@
-/** The keys of a read that are still to be answered, in their order. */
+/** A cursor over the keys of a read that are not answered yet. */
 import type { KeyLine } from '../../protocol/memcached/key-line.ts'
 import { PART_KEYS } from './get-reply.ts'
 
 export class Keys {
   #keys: readonly string[]
   #at = 0
-  /** Those that are not strings yet. */
+  /** The keys that are not decoded yet. */
   readonly #more: KeyLine | undefined
-  /** Whether what is read of this server's own shard may be out of date. */
+  /** Whether reads of this server's own shard may be stale. */
   readonly isLocal: boolean
 
   constructor(keys: readonly string[], more?: KeyLine, isLocal = false) {
@@ -25,7 +25,7 @@ export class Keys {
     return this.#keys[this.#at]
   }
 
-  /** The next keys, as many as are answered together. */
+  /** The keys for the next part of the reply. */
   get upcoming(): readonly string[] {
     const left = this.#keys.slice(this.#at, this.#at + PART_KEYS)
     if (left.length === PART_KEYS || !this.#more) return left
@@ -34,7 +34,6 @@ export class Keys {
     return this.#keys
   }
 
-  /** The next key is answered. */
   advance(): void {
     this.#at++
   }

@@ -1,6 +1,6 @@
 /**
- * Accepts clients' connections up to a limit, closes those that are idle, stuck or do not log in, and
- * ends all of them in order when the server stops.
+ * Accepts client connections up to a limit, closes those that are idle, stalled or fail to log in,
+ * and drains all of them on shutdown.
  */
 
 import { endStream } from '../../io/end-stream.ts'
@@ -14,29 +14,29 @@ import { Shared } from './shared.ts'
 import { Strangers } from './unauthenticated.ts'
 
 /**
- * Beyond the limit, this many clients at a time are told why they are refused, and others are just
- * disconnected: each takes a file descriptor until it closes.
+ * The maximum number of rejected connections that get an error message at the same time. Further
+ * ones are just closed, because each holds a file descriptor until it ends.
  */
 const REFUSED_MAX = 32
-/** How often connections are checked for being idle or stuck. */
+/** How often connections are checked for idleness and stalls. */
 const CHECK_MS = 1_000
-/** What a connection takes about, besides its requests and replies. */
+/** Approximate memory per connection, excluding requests and replies. */
 const CONNECTION_BYTES = 16 * 1024
-/** How long a stop waits for requests that are under way. */
+/** How long shutdown waits for requests in flight. */
 const DRAIN_MS = 1_000
 
 export interface ClientsOptions {
   readonly io: Io
   readonly address: Address
-  /** A Unix socket for clients as well. */
+  /** An additional Unix socket for clients. */
   readonly socket?: SocketFile | undefined
-  /** Absent: clients speak no TLS. */
+  /** Absent if TLS is disabled. */
   readonly tls?: ServerTls | undefined
-  /** Why no client is served now; null if clients are. */
+  /** Why connections are currently refused; null if they are accepted. */
   readonly whyRefused?: () => string | null
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
-  /** How much memory unfinished requests and replies of all clients may take. */
+  /** The memory limit for in-flight requests and replies of all clients. */
   readonly memoryBytes?: number | undefined
 }
 
@@ -46,7 +46,7 @@ export class Clients {
   readonly #options: ClientsOptions
   readonly #store: ClientStore
   readonly #connections = new Set<Connection>()
-  readonly #strangers = new Strangers<Connection>()
+  readonly #unauthenticated = new Strangers<Connection>()
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
   #refusedCount = 0
@@ -75,12 +75,12 @@ export class Clients {
     return this.#connections.size
   }
 
-  /** Connections may come and go while these are taken. */
+  /** Connections may open and close during the iteration. */
   *facts(nowMs: number): Generator<ConnectionFacts, void> {
     for (const connection of this.#connections) yield connection.facts(nowMs)
   }
 
-  /** Accepts no more connections; those that are open stay open. */
+  /** Stops accepting connections. Open connections stay open. */
   async close(): Promise<void> {
     this.#isStopped = true
     this.#checkTimer?.cancel()
@@ -91,7 +91,7 @@ export class Clients {
     for (const connection of this.#connections) connection.destroy()
   }
 
-  /** Ends all connections after their requests under way; resolves after a second at most. */
+  /** Closes each connection once its requests are answered. Resolves within `DRAIN_MS`. */
   drain(): Promise<void> {
     return new Promise((resolve) => {
       const late = this.#options.io.timers.after(DRAIN_MS, resolve)
@@ -110,22 +110,22 @@ export class Clients {
     if (why) return this.#refuseConnection(stream, `SERVER_ERROR ${why}`)
     if (this.#connections.size >= connectionsMax) {
       stats.add('rejected_connections')
-      const stranger = this.#strangers.takeOldest()
-      if (!stranger) return this.#refuseConnection(stream, 'ERROR Too many open connections')
-      this.#connections.delete(stranger) // it closes a little later
-      stranger.destroy()
+      const evicted = this.#unauthenticated.takeOldest()
+      if (!evicted) return this.#refuseConnection(stream, 'ERROR Too many open connections')
+      this.#connections.delete(evicted) // its close event comes later
+      evicted.destroy()
     }
     stats.add('total_connections')
     const connection: Connection = new Connection(stream, this.#store, io, this.#shared, () => {
       this.#connections.delete(connection)
-      this.#strangers.delete(connection)
+      this.#unauthenticated.delete(connection)
     })
     if (this.#connections.size === 0) this.#checkConnections()
     this.#connections.add(connection)
-    this.#strangers.add(connection, io.clock.monotonicMs())
+    this.#unauthenticated.add(connection, io.clock.monotonicMs())
   }
 
-  /** About how much memory all clients take. */
+  /** Approximate memory use of all clients. */
   get #heldBytes(): number {
     const { requests, replies } = this.#shared
     return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
@@ -147,9 +147,9 @@ export class Clients {
       this.#checkTimer = null
       const nowMs = io.clock.monotonicMs()
       for (const connection of this.#connections) connection.check(nowMs, idleTimeoutMs)
-      for (const stranger of this.#strangers.takeLate(nowMs)) {
+      for (const connection of this.#unauthenticated.takeLate(nowMs)) {
         this.#store.stats.add('idle_kicks')
-        stranger.destroy()
+        connection.destroy()
       }
       if (this.#garbage.check(this.#heldBytes)) io.process.freeMemory?.()
       if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()

@@ -1,4 +1,4 @@
-/** One connection's share of the client memory limit. Where a check fails, the connection is resumed later. */
+/** A connection's share of the client memory limit. A failed check schedules a later resume. */
 import { STALLED_MS } from '../../io/end-stream.ts'
 import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { ReadView } from '../requests/read-view.ts'
@@ -11,7 +11,7 @@ const IN_FLIGHT_MAX = 1_024
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 
 export class MemoryBudget {
-  /** Whether the connection holds more than a little in either pool. */
+  /** Whether the connection holds more than `LITTLE_BYTES` in either pool. */
   isAnyCounted = false
   /** Reserved for a long request that is still arriving. */
   awaitedBytes = 0
@@ -23,7 +23,7 @@ export class MemoryBudget {
   /** The size of the last value that did not fit, and the size admitted for its retry. */
   #refusedBytes = 0
   #promisedBytes = 0
-  /** How much of the replies had been sent when they last made progress, and when that was. */
+  /** The reply bytes sent as of the last progress, and the time of that progress. */
   #sentBytes = 0
   #sentAtMs: number
 
@@ -40,7 +40,7 @@ export class MemoryBudget {
     this.#sentAtMs = nowMs
   }
 
-  /** @param partialBytes Of an incomplete request. @param heldBytes Of one that waits for its turn. */
+  /** The arguments are the sizes of the incomplete request and of the request awaiting its turn. */
   count(partialBytes: number, heldBytes: number): void {
     const inputBytes = Math.max(this.awaitedBytes, partialBytes) + heldBytes
     this.#requests.set(this.#queue.requestBytes() + inputBytes)
@@ -60,7 +60,7 @@ export class MemoryBudget {
     )
   }
 
-  /** Reserves memory for the request that is arriving, or rejects it. @returns false if it must wait. */
+  /** Reserves memory for the incoming request, or rejects it. @returns false if it must wait. */
   reserve(decoder: { readonly awaitedBytes: number; refuse(): void }): boolean {
     if (this.#requests.pool.isNearlyFull) decoder.refuse()
     else if (!this.#requests.mayHold(this.#queue.requestBytes() + decoder.awaitedBytes))

@@ -1,4 +1,4 @@
-/** What each read command looks up and replies. `ReadQueue` decides when. */
+/** The lookup and the reply of each read command. `ReadQueue` decides when they run. */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/arena.ts'
@@ -25,7 +25,7 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
   const { context } = queue
   const { store, replies } = context
   store.stats.requestCount++
-  // A single get whose reply leaves next needs no slot.
+  // A single get needs no slot if its reply is the next to be sent.
   if (request.kind === 'get' && request.keys.length === 1 && !request.more && replies.isNext()) {
     const key = request.keys[0] as string
     const items = queue.itemsNow(key)
@@ -106,7 +106,7 @@ export function valueReply(context: Context, items: Items, key: string, request:
   return encoderOf(request).value(request, items, key, found, context.shared.flushes.scratch)
 }
 
-/** Answers a text get of one key whose reply leaves next. */
+/** Answers a single-key text get whose reply is the next to be sent. */
 export function answerGet(context: Context, items: Items, key: string, withCas: boolean): void {
   const { replies } = context
   const found = find(context, items, key)

@@ -56,10 +56,10 @@ export class ReadQueue {
   #batches: Batch[] | null = null
   /** Collects the reads of the input that is being processed. */
   #newBatch: Batch | null = null
-  /** Whether that input's reads need no barrier; null until the first of them asks. */
+  /** Whether that input's reads need no barrier; null until the first read checks. */
   #canReadNow: boolean | null = null
   #lastTurn = 0
-  /** The change that a read makes is being logged. Later reads wait. */
+  /** A change made by a read is being logged. Later reads wait. */
   isChanging = false
   /** Later reads wait until this reply is complete. */
   streamed: StreamedReply | null = null
@@ -72,7 +72,7 @@ export class ReadQueue {
     return this.#batches !== null || this.isChanging || this.streamed !== null
   }
 
-  /** Where a read of this key can be executed at once; null if it has to wait. */
+  /** The items in which this key can be read immediately; null if the read must wait. */
   itemsNow(key: string): Items | null {
     const { context } = this
     if (this.isAnyWaiting() || context.isFastGetWaiting()) return null
@@ -97,7 +97,7 @@ export class ReadQueue {
   /** Adds a local read, which needs no barrier and waits only for earlier reads. */
   addLocal(read: Read): void {
     const { whyNothingHere, localView } = this.context.store
-    this.#confirmNew() // later reads must not join an earlier batch, or they would overtake this one
+    this.#confirmNew() // a later read that joined the earlier batch would overtake this one
     this.#push(newBatch([read], ++this.#lastTurn, localView)).failure = whyNothingHere
     this.resume()
   }

@@ -1,9 +1,8 @@
 /**
- * A buffer in which replies are put together as bytes, so that they leave in one write. Connections
- * use it in turn.
+ * A buffer, shared by connections, in which replies are assembled for a single write. It makes get
+ * replies cheap: the value is copied once, and no strings are concatenated.
  *
- * Whoever adds to it takes out everything, as text or by writing it, before anybody else adds. This
- * makes the reply to a get cheap: its value is copied once, and no strings are joined.
+ * Each user must empty the buffer (`takeText` or `writeTo`) before another adds to it.
  */
 import type { Stream } from '../../io/io.ts'
 import { type Packet, writeValueHead } from '../../protocol/memcached/binary-replies.ts'
@@ -12,14 +11,11 @@ import type { FoundItem } from '../keystore/item-store.ts'
 
 export type Piece = string | Buffer
 
-/** The buffer's size. More than this is not worth copying into one piece. */
+/** The buffer size. Coalescing more than this is not worth the copy. */
 const BUFFER_BYTES = 64 * 1024
-/** Texts up to this length are copied by a loop, which is faster than a call of `Buffer.write`. */
+/** Strings up to this length are copied in a loop, which is faster than `Buffer.write`. */
 const LOOP_TEXT_MAX = 32
-/**
- * What an item's reply takes at most besides the value: `VALUE `, the key, three numbers with a
- * blank before each, and two line ends.
- */
+/** An item's maximum overhead: `VALUE `, the key, three numbers with spaces, two line endings. */
 const LINES_BYTES_MAX = 6 + 250 + 11 + 11 + 21 + 4
 const ZERO = 48
 const SPACE = 32
@@ -30,7 +26,7 @@ export class ReplyBuffer {
   #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   #view = viewOf(this.#bytes)
   #end = 0
-  /** The part that was written last, kept because the next replies are often as long. */
+  /** The last written view, cached because consecutive replies often have the same length. */
   #start = this.#bytes.subarray(0, 0)
 
   get length(): number {
@@ -49,7 +45,7 @@ export class ReplyBuffer {
     this.#end = 0
   }
 
-  /** @param text In latin1. The caller makes sure that there is room for it. */
+  /** @param text A latin1 string. The caller must check that it fits. */
   addText(text: string): void {
     const { length } = text
     if (length > LOOP_TEXT_MAX) {
@@ -62,7 +58,7 @@ export class ReplyBuffer {
     this.#end = start + length
   }
 
-  /** Adds an item as a get answers it. The caller makes sure that there is room for it. */
+  /** Adds a text get's reply for an item. The caller must check that it fits. */
   addItem(key: string, found: FoundItem, withCas: boolean): void {
     const { bytes, view, valueStart, valueEnd } = found
     this.addText('VALUE ')
@@ -76,7 +72,7 @@ export class ReplyBuffer {
     this.#addLineEnd()
   }
 
-  /** Adds an item as a binary get answers it. The caller makes sure that there is room for it. */
+  /** Adds a binary get's reply for an item. The caller must check that it fits. */
   addPacket(packet: Packet, found: FoundItem): void {
     const { bytes, view, valueStart, valueEnd, valueBytes } = found
     this.#end = writeValueHead(this.#bytes, this.#end, packet, found, valueBytes)
@@ -84,26 +80,22 @@ export class ReplyBuffer {
     this.#end += valueBytes
   }
 
-  /** Empties the buffer, and returns what was in it. */
+  /** Empties the buffer and returns its contents. */
   takeText(): string {
     const text = this.#bytes.toString('latin1', 0, this.#end)
     this.#end = 0
     return text
   }
 
-  /**
-   * Writes everything in the buffer, and empties it.
-   * @returns how many bytes that was.
-   */
+  /** Writes and empties the buffer. @returns the number of bytes written. */
   writeTo(stream: Stream): number {
     const length = this.#end
     this.#end = 0
     if (length === 0) return 0
     if (this.#start.length !== length) this.#start = this.#bytes.subarray(0, length)
     const bytes = this.#start
-    // Bytes that the stream can't send yet stay in memory. If others wait already, a copy that
-    // takes no more than it needs joins them. The first ones to wait keep this buffer, and a new
-    // one replaces it.
+    // The stream retains bytes that it cannot send yet. If it already has a backlog, pass an
+    // exact-size copy. If this write starts a backlog, leave it the buffer and allocate a new one.
     if (stream.bufferedBytes > 0) {
       stream.write(Buffer.from(bytes))
       return length
@@ -117,25 +109,26 @@ export class ReplyBuffer {
     return length
   }
 
-  /**
-   * Writes pieces one after the other, while the buffer is empty. Strings are in latin1.
-   * @returns how many bytes that was.
-   */
-  writePieces(stream: Stream, pieces: readonly Piece[]): number {
+  /** Writes the fragments in order; the buffer must be empty. @returns the number of bytes. */
+  writePieces(stream: Stream, fragments: readonly Piece[]): number {
     let length = 0
-    for (const piece of pieces) length += piece.length
+    for (const fragment of fragments) length += fragment.length
     if (length > BUFFER_BYTES) {
-      stream.writeAll(pieces.map((piece) => (isText(piece) ? Buffer.from(piece, 'latin1') : piece)))
+      stream.writeAll(
+        fragments.map((fragment) =>
+          isText(fragment) ? Buffer.from(fragment, 'latin1') : fragment,
+        ),
+      )
       return length
     }
-    for (const piece of pieces) {
-      if (isText(piece)) this.addText(piece)
-      else this.#end += piece.copy(this.#bytes, this.#end)
+    for (const fragment of fragments) {
+      if (isText(fragment)) this.addText(fragment)
+      else this.#end += fragment.copy(this.#bytes, this.#end)
     }
     return this.writeTo(stream)
   }
 
-  /** Adds a blank and a number, which is whole and not negative. */
+  /** Adds a space and a non-negative integer. */
   #addNumber(number: number): void {
     const bytes = this.#bytes
     bytes[this.#end] = SPACE
@@ -158,6 +151,6 @@ export class ReplyBuffer {
   }
 }
 
-function isText(piece: Piece): piece is string {
-  return typeof piece === 'string'
+function isText(fragment: Piece): fragment is string {
+  return typeof fragment === 'string'
 }

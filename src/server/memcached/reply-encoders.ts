@@ -89,7 +89,7 @@ export function encoderOf({ packet, meta }: Framing): ReplyEncoder {
   return meta ? META : TEXT
 }
 
-/** The replies to plain sets that were written together and share one outcome. */
+/** The replies to a batch of plain sets, which share one outcome. */
 export function setsReply({ count, packets }: SetsSlot, outcome: WriteOutcome): string {
   if (outcome.kind === 'applied') {
     return packets ? binary.storedPackets(packets, outcome.index) : storedReplies(count)

@@ -1,4 +1,4 @@
-/** The requests that one connection has in flight. Writes their replies in the order of the requests. */
+/** A connection's requests in flight. Writes their replies in request order. */
 import type { Stream } from '../../io/io.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
@@ -30,12 +30,12 @@ export class ReplyQueue {
   /** The number and size of the requests in flight. */
   count = 0
   bytes = 0
-  /** The size of the replies that are known and not written yet. */
+  /** The size of the replies that are ready but not yet written. */
   #readyBytes = 0
   #writtenBytes = 0
   /** Whether the stream may still hold replies that the client has not read. */
   isAnyUnsent = false
-  /** Input is being processed. Its replies may use the shared buffer, and are written at the end. */
+  /** Input is being processed. Its replies may use the shared buffer and are written at the end. */
   isBuffering = false
   isFlushDue = false
   isClosed = false
@@ -60,12 +60,12 @@ export class ReplyQueue {
     return this.#writtenBytes - this.#stream.bufferedBytes
   }
 
-  /** Replies are written before more are built: most leave at once, and then use no memory. */
+  /** Replies are written before more are built: most are sent at once and then use no memory. */
   hasRoom(): boolean {
     return this.#readyBytes < PART_BYTES && this.unsentBytes() < UNSENT_BYTES_MAX
   }
 
-  /** Whether a reply built now leaves next, so that it can go into the shared buffer. */
+  /** Whether a reply built now is the next to be sent, so it can use the shared buffer. */
   isNext(): boolean {
     return this.isBuffering && this.first === null
   }
@@ -80,7 +80,7 @@ export class ReplyQueue {
     return slot
   }
 
-  /** Puts a plain slot in the place of the first one. */
+  /** Replaces the first slot with a plain `Slot`. */
   replaceFirst(): Slot {
     const old = this.first as Slot
     const slot = new Slot(old.bytes)
@@ -106,7 +106,7 @@ export class ReplyQueue {
     this.scheduleFlush()
   }
 
-  /** Adds a reply that is known at once. */
+  /** Adds a reply that is already complete. */
   add(reply: Reply): void {
     const { replies } = this.#flushes
     if (this.isNext() && typeof reply === 'string' && replies.hasRoomFor(reply)) {
@@ -121,7 +121,7 @@ export class ReplyQueue {
     replies.addItem(key, found, withCas)
   }
 
-  /** All replies that are known by the time of the flush leave in one write. */
+  /** All replies that are ready by the time of the flush are sent in one write. */
   scheduleFlush(): void {
     if (this.isFlushDue) return
     this.isFlushDue = true
@@ -142,12 +142,12 @@ export class ReplyQueue {
     this.#wrote(this.#flushes.scratch.writePieces(this.#stream, part))
   }
 
-  /** Writes all replies up to the first that is not known yet. */
+  /** Writes all replies up to the first that is not ready. */
   writeReady(): void {
     this.isFlushDue = false
     if (this.isBuffering) this.writeBuffered()
     let text = ''
-    let pieces: Piece[] | null = null
+    let fragments: Piece[] | null = null
     let slot = this.first
     while (slot && slot.reply !== null) {
       const { reply, next } = slot
@@ -156,10 +156,10 @@ export class ReplyQueue {
       if (typeof reply === 'string') {
         text += reply
       } else {
-        pieces ??= []
-        if (text !== '') pieces.push(text)
+        fragments ??= []
+        if (text !== '') fragments.push(text)
         text = ''
-        for (const piece of reply) pieces.push(piece)
+        for (const fragment of reply) fragments.push(fragment)
       }
       slot.reply = null // a batch of reads may keep the slot for long
       slot.next = null // or a dead slot in V8's old generation would keep the next alive
@@ -169,9 +169,9 @@ export class ReplyQueue {
     if (!slot) this.#last = null
     this.#readyBytes = 0
     let bytes = text.length
-    if (pieces !== null) {
-      if (text !== '') pieces.push(text)
-      bytes = this.#flushes.scratch.writePieces(this.#stream, pieces)
+    if (fragments !== null) {
+      if (text !== '') fragments.push(text)
+      bytes = this.#flushes.scratch.writePieces(this.#stream, fragments)
     } else if (bytes > 0) this.#stream.write(text)
     this.#wrote(bytes)
   }

@@ -1,12 +1,9 @@
-/**
- * What the connections of one server share: the queue of those that have replies to write, the
- * turns in which long replies are made, and the memory that they may take together.
- */
+/** State shared by all connections: flush queue, memory pools and scheduling of long replies. */
 import type { Clock, Timers } from '../../io/io.ts'
 import { CLIENT_MEMORY_BYTES, MemoryPool } from '../limits/client-memory.ts'
 import { FlushQueue } from './flush-queue.ts'
 
-/** So many parts of long replies are made in one turn of the event loop. */
+/** The maximum number of reply parts built per event loop iteration. */
 const PARTS_MAX = 4
 
 export class Shared {
@@ -26,7 +23,7 @@ export class Shared {
     this.replies = new MemoryPool(memoryBytes / 2, io)
   }
 
-  /** Makes a part of a long reply when its turn comes. In between, everything else goes on. */
+  /** Schedules building one part of a long reply, so that other work runs in between. */
   makeSoon(makePart: () => void): void {
     if (this.#parts.push(makePart) === 1) this.#timers.soon(this.#makeSome)
   }

@@ -1,7 +1,6 @@
 /**
- * Slots: each holds the place of one reply in the order in which a client is answered. For the most
- * common requests the slot itself is told the outcome, so each of them needs one object and no
- * function.
+ * A slot reserves one reply's position in a connection's reply order. For common requests the slot
+ * is also the completion callback, so each request allocates one object and no closure.
  */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
@@ -21,14 +20,12 @@ interface SlotOwner {
 
 export type Reply = string | readonly Piece[]
 
-/** A reply's place in the order. */
 export class Slot {
-  /** Null until it is known. */
+  /** null until the reply is ready. */
   reply: Reply | null = null
-  /** The slot whose reply leaves after this one. */
   next: Slot | null = null
   bytes: number
-  /** How many requests it answers. */
+  /** The number of requests that it answers. */
   count: number
 
   constructor(bytes: number, count = 1) {
@@ -37,7 +34,6 @@ export class Slot {
   }
 }
 
-/** The slot of a write. It is told the outcome, and is the only object that a write needs here. */
 export class WriteSlot extends Slot implements Waiter {
   readonly client: ClientState
   deadlineMs = 0
@@ -71,12 +67,12 @@ export class WriteSlot extends Slot implements Waiter {
   }
 }
 
-/** The slot of plain sets that came together, or of a single one. */
+/** The slot of a batch of one or more plain sets. */
 export class SetsSlot extends Slot implements Waiter {
   readonly client: ClientState
   deadlineMs = 0
   arrivedUs = 0
-  /** What a client that speaks binary sent them in. */
+  /** Present if the sets arrived in the binary protocol. */
   packets: readonly Packet[] | undefined
   readonly #owner: SlotOwner
 
@@ -87,7 +83,7 @@ export class SetsSlot extends Slot implements Waiter {
     this.client = client
   }
 
-  /** Prepares the slot for the next sets, once the reply to those before has left. */
+  /** Resets the slot for reuse. The previous reply must have been written. */
   begin(bytes: number, count: number, packets: readonly Packet[] | undefined): this {
     this.bytes = bytes
     this.count = count
@@ -101,7 +97,7 @@ export class SetsSlot extends Slot implements Waiter {
   }
 }
 
-/** The slot of a plain get of one key that comes alone; used again once its reply has left. */
+/** The slot of a fast-path get. It is reused once its reply has been written. */
 export class GetSlot extends Slot implements Reader {
   readonly pace: ClientState
   deadlineMs = 0

@@ -1,4 +1,4 @@
-/** A reply so long that it is built and written in parts, each after the previous one has left. */
+/** A long reply that is built and written in parts, each after the previous one was sent. */
 
 import type { ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
@@ -38,7 +38,7 @@ export class StreamedReply {
     this.#onEnd = onEnd
   }
 
-  /** @param end What follows the part if it is the last one. */
+  /** @param end The terminator if this is the last part; otherwise null. */
   send(part: readonly Piece[], end: string | null): void {
     this.#isBuilding = false
     this.#part = part
@@ -50,7 +50,7 @@ export class StreamedReply {
     this.send(values.takePart(), this.#options.keys?.next === undefined ? END_REPLY : null)
   }
 
-  /** Writes the next part, if all earlier replies have left and there is room. */
+  /** Writes the next part, if all earlier replies are written and there is buffer space. */
   resume(): void {
     const { store, replies, budget } = this.#context
     const { slot, keys } = this.#options
@@ -63,7 +63,7 @@ export class StreamedReply {
     if (!replies.hasRoom() || !budget.hasRoomForValue(view, keys?.next, this.#context)) return
     this.#isBuilding = true
     this.#view = null
-    // In a sharded cluster, the barrier for the previous part may not have covered this server's shard.
+    // In a sharded cluster, the previous part's barrier may not have covered this server's shard.
     if (keys && !keys.isLocal && store.isDivided) this.#confirm(keys)
     else this.#context.shared.makeSoon(() => this.#build(store.localView))
   }

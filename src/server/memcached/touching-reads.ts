@@ -1,7 +1,7 @@
 /**
- * Reads that may change the item: they set its expiry time, mark that this client is to refresh it,
- * or create it. A look at the item shows whether it would change. If so, the change is logged, and
- * the reply is built from its outcome. They fill their slots themselves, and so return null.
+ * Reads that may change an item: set its expiry, mark that this client must refresh it, or create
+ * it. If a preview shows a change, it is logged and the reply is built from its outcome. These
+ * reads fill their own slots, and so return null.
  */
 import { canonicalGet, NO_OPTIONS, type Options } from '../../protocol/commands/commands.ts'
 import {
@@ -131,7 +131,7 @@ export function debugReply(context: Context, items: Items, key: string, keyText:
   return metaDebugReply(keyText, reply, usageOf(item, context.nowS()), bytes)
 }
 
-/** How an item was used before this request. */
+/** The item's access history before this request. */
 function usageOf(item: StoredItem | undefined, nowS: number): Usage {
   if (!item) return { isFetched: false, idleS: 0 }
   return { isFetched: item.isFetched, idleS: Math.max(0, nowS - item.accessedS) }

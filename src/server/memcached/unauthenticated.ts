@@ -1,44 +1,44 @@
 /**
- * The connections of clients that have to log in and have not yet. They get some time for that, and
- * the oldest makes room where somebody else finds no place.
+ * Tracks connections that have not logged in yet. They have a time limit, and the oldest is evicted
+ * when a new connection would exceed the connection limit.
  */
 
 /** How long a client may take to log in. */
 const LOGIN_MS = 10_000
 
-interface Guest {
-  /** Becomes false once, when the client has logged in. */
+interface Authenticating {
+  /** Becomes false when the client logs in, and stays false. */
   readonly isStranger: boolean
 }
 
-export class Strangers<T extends Guest> {
-  /** When each has come, the oldest first; some may have logged in since. */
+export class Strangers<T extends Authenticating> {
+  /** Connection times, oldest first. Some of these clients may have logged in since. */
   readonly #sinceMs = new Map<T, number>()
 
-  add(guest: T, nowMs: number): void {
-    if (guest.isStranger) this.#sinceMs.set(guest, nowMs)
+  add(connection: T, nowMs: number): void {
+    if (connection.isStranger) this.#sinceMs.set(connection, nowMs)
   }
 
-  delete(guest: T): void {
-    this.#sinceMs.delete(guest)
+  delete(connection: T): void {
+    this.#sinceMs.delete(connection)
   }
 
-  /** Takes out the one that has been here longest. @returns null if there is none. */
+  /** Removes and returns the oldest unauthenticated connection, if any. */
   takeOldest(): T | null {
-    for (const guest of this.#sinceMs.keys()) {
-      this.#sinceMs.delete(guest)
-      if (guest.isStranger) return guest
+    for (const connection of this.#sinceMs.keys()) {
+      this.#sinceMs.delete(connection)
+      if (connection.isStranger) return connection
     }
     return null
   }
 
-  /** Takes out those that have had time enough. */
+  /** Removes and returns the connections whose login has timed out. */
   takeLate(nowMs: number): T[] {
     const late: T[] = []
-    for (const [guest, sinceMs] of this.#sinceMs) {
+    for (const [connection, sinceMs] of this.#sinceMs) {
       const isLate = nowMs - sinceMs > LOGIN_MS
-      if (isLate && guest.isStranger) late.push(guest)
-      if (isLate || !guest.isStranger) this.#sinceMs.delete(guest)
+      if (isLate && connection.isStranger) late.push(connection)
+      if (isLate || !connection.isStranger) this.#sinceMs.delete(connection)
     }
     return late
   }

@@ -1,12 +1,13 @@
 /**
- * Keeps a server that was started without users from opening a cluster that requires a login.
+ * Prevents a server started without users from exposing a cluster that requires a login.
  *
- * Every hello between servers says whom its sender admits. A server without users holds reads and writes
- * until it has heard from other members. It refuses all clients while some require a login and none serves
- * anonymous clients. Once it serves it never stops, so that users can be introduced by a rolling restart.
+ * Each peer hello states which clients its sender admits. A server without users delays reads and
+ * writes until other members have responded. It refuses all clients while some member requires a
+ * login and none serves anonymous clients. Once serving, it never stops, so that users can be
+ * introduced by a rolling restart.
  *
- * A marker file remembers that the cluster requires a login. Without it, a restarted server that hears
- * nobody would answer local reads from its own data.
+ * A marker file records that the cluster requires a login. Without it, a restarted server that
+ * reaches no peer would serve local reads from its own data.
  */
 import type { Users } from '../../auth/users.ts'
 import type { Io, Timer } from '../../io/io.ts'
@@ -19,11 +20,11 @@ import type { ShardRouter } from '../shards/shards.ts'
 
 const MARKER = 'login-required'
 const TICK_MS = 250
-/** How long members have to answer before the decision is made without them. */
+/** How long to wait for members before deciding without them. */
 const ANSWER_TICKS = 4
 /** How often a leader that refuses clients tries to transfer leadership. */
 const TRANSFER_TICKS = 20
-/** More than a cluster has members. */
+/** Exceeds the maximum cluster size. */
 const HEARD_MAX = 512
 
 const REFUSED =
@@ -38,7 +39,7 @@ interface Options {
   readonly allowAnonymous?: boolean | undefined
 }
 
-/** The server's current place in its cluster. */
+/** The server's current membership in its cluster. */
 export interface Membership {
   readonly node: Replica
   readonly shards: () => ShardRouter | null
@@ -47,7 +48,7 @@ export interface Membership {
 }
 
 export class Admission {
-  /** Called when `isServing` has become true, or `whyRefused` has become a reason. */
+  /** Called when `isServing` becomes true or `whyRefused` becomes non-null. */
   onChange = () => {}
   readonly #options: Options
   readonly #heard = new Map<ServerId, Admits>()
@@ -55,12 +56,12 @@ export class Admission {
   #heardMembers: readonly ServerId[] = []
   #isServing: boolean
   #isMarked: boolean
-  /** Whether it was a member of a cluster without a login before this start. */
+  /** Whether the server belonged to a cluster without logins before this start. */
   readonly #wasAnonymous: boolean
   #membership: Membership | null = null
   #timer: Timer | null = null
   #ticks = 0
-  /** Those since the configuration has named this server, and so the other members too. */
+  /** Ticks since the configuration has included this server, and thus the other members too. */
   #memberTicks = 0
   #hasWarned = false
   #hasLoggedRefusal = false
@@ -89,18 +90,18 @@ export class Admission {
     return this.whyRefused ?? UNDECIDED
   }
 
-  /** Why no client may even connect; null if clients may. */
+  /** Why connections are refused; null if they are accepted. */
   get whyRefused(): string | null {
     return !this.#isServing && (this.#isMarked || this.#hasHeard('users')) ? REFUSED : null
   }
 
-  /** What this server's hellos say. */
+  /** The value for this server's hellos. */
   get admits(): Admits {
     if (this.#options.users) return 'users'
     return this.#isServing || (this.#wasAnonymous && !this.#isMarked) ? 'anybody' : 'nobody'
   }
 
-  /** @param admits Absent from earlier versions, which may have no users: they must not lock anybody out. */
+  /** @param admits Absent in old versions, which may have no users and must not cause a lockout. */
   hear(id: ServerId, admits: Admits = 'anybody'): void {
     if (this.#isServing) return this.#warnOfLogin(id, admits)
     if (this.#heard.has(id) || this.#heard.size < HEARD_MAX) this.#heard.set(id, admits)
@@ -115,21 +116,21 @@ export class Admission {
     this.#tick()
   }
 
-  /** To be called when the server leaves its group or stops. @returns when the marker is written. */
+  /** Call when the server leaves its group or stops. Resolves once the marker is written. */
   async leave(): Promise<void> {
     this.#membership = null
     this.#timer?.cancel()
     await this.#markerWrites
   }
 
-  /** To be called when the members may have changed. */
+  /** Call when the membership may have changed. */
   update(): void {
     if (this.#isServing || !this.#membership) return
     const { node, shards, greet } = this.#membership
     const members = node.raft.config.members.map(({ id }) => id)
     const all = [...members, ...(shards()?.addresses().keys() ?? [])]
     const others = all.filter((id) => id !== node.raft.id)
-    // A removed member counts no more. Other senders still do: this server's log may not name them yet.
+    // Forget removed members. Keep other senders: this server's log may not include them yet.
     for (const id of this.#heardMembers) if (!others.includes(id)) this.#heard.delete(id)
     this.#heardMembers = others.filter((id) => this.#heard.has(id))
     const unheard = others.filter((id) => !this.#heard.has(id))
@@ -146,13 +147,13 @@ export class Admission {
     this.onChange()
   }
 
-  /** Whether the lack of a member with users means that the cluster has none. */
+  /** Whether enough members have responded to conclude that none requires a login. */
   #hasHeardEnough({ node: { raft }, shards }: Membership, unheardCount: number): boolean {
     const { members, floor } = raft.config
     if (!members.some(({ id }) => id === raft.id)) return false
     const isLate = this.#memberTicks > ANSWER_TICKS
     if (this.#heard.size > 0) return unheardCount === 0 || isLate
-    // Only a sole voter can serve without having heard anybody. A founder waits for its second member.
+    // Only a sole voter can serve without any response. A bootstrap server awaits a second member.
     if (members.some(({ id, voter }) => voter && id !== raft.id)) return false
     const isAlone = unheardCount === 0 && (shards()?.place.count ?? 1) === 1
     return this.#wasAnonymous ? isAlone || isLate : isAlone && floor === 1
@@ -170,8 +171,8 @@ export class Admission {
     this.#hasLoggedRefusal = true
     this.#setMarker(true)
     if (raft.role !== 'leader' || this.#ticks % TRANSFER_TICKS !== 0) return
-    // Load balancers send clients to the leader. But servers that all refuse clients must not take
-    // turns: no leader would last long enough to remove a dead member.
+    // Load balancers send clients to the leader. But if all servers refuse clients, leadership must
+    // not rotate: no leader would last long enough to remove a dead member.
     const nowMs = this.#options.io.clock.monotonicMs()
     const hasSuccessor = raft.config.members.some(({ id, voter }) => {
       const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)

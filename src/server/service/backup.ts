@@ -1,33 +1,30 @@
 /**
- * Sends a client a backup: the server's keystore file, while everything else goes on.
+ * Streams the server's snapshot to a client as an online backup.
  *
  *     backup\r\n   ->
  *                  <-   BACKUP <bytes>\r\n, the file, \r\nEND\r\n
  *
- * The file holds everything that was acknowledged before the request, by whichever server, as of
- * one log index. For this a barrier comes first, and then a new keystore file is written, unless
- * the newest one holds all of that already. The file is read through one open handle, so it stays
- * the same when a newer keystore file replaces it.
+ * The file is consistent at one log index and contains every write that any server acknowledged
+ * before the request: a read barrier comes first, then a new snapshot is written unless the latest
+ * is recent enough. The file stays open, so a newer snapshot that replaces it has no effect.
  *
- * Each backup needs the memory of one piece. The next piece is read when the one before has left,
- * so a slow client slows down nobody but itself. A client that takes nothing for a while, or less
- * than 64 KiB a second on average, is disconnected. A client that does not see `END` must take the
- * backup for incomplete.
+ * A backup holds one chunk in memory and reads the next only after sending it, so a slow client
+ * delays no other client. A backup that does not end with `END` is incomplete.
  */
 import { asError, type Disk, type DiskFile, type Stream, type Timers } from '../../io/io.ts'
 
-/** How many backups one server sends at the same time. */
+/** The maximum number of concurrent backups per server. */
 const BACKUPS_MAX = 2
-const PIECE_BYTES = 256 * 1024
-/** A client that takes nothing for this long is disconnected. */
+const CHUNK_BYTES = 256 * 1024
+/** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 30_000
 /**
- * A client that takes less than this on average is disconnected: it would keep one of the few
- * places, and the disk space of a keystore file that was replaced long ago.
+ * A client that averages less than this is disconnected. It would occupy one of the few backup
+ * slots, and pin the disk space of a snapshot that was replaced long ago.
  */
 const BYTES_PER_MS_MIN = 64
 
-/** A complete keystore file, opened for reading. Whoever gets it has to call `close`. */
+/** A complete snapshot, open for reading. The caller must `close` it. */
 export interface Backup {
   readonly file: DiskFile
   readonly bytes: number
@@ -36,13 +33,13 @@ export interface Backup {
 
 export interface BackupSource {
   readonly disk: Disk
-  /** Calls back once reads here are linearizable, or with the reason why they can't be made. */
+  /** Calls back once local reads are linearizable, or with the reason for the failure. */
   barrier(done: (failure: string | null) => void): void
-  /** @returns the path of a keystore file that holds everything that is applied by now. */
+  /** @returns the path of a snapshot that contains everything applied so far. */
   writeKeystore(): Promise<string>
 }
 
-/** Opens backups, no more than a few at a time. */
+/** Opens backups and limits their concurrency. */
 export class Backups {
   readonly #source: BackupSource
   #count = 0
@@ -51,7 +48,7 @@ export class Backups {
     this.#source = source
   }
 
-  /** @throws Error with the reason, in one line. */
+  /** @throws Error with a one-line reason. */
   async open(): Promise<Backup> {
     if (this.#count >= BACKUPS_MAX) throw new Error(`busy: ${this.#count} backups are under way`)
     this.#count++
@@ -82,7 +79,7 @@ export class Backups {
   }
 }
 
-/** One backup on its way to a client. */
+/** Sends one backup to a client. */
 export class BackupReply {
   readonly #stream: Stream
   readonly #timers: Timers
@@ -94,7 +91,7 @@ export class BackupReply {
     this.#timers = timers
   }
 
-  /** Resolves when all has been handed to the stream, or the client is gone. */
+  /** Resolves when everything is written to the stream, or the client has disconnected. */
   async send(open: () => Promise<Backup>): Promise<void> {
     let backup: Backup
     try {
@@ -108,19 +105,19 @@ export class BackupReply {
     try {
       await this.#sendFile(backup)
     } catch {
-      this.#stream.destroy() // the client would take an error line for part of the file
+      this.#stream.destroy() // the client would mistake an error line for file contents
     } finally {
       late.cancel()
       await backup.close().catch(() => {})
     }
   }
 
-  /** To be called when the stream has room again. */
+  /** Call when the stream accepts writes again. */
   drained(): void {
     this.#onRoom?.()
   }
 
-  /** To be called when the stream has closed. */
+  /** Call when the stream has closed. */
   closed(): void {
     this.#isClosed = true
     this.#onRoom?.()
@@ -129,15 +126,15 @@ export class BackupReply {
   async #sendFile({ file, bytes }: Backup): Promise<void> {
     await this.#deliver(`BACKUP ${bytes}\r\n`)
     for (let offset = 0; offset < bytes && !this.#isClosed; ) {
-      const piece = await file.read(offset, Math.min(PIECE_BYTES, bytes - offset))
-      if (piece.length === 0) throw new Error('the file is shorter than it was')
-      offset += piece.length
-      await this.#deliver(piece)
+      const chunk = await file.read(offset, Math.min(CHUNK_BYTES, bytes - offset))
+      if (chunk.length === 0) throw new Error('the file is shorter than it was')
+      offset += chunk.length
+      await this.#deliver(chunk)
     }
     await this.#deliver('\r\nEND\r\n')
   }
 
-  /** Resolves when the stream has room for more, or has closed. */
+  /** Resolves when the stream accepts more data or has closed. */
   async #deliver(chunk: Buffer | string): Promise<void> {
     if (this.#isClosed || this.#stream.write(chunk)) return
     const room = new Promise<void>((resolve) => {

@@ -1,6 +1,6 @@
 /**
- * Passes on what clients ask of this server to its `Replica`. Until the server belongs to a cluster it
- * has none: requests then wait, up to the request timeout, and are refused with the reason.
+ * Passes client requests to this server's `Replica`. There is no replica until the server joins a
+ * cluster: requests then wait up to the request timeout, and fail with the reason.
  */
 
 import type { Gate } from '../../auth/peer-transport.ts'
@@ -40,24 +40,24 @@ export interface ClientGatewayOptions {
   readonly io: Io
   readonly logger: Logger
   readonly gate: Gate
-  /** This program's version, which `stats` shows. */
+  /** The program version shown by `stats`. */
   readonly version: string | null
-  /** Where clients connect. */
+  /** The address for clients. */
   readonly client: Address
-  /** The Unix socket at which they can connect as well. */
+  /** An additional Unix socket for clients. */
   readonly socket: SocketFile | undefined
-  /** The machine, rack or site whose failure would take it along; absent: its host. */
+  /** The failure domain (machine, rack or site); defaults to the host. */
   readonly zone: string | undefined
   readonly balancers: readonly Address[]
   readonly requestTimeoutMs: number
   readonly memoryLimitBytes: number
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
-  /** Absent: everybody may use this server. */
+  /** Absent if no login is required. */
   readonly users: Users | undefined
   readonly tls: ServerTls | undefined
   readonly admission: Admission
-  /** Absent: no client may end this process. */
+  /** Absent if clients may not shut down the process. */
   readonly onShutdown: (() => void) | undefined
   readonly clusterId: () => string | null
   readonly serverId: () => string
@@ -68,26 +68,26 @@ export interface ClientGatewayOptions {
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
 }
 
-/** So long requests wait for a server that joins another shard, if need be. */
-const MOVING_MS = 10_000
+/** How long requests may wait while this server changes shards. */
+const SHARD_CHANGE_MS = 10_000
 const LOADING = 'this server is loading a snapshot: try again, or ask another server'
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
   node: Replica | null = null
-  /** Takes requests about other shards' keys; null if the cluster has one shard. */
+  /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
-  /** As configured, or as a client has set it since; that is forgotten when the process ends. */
+  /** The configured limit, or a client's override, which lasts until the process exits. */
   memoryLimitBytes: number
-  /** Answers `stats recent`; null where nobody keeps a record. */
+  /** Provides `stats recent`; null if no history is recorded. */
   recent: ((isAll: boolean) => Recent) | null = null
   readonly #options: ClientGatewayOptions
   readonly #startedMs: number
   readonly #backups: Backups
   readonly #refusedLogins: RefusedLogins
   #verbosity = 0
-  /** Requests that came before there was a node. */
-  readonly #early = new Set<() => void>()
+  /** Requests that are waiting for a replica. */
+  readonly #waiting = new Set<() => void>()
 
   constructor(options: ClientGatewayOptions) {
     const { io, logger, memoryLimitBytes } = options
@@ -105,22 +105,22 @@ export class ClientGateway implements ClientStore {
     })
   }
 
-  /** This program's version; null if it is not known. */
+  /** The program version; null if unknown. */
   get version(): string | null {
     return this.#options.version
   }
 
   /** New requests wait: this server is about to join another shard. */
   isHolding = false
-  #isMoving = false
-  /** That of the shard that it has left: it counts until the log of the next one tells. */
+  #isChangingShard = false
+  /** The previous shard's limit, which applies until the next shard's log provides one. */
   #itemSizeMaxBefore = ITEM_SIZE_MAX
 
   get #mustWait(): boolean {
     return this.isHolding || !this.#options.admission.isServing
   }
 
-  /** Why this server serves no client; null if it does, or may soon. */
+  /** Why this server refuses clients; null if it serves them or may soon. */
   get whyRefused(): string | null {
     return this.#options.admission.whyRefused
   }
@@ -129,22 +129,22 @@ export class ClientGateway implements ClientStore {
     return { login: this.needsAuth, ...tlsStatusOf(this.#options.tls, this.#options.io.clock) }
   }
 
-  /** This server belongs to no shard for now: requests wait until it has joined the next one. */
+  /** Detaches from the current shard. Requests wait until the server has joined the next. */
   leave(): void {
-    this.#isMoving = true
+    this.#isChangingShard = true
     this.#itemSizeMaxBefore = this.itemSizeMax
     this.node = null
     this.shards = null
     this.isHolding = false
   }
 
-  /** To be called once `node` is set: passes on the requests that waited for it. */
+  /** Resumes the requests that were waiting for a replica. Call it once the replica is set. */
   answerEarly(): void {
     if (!this.node || this.#mustWait) return
-    this.#isMoving = false
-    const all = [...this.#early]
-    this.#early.clear()
-    for (const early of all) early()
+    this.#isChangingShard = false
+    const all = [...this.#waiting]
+    this.#waiting.clear()
+    for (const resume of all) resume()
   }
 
   write(command: Buffer, waiter: Waiter): void {
@@ -177,23 +177,23 @@ export class ClientGateway implements ClientStore {
   }
 
   get whyNothingHere(): string | null {
-    return this.node || this.#isMoving ? null : this.#options.whyNoNode()
+    return this.node || this.#isChangingShard ? null : this.#options.whyNoNode()
   }
 
   get isDivided(): boolean {
-    return this.shards !== null || this.#isMoving
+    return this.shards !== null || this.#isChangingShard
   }
 
   readonly localView: ReadView = {
     itemsFor: (key) => {
       const { node, shards } = this
       if (!node || node.isLoadingSnapshot) return null
-      return (shards ? shards.reads.isLocal(key) : !this.#isMoving) ? node.machine : null
+      return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? node.machine : null
     },
     failureOf: () => null,
   }
 
-  /** The shard that has a key, as far as this server knows. */
+  /** The shard that owns a key, as far as this server knows. */
   shardOf(key: string): number {
     return this.shards?.shardOf(key) ?? 0
   }
@@ -206,12 +206,12 @@ export class ClientGateway implements ClientStore {
     return this.node?.machine.preview(item, options) ?? { reply: null, after: undefined }
   }
 
-  /** Unix time by the clocks of most voters: that of this machine may be wrong. */
+  /** Unix time according to the voters' median clock, because the local clock may be wrong. */
   get unixMs(): number {
     return this.node?.clocks.unixMs ?? this.#options.io.clock.wallMs()
   }
 
-  /** For lists of keys. One may go on while the cluster is divided, or this server changes shards. */
+  /** Key listings, which continue across resharding and while this server changes shards. */
   get lists(): ItemLists {
     const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
       this.node && !this.node.isLoadingSnapshot ? this.node.machine.itemsAfter(key, looksMax) : null
@@ -286,7 +286,7 @@ export class ClientGateway implements ClientStore {
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
-  /** Divides the keys anew; see `divide` in shards/division.ts. */
+  /** Starts, changes or stops resharding; see shards/migration/reshard.ts. */
   divide(wanted: number | readonly number[] | null): Divided {
     const { node } = this
     if (!node) return { isDone: false, why: this.#options.whyNoNode() }
@@ -386,9 +386,9 @@ export class ClientGateway implements ClientStore {
     }
   }
 
-  remove(server: string, isInsisted = false): string {
+  remove(server: string, isForced = false): string {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isOut, why } = this.node.admin.remove(server, isInsisted)
+    const { isOut, why } = this.node.admin.remove(server, isForced)
     return `${isOut ? 'removed' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -446,17 +446,17 @@ export class ClientGateway implements ClientStore {
     const { io, requestTimeoutMs, whyNoNode, admission } = this.#options
     const startMs = io.clock.monotonicMs()
     const giveUp = () => {
-      // Nothing is wrong with the cluster: no client shall hear that servers change places.
-      const leftMs = startMs + MOVING_MS - io.clock.monotonicMs()
-      if ((this.#isMoving || this.isHolding) && leftMs > 0) {
+      // The cluster is healthy, so a server that changes shards should not cause client errors.
+      const leftMs = startMs + SHARD_CHANGE_MS - io.clock.monotonicMs()
+      if ((this.#isChangingShard || this.isHolding) && leftMs > 0) {
         timer = io.timers.after(leftMs, giveUp)
         return
       }
       isDone = true
-      this.#early.delete(tryNow)
+      this.#waiting.delete(tryNow)
       refuse(this.node && !admission.isServing ? admission.whyNotServing : whyNoNode())
     }
     let timer = io.timers.after(requestTimeoutMs, giveUp)
-    this.#early.add(tryNow)
+    this.#waiting.add(tryNow)
   }
 }

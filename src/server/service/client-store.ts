@@ -1,4 +1,4 @@
-/** The interface through which clients' connections use the server (`ClientGateway` implements it). */
+/** The interface through which client connections use the server. See `ClientGateway`. */
 import type { Users } from '../../auth/users.ts'
 import type { Address } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
@@ -11,97 +11,77 @@ import type { Waiter } from '../requests/writes.ts'
 import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
 
-/** The parts of a long reply. What it returns in the end is the last line. */
+/** The parts of a long reply. The iterator's return value is the last line. */
 export interface PartsOfReply extends Iterator<string, string> {
-  /** If it is there, it is to be called before each `next`, and tells when that can be. */
+  /** If present, call it before each `next` and wait for `done`. */
   readonly prepare?: (done: () => void) => void
 }
 
 export interface ClientStore {
   readonly stats: Stats
-  /** Longer values are refused. */
+  /** The maximum value size. */
   readonly itemSizeMax: number
   /** @param command Valid only during the call. */
   write(command: Buffer, waiter: Waiter): void
   /**
    * Writes several plain sets, which share one outcome.
-   * @param commands The sets, one after the other; valid only during the call.
-   * @returns false if they can't be written together; then nothing has happened.
+   * @param commands The concatenated sets; valid only during the call.
+   * @returns false, with no effect, if they cannot be written as one batch.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
-  /** This server's own items, which may be stale unless `canReadNow` or a barrier says otherwise. */
+  /** This server's own items. May be stale unless confirmed by `canReadNow` or a barrier. */
   readonly localView: ReadView
   /**
-   * Calls the reader once its reads are linearizable in the view that it is given, by default `localView`.
-   * It may keep the view, but items from other shards are in it only during the call.
+   * Calls the reader once its reads are linearizable in the given view (default: `localView`). The
+   * reader may keep the view, but items from other shards are available only during the call.
    */
   barrier(reader: Reader): void
-  /** Whether reads are linearizable right now; this holds until more input is taken in. */
+  /** Whether reads are linearizable now. The result holds until more input is accepted. */
   canReadNow(): boolean
-  /** Whether some keys are another shard's. */
+  /** Whether other shards own some keys. */
   readonly isDivided: boolean
-  /** Whether a read of this key may have to wait for long, while other shards answer. */
+  /** Whether a read of this key may block for long while other shards remain available. */
   isTroubled(key: string): boolean
-  /** Why this server can't even answer local reads, which may be out of date; null if it can. */
+  /** Why this server cannot serve even stale local reads; null if it can. */
   readonly whyNothingHere: string | null
-  /** What a get with these options would answer and change, if `item` is what the key has now. */
+  /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: Item | undefined, options: Options): GetResult
-  /**
-   * The reply to `stats` and these words; a long one in parts.
-   * @param prefix Lists have only the keys that begin with it.
-   */
+  /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
   statsReply(words: readonly string[], prefix?: string): string | PartsOfReply
   /** Only `stats settings` shows this level; it does not change what is logged. */
   setVerbosity(level: number): void
   setMemoryLimit(bytes: number): void
   readonly mayShutDown: boolean
-  /** Ends this process. */
   shutDown(): void
-  /** Whether clients have to say who they are: one of the `users`. */
+  /** Whether clients must log in as one of the `users`. */
   readonly needsAuth: boolean
   readonly users: Users | null
-  /** Somebody at this address gave a wrong password, or the name of no user. */
+  /** Records a login with a wrong password or an unknown user. */
   refusedLogin(from: Address): void
-  /** Lines about the cluster, the last one `end`. */
+  /** This and the administrative methods below return a reply whose last line is `end`. */
   answer(question: 'get-servers' | 'status'): string
   /**
    * Removes a server from the cluster, now or as soon as possible.
-   * @param isInsisted Whether its shard may be left with two voters, where there were more.
-   * @returns lines that say which, the last one `end`.
+   * @param isForced Allows the removal even if it reduces the shard to two voters.
    */
-  remove(server: string, isInsisted?: boolean): string
-  /**
-   * Lets another voter lead in the place of this server.
-   * @returns lines that say whether one does, the last one `end`.
-   */
+  remove(server: string, isForced?: boolean): string
+  /** Transfers leadership from `server` to another voter. */
   handOver(server: string): string
-  /**
-   * Changes the longest value that the cluster takes.
-   * @returns lines that say whether it is done, the last one `end`.
-   */
+  /** Changes the cluster's maximum value size. */
   changeItemSizeMax(bytes: number): string
-  /**
-   * Changes how the cluster confirms reads: with a majority each time, or under a lease.
-   * @returns lines that say whether it is done, the last one `end`.
-   */
+  /** Changes how the cluster confirms reads: by a quorum each time, or under a lease. */
   changeReadMode(mode: string): string
-  /**
-   * Lets a server of this one's shard become a member of another shard.
-   * @returns lines that say whether it has left, the last one `end`.
-   */
+  /** Reassigns a server of this shard to another shard. */
   moveServer(server: string, shard: number): string
-  /**
-   * Divides the keys of the cluster anew, into so many shards.
-   * @returns lines that say whether it is done, can't be, or goes on; the last one `end`.
-   */
+  /** Reshards the cluster to the given number of shards. */
   changeShardCount(wanted: string): string
-  /** Calls back once it is certain that no later leader has been elected; or with the reason why it is not. */
+  /** Calls back once it is certain that no later leader exists, or with the reason for doubt. */
   confirmTerm(done: (failure: string | null) => void): void
-  /** @throws Error with the reason, in one line. */
+  /** @throws Error with a one-line reason. */
   openBackup(): Promise<Backup>
 }
 
-/** Calls back with the items in which to look this key up at once, or with the reason why it cannot be read. */
+/** Calls back with the items in which to look up the key synchronously, or with an error. */
 export function whenReadable(
   store: ClientStore,
   key: string,

@@ -1,9 +1,6 @@
 /**
- * Lists of keys: `lru_crawler metadump` and `mgdump` of all, and `stats cachedump` of some that this
- * server has. Pure.
- *
- * The lists of all keys are made in parts, as the client takes them, and nothing is held for them
- * meanwhile.
+ * Key listings: `lru_crawler metadump` and `mgdump` list all keys, and `stats cachedump` lists some
+ * local keys. Full listings are built in parts as the client reads them, and pin no state. Pure.
  *
  * Source: memcached's doc/protocol.txt, crawler.c and the behaviour of 1.6.45.
  */
@@ -19,32 +16,29 @@ import type { PartsOfReply } from './client-store.ts'
 /** The slab class that all items are reported in. */
 export const CLASS = 1
 const CLASSES_MAX = 64
-/** So many items are looked at for one part, which then has less than 256 KiB. */
+/** The number of items scanned per part, which keeps a part below 256 KiB. */
 const PART_LOOKS = 256
-/** A longer `cachedump`, or one that looks at more items, would keep other clients waiting. */
+/** Limits that keep a `cachedump` from stalling other clients. */
 const CACHEDUMP_BYTES_MAX = 256 * 1024
 const CACHEDUMP_LOOKS_MAX = 10_000
 
 export const NO_CLUSTER = 'this server belongs to no cluster'
 
-/** How each byte is written where it can't stand for itself. */
+/** The percent-encoding of each byte. */
 const ESCAPES = Array.from({ length: 256 }, (_, byte) => {
   return `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
 })
 
 export interface ItemLists {
-  /**
-   * The next part of a walk over all items (`StateMachine.itemsAfter`); null while this server
-   * belongs to no cluster.
-   */
+  /** The next part of a scan (`StateMachine.itemsAfter`); null while not in a cluster. */
   readonly itemsAfter: (key: string | null, looksMax: number) => ItemsPart | null
-  /** The same for all shards; absent if there will never be more than one. */
+  /** The same across all shards; absent if the cluster can never be sharded. */
   readonly ofAllShards?: (what: ListQuestion, done: OnListed) => void
-  /** What to take from the times at which items expire to get Unix time. */
+  /** Subtract this from expiry times to get Unix time. */
   readonly logTimeAheadMs: number
 }
 
-/** The same lists with only the keys that begin with this prefix. */
+/** Restricts the listings to keys with this prefix. */
 export function listsWithin(prefix: string, lists: ItemLists): ItemLists {
   if (prefix === '') return lists
   const { ofAllShards } = lists
@@ -65,8 +59,8 @@ export function listsWithin(prefix: string, lists: ItemLists): ItemLists {
 }
 
 /**
- * @param kind `metadump` describes each item, `mgdump` has the line that asks for it.
- * @param classes Slab classes with commas between them, `all` or `hash`.
+ * @param kind `metadump` describes each item; `mgdump` prints an `mg` command for each.
+ * @param classes Comma-separated slab classes, `all` or `hash`.
  */
 export function dumpReply(
   kind: 'metadump' | 'mgdump',
@@ -86,7 +80,7 @@ export function dumpReply(
 
 type LineOf = (key: string, item: ListedItem, lists: ItemLists) => string
 
-/** @param partAfter The items behind this key, or why there are none. */
+/** @param partAfter Returns the items after a key, or an error message. */
 function* dump(
   lineOf: LineOf,
   lists: ItemLists,
@@ -98,7 +92,7 @@ function* dump(
     const part = partAfter(last)
     if (typeof part === 'string') {
       yield `${before}SERVER_ERROR ${part}\r\n`
-      return end // for which clients wait
+      return end // clients wait for the terminator
     }
     yield before + part.items.map(([key, item]) => lineOf(key, item, lists)).join('')
     if (part.last === null) return end
@@ -107,7 +101,7 @@ function* dump(
   }
 }
 
-/** The same, where other servers have to be asked for parts of the list. */
+/** Like `dump`, but fetches parts asynchronously, as they may come from other servers. */
 function dumpOfAll(
   lineOf: LineOf,
   lists: ItemLists,
@@ -129,7 +123,7 @@ function dumpOfAll(
   return { next: () => lines.next(), prepare }
 }
 
-/** Ends as memcached's lines do, with a blank and without a carriage return. */
+/** As in memcached, the line ends with a space and has no carriage return. */
 function metadumpLine(key: string, item: ListedItem, lists: ItemLists): string {
   const { value, expiresAtMs, accessedS, casUnique, isFetched, flags } = item
   const exptime = expiresAtMs === 0 ? -1 : unixTime(expiresAtMs, lists)
@@ -143,7 +137,7 @@ function mgdumpLine(key: string): string {
   return `mg ${word}${mark.length > 0 ? ' b' : ''}\r\n`
 }
 
-/** @param limit How many items at most; 0 for all. */
+/** @param limit The maximum number of items; 0 for no limit. */
 export function cachedumpReply(classText: string, limit: string, lists: ItemLists): string {
   const [classId, most] = [canonicalUint32(classText), canonicalUint32(limit)]
   if (classId === null || most === null) return `${FORMAT_ERROR}\r\n`
@@ -154,7 +148,7 @@ export function cachedumpReply(classText: string, limit: string, lists: ItemList
   for (let looks = 0; left > 0 && looks < CACHEDUMP_LOOKS_MAX; looks += PART_LOOKS) {
     const part = lists.itemsAfter(last, PART_LOOKS)
     for (const [key, { value, expiresAtMs }] of part?.items ?? []) {
-      if (needsBase64(key)) continue // it has bytes that a line can't show
+      if (needsBase64(key)) continue // the key cannot be printed in a line
       reply += `ITEM ${key} [${value.length} b; ${unixTime(expiresAtMs, lists)} s]\r\n`
       if (--left === 0 || reply.length > CACHEDUMP_BYTES_MAX) return `${reply}END\r\n`
     }
@@ -169,7 +163,7 @@ function unixTime(logMs: number, { logTimeAheadMs }: ItemLists): number {
   return logMs === 0 ? 0 : Math.floor((logMs - logTimeAheadMs) / 1000)
 }
 
-/** As memcached encodes keys: everything but letters, digits and `-._~`. */
+/** As in memcached, encodes everything except letters, digits and `-._~`. */
 function uriEncoded(key: string): string {
   return key.replace(/[^\w.~-]/g, (char) => ESCAPES[char.charCodeAt(0)] as string)
 }

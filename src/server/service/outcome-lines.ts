@@ -27,7 +27,7 @@ export function failureOf(outcomes: readonly WriteOutcome[]): ReplyError | null 
 }
 
 export const STORED_REPLY = 'STORED\r\n'
-/** The replies to 1, 2, 3... sets, each made when it is first needed. */
+/** Lazily built replies to batches of sets, indexed by count. */
 const storedTexts: string[] = []
 
 export function storedReplies(count: number): string {

@@ -1,4 +1,4 @@
-/** Decides what becomes of a request by the rights of its user. Pure. */
+/** Authorizes requests according to the user's role and key prefix. Pure. */
 
 import { type Right, type User, whyNotAllowed, whyNotOwn } from '../../auth/permissions.ts'
 import { NO_OPTIONS, parseCommand } from '../../protocol/commands/commands.ts'
@@ -9,12 +9,14 @@ import { errorLine } from '../../protocol/memcached/replies.ts'
 import { answer, type Request } from '../../protocol/memcached/requests.ts'
 import { isAboutOthers } from './stats-reply.ts'
 
-/** @returns why the user may not ask this; null if it may. */
+/** @returns why the request is denied; null if it is allowed. */
 export function whyDenied(user: User, request: Request): string | null {
   if (user.right === 'admin') return null
   const whyNot = (right: Right, keys: readonly string[] = []) => {
-    const strange = keys.find((key) => !key.startsWith(user.prefix))
-    return whyNotAllowed(user, right) ?? (strange === undefined ? null : whyNotOwn(user, strange))
+    const foreignKey = keys.find((key) => !key.startsWith(user.prefix))
+    return (
+      whyNotAllowed(user, right) ?? (foreignKey === undefined ? null : whyNotOwn(user, foreignKey))
+    )
   }
   switch (request.kind) {
     case 'cluster':
@@ -25,7 +27,7 @@ export function whyDenied(user: User, request: Request): string | null {
     case 'gat':
       return whyNot('write', request.keys)
     case 'metaGet':
-      // All have the option `win`.
+      // Every meta get has the `win` option; any further option may change the item.
       return whyNot(request.get.options.size > 1 ? 'write' : 'read', [request.get.meta.key])
     case 'metaDebug':
       return whyNot('read', [request.key])
@@ -34,7 +36,7 @@ export function whyDenied(user: User, request: Request): string | null {
     case 'packetTouch':
       return whyNot('write', [request.packet.key])
     case 'sets':
-      // Of a user with a prefix they are taken one by one.
+      // Sets are not batched for a user with a prefix, so there is only one key.
       return whyNot('write', user.prefix === '' ? [] : [parseCommand(request.commands).key])
     case 'write': {
       if (isOpen(request.command)) return whyNot('write')
@@ -49,25 +51,25 @@ export function whyDenied(user: User, request: Request): string | null {
 }
 
 /**
- * Takes out of a request that is allowed what would reach beyond the user's rights.
- * @param owner The number that stands for the user in the log.
+ * Restricts an allowed request to the user's permissions.
+ * @param owner The number that identifies the user in the log.
  */
 export function confined(user: User, owner: number, request: Request): Request {
-  // Who can't store a value must not be the one that is told to fetch it anew.
+  // A read-only user cannot store a value, so it must not win the right to refresh it.
   if (request.kind === 'metaGet' && user.right === 'read') {
     return { ...request, get: { ...request.get, options: NO_OPTIONS } }
   }
   if (request.kind === 'stats') return { ...request, prefix: user.prefix }
   if (request.kind !== 'write') return request
-  // With the numbers of another user's session, that one's writes would count as done already.
+  // Using another user's sequence numbers would make that user's writes look like duplicates.
   if (request.once && user.prefix !== '')
     return { ...request, once: withOwner(request.once, owner) }
-  // Every session has its owner, who may get a prefix while it lasts.
+  // Every session records its owner, who may be given a prefix while the session is open.
   const { command } = request
   return isOpen(command) ? { ...request, command: withOwner(command, owner) } : request
 }
 
-/** The answer to a request that is not allowed, in the form that its client waits for. */
+/** The reply to a denied request, in the format that the client expects. */
 export function denial(request: Request, why: string): Request {
   const error = { code: 'denied', message: `access denied: ${why}` } as const
   const line = errorLine(error)
@@ -75,11 +77,11 @@ export function denial(request: Request, why: string): Request {
     request.kind === 'sets' ? request.packets?.[0] : 'packet' in request && request.packet
   if (packet) return refusal(packet, error)
   if ('noreply' in request) return answer(request.noreply ? '' : line)
-  return answer(ENDS_WITH_A_LINE.includes(request.kind) ? line : `${line}\r\nend`)
+  return answer(ONE_LINE_REPLIES.includes(request.kind) ? line : `${line}\r\nend`)
 }
 
-/** The others are about the cluster, and their replies have a last line `end`. */
-const ENDS_WITH_A_LINE: readonly Request['kind'][] = [
+/** Requests with a one-line error reply. Replies to cluster commands end with an `end` line. */
+const ONE_LINE_REPLIES: readonly Request['kind'][] = [
   'get',
   'getLocal',
   'gat',

@@ -1,6 +1,6 @@
 /**
- * Logs where wrong passwords come from, at most a line in ten seconds: the first at once, and those
- * that come in the ten seconds after a line together at their end. So nobody can fill the log.
+ * Logs the sources of failed logins, rate-limited so that clients cannot flood the log. The first
+ * failure is logged immediately, and those of the next ten seconds are summarized in one line.
  */
 import { type Address, describeRemote, type Timers } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -11,7 +11,7 @@ export class RefusedLogins {
   readonly #timers: Timers
   readonly #logger: Logger
   #isPause = false
-  /** Those that no line has named yet. */
+  /** Failures not logged yet. */
   #count = 0
   #last = ''
 

@@ -1,10 +1,9 @@
 /**
- * The replies to `stats`, from what a server knows of itself. Pure.
+ * Builds the replies to `stats`. Pure.
  *
- * Names and spelling are memcached's, so that its tools and libraries find what they look for.
- * Figures that a store without eviction does not have are absent, or 0 where tools add them up.
- * Figures that memcached does not have come last: what `store status` shows of this server (its
- * version, its load balancers and its disk), and `log_syncs`.
+ * Names and formats are memcached's, for compatibility with its tools and libraries. Eviction
+ * statistics are omitted, or 0 where tools sum them. Statistics that memcached lacks come last:
+ * those that `store status` shows (version, load balancers, disk) and `log_syncs`.
  *
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */
@@ -19,11 +18,11 @@ import { CLASS, cachedumpReply, dumpReply, type ItemLists } from './dump-reply.t
 import type { Stats } from './stats.ts'
 
 export interface ServerFacts extends ItemLists {
-  /** This program's version; null if it is not known. */
+  /** The program version; null if unknown. */
   readonly version: string | null
   /** The load balancers with which this server registers. */
   readonly balancers: readonly Address[]
-  /** Which shard this server is in, if there are several. */
+  /** This server's shard; absent in an unsharded cluster. */
   readonly shard?: number | undefined
   readonly pid: number
   readonly uptimeS: number
@@ -55,7 +54,7 @@ export interface ConnectionFacts {
   readonly idleS: number
 }
 
-/** As in memcached, a subcommand can be abbreviated: the first that begins so counts. */
+/** As in memcached, a subcommand may be abbreviated, and the first match wins. */
 const SUBCOMMANDS = [
   'reset',
   'detail',
@@ -70,7 +69,7 @@ const SUBCOMMANDS = [
 const END = 'END\r\n'
 /** The size of memcached's slab pages. */
 const PAGE_BYTES = 2 ** 20
-/** What memcached counts for each slab class. */
+/** memcached's counters per slab class. */
 const CLASS_COUNTS = [
   'get_hits',
   'cmd_set',
@@ -81,10 +80,10 @@ const CLASS_COUNTS = [
   'cas_badval',
   'touch_hits',
 ] as const
-/** So many lines about connections are one part of their reply. */
+/** The number of lines in one part of `stats conns`. */
 const PART_LINES = 400
 
-/** @returns the reply to `stats` and these words; a long one in parts. */
+/** @returns the reply to `stats <words>`, in parts if it is long. */
 export function statsReply(
   words: readonly string[],
   stats: Stats,
@@ -119,7 +118,7 @@ export function statsReply(
   }
 }
 
-/** Whether this tells of other users' keys or connections, or changes what is counted. */
+/** Whether the subcommand reveals other users' keys or connections, or changes the counters. */
 export function isAboutOthers([word]: readonly string[]): boolean {
   return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
 }
@@ -245,7 +244,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
   ]
 }
 
-/** In parts, as there may be many. */
+/** Yields the reply in parts, because there may be many connections. */
 function* connections({
   client,
   socket,
@@ -284,10 +283,7 @@ function* connections({
   return END
 }
 
-/**
- * What memcached says of its lists by last use. Here is none: all items are where memcached has
- * them without a maintainer, and what would be done to such a list is 0.
- */
+/** There is no LRU: as in memcached without a maintainer, items are cold and LRU counters are 0. */
 function items({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[] {
   if (itemCount === 0) return []
   const zeros = [
@@ -307,7 +303,7 @@ function items({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[]
   return lines.map(([name, value]) => [`items:${CLASS}:${name}`, value])
 }
 
-/** A chunk is what an item takes on average, so none is free. */
+/** Reports the average item size as the chunk size, so no chunk is free. */
 function slabs({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[] {
   const total: Line = ['total_malloced', itemBytes]
   if (itemCount === 0) return [['active_slabs', 0], total]

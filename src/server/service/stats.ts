@@ -1,8 +1,6 @@
 /**
- * Counts what memcached's `stats` shows: requests of this server's clients, since its start or the
- * last reset. The counts are neither replicated nor stored.
- *
- * Names are memcached's own. Reads are counted by key, and everything else by command.
+ * The counters of memcached's `stats`, for this server's clients since startup or the last reset.
+ * They are neither replicated nor stored. Reads are counted per key, everything else per command.
  */
 
 import { COMMANDS, isStoreVerb, verbAt } from '../../protocol/commands/table.ts'
@@ -29,11 +27,11 @@ const COUNTS = [
 
 export type Count = (typeof COUNTS)[number]
 
-/** No more prefixes than this are counted: if all keys differed, they would fill the memory. */
+/** Bounds the memory of `stats detail`, in case all keys have different prefixes. */
 const PREFIXES_MAX = 10_000
 const DELIMITER = ':'
 
-/** What has to be known of a write to count it. */
+/** What is needed to count a write. */
 export interface WriteKind {
   readonly verb: string
   /** Empty if it is not needed. */
@@ -50,16 +48,15 @@ interface PrefixCounts {
 }
 
 export class Stats {
-  /** Requests that their users had no right to. */
+  /** Requests denied for lack of permission. */
   deniedCount = 0
   readonly #counts = Object.fromEntries(COUNTS.map((name) => [name, 0])) as Record<Count, number>
   /** Reads and writes since the start; never reset. */
   requestCount = 0
-  /** Bytes from clients, and to clients. */
   bytesRead = 0
   bytesWritten = 0
   readonly #prefixes = new Map<string, PrefixCounts>()
-  /** Whether requests are also counted by prefix: what comes before the first `:` of a key. */
+  /** Whether requests are also counted by key prefix: the part before the first `:`. */
   isDetailed = false
 
   get counts(): Readonly<Record<Count, number>> {
@@ -91,17 +88,14 @@ export class Stats {
     if (this.isDetailed) this.#readPrefix(key, isHit)
   }
 
-  /** Reads from a canonical command what is needed to count it later, when its bytes are gone. */
+  /** Extracts what is needed to count a command later, when its buffer is no longer valid. */
   kindOf(command: Buffer): WriteKind {
     const verb = verbAt(command)
     if (verb === 'set' && !this.isDetailed) return PLAIN_SET
     return { verb, key: verb === 'touch' || this.isDetailed ? keyOf(command) : '' }
   }
 
-  /**
-   * Counts a write that was applied.
-   * @param line The reply.
-   */
+  /** Counts an applied write. @param line Its reply. */
   wrote({ verb, key }: WriteKind, line: string): void {
     const counts = this.#counts
     const counters = COMMANDS.get(verb)?.counters
@@ -114,7 +108,7 @@ export class Stats {
     if (this.isDetailed) this.#wrotePrefix(verb, key)
   }
 
-  /** Counts plain sets that were applied. Not for detailed counts, which need the keys. */
+  /** Counts applied plain sets. Not usable with `isDetailed`, which needs the keys. */
   set(count: number): void {
     this.#counts.cmd_set += count
     this.#counts.total_items += count
@@ -153,7 +147,7 @@ export class Stats {
   }
 }
 
-/** The key as it is written in a canonical command that has one. */
+/** The key of a canonical command, as written (possibly in base64). */
 function keyOf(command: Buffer): string {
   const start = command.indexOf(' ') + 1
   const lineEnd = command.indexOf('\r\n')
