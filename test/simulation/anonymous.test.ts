@@ -8,7 +8,7 @@ import { SmallCluster } from './small-cluster.ts'
 const GUARDED = { users: usersOf('anna:secret') }
 const LOGIN = 'set auth 0 0 11\r\nanna secret\r\n'
 const ITEM = 'VALUE card 0 4\r\n1234\r\nEND\r\n'
-const REFUSAL = /^SERVER_ERROR this server serves no client: .*--allow-anonymous[^\n]*\n$/
+const REFUSAL = /^SERVER_ERROR this server refuses clients: .*--allow-anonymous[^\n]*\n$/
 
 type Three = [ServerProcess, ServerProcess, ServerProcess]
 
@@ -108,7 +108,7 @@ test('users are introduced by a rolling restart', async () => {
   restart(second, GUARDED)
   await cluster.pass(3_000)
   expect(await say(cluster, third, 'get card\r\n')).toBe(ITEM)
-  expect(log.filter((line) => line.includes('gives every key to anybody'))).toHaveLength(1)
+  expect(log.filter((line) => line.includes('allows anonymous access to all keys'))).toHaveLength(1)
   restart(third)
   await cluster.pass(2_000)
   expect(await say(cluster, third, 'get card\r\n')).toMatch(REFUSAL)

@@ -66,10 +66,10 @@ export const isClientAccess = shaped({
 export const DROP_REASONS = {
   plain: 'without a key',
   unknownKey: 'with an unknown key',
-  forged: 'with a broken seal',
+  forged: 'failing authentication',
   repeated: 'repeated',
-  foreign: 'not meant for it',
-  senseless: 'without sense',
+  foreign: 'misaddressed',
+  senseless: 'with invalid content',
 } as const
 export type DropReason = keyof typeof DROP_REASONS
 

@@ -28,7 +28,7 @@ const TRANSFER_TICKS = 20
 const HEARD_MAX = 512
 
 const REFUSED =
-  'this server serves no client: it was started without --auth-file, but its cluster requires a login; restart it with --auth-file, or with --allow-anonymous to serve everybody'
+  'this server refuses clients: it was started without --auth-file, but its cluster requires a login; restart it with --auth-file, or with --allow-anonymous to accept clients without a login'
 const UNDECIDED = 'no leader is known: no other member has answered since this server started'
 
 interface Options {
@@ -126,10 +126,11 @@ export class Admission {
   /** Call when the membership may have changed. */
   update(): void {
     if (this.#isServing || !this.#membership) return
-    const { node, shards, greet } = this.#membership
-    const members = node.raft.config.members.map(({ id }) => id)
+    const { shards, greet } = this.#membership
+    const { raft } = this.#membership.node
+    const members = raft.config.members.map(({ id }) => id)
     const all = [...members, ...(shards()?.addresses().keys() ?? [])]
-    const others = all.filter((id) => id !== node.raft.id)
+    const others = all.filter((id) => id !== raft.id)
     // Forget removed members. Keep other senders: this server's log may not include them yet.
     for (const id of this.#heardMembers) if (!others.includes(id)) this.#heard.delete(id)
     this.#heardMembers = others.filter((id) => this.#heard.has(id))
@@ -162,8 +163,7 @@ export class Admission {
   #tick(): void {
     this.update()
     if (this.#isServing || !this.#membership) return
-    const { node } = this.#membership
-    const { raft } = node
+    const { raft, admin } = this.#membership.node
     this.#timer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
     if (raft.config.members.some(({ id }) => id === raft.id)) this.#memberTicks++
     if (++this.#ticks <= ANSWER_TICKS || this.whyRefused === null) return
@@ -178,7 +178,7 @@ export class Admission {
       const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)
       return voter && isLive && this.#heard.get(id) === 'users'
     })
-    if (hasSuccessor) node.admin.relieve(raft.id, 'this server serves no client')
+    if (hasSuccessor) admin.relieve(raft.id, 'this server refuses clients')
   }
 
   #hasHeard(admits: Admits): boolean {
@@ -190,7 +190,7 @@ export class Admission {
     this.#hasWarned = true
     this.#options.logger.warn(
       {},
-      `server ${id} requires a login, but this server gives every key to anybody: restart it with --auth-file`,
+      `server ${id} requires a login, but this server allows anonymous access to all keys: restart it with --auth-file`,
     )
   }
 

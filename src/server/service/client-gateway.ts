@@ -227,11 +227,11 @@ export class ClientGateway implements ClientStore {
         else done(part)
       })
     }
-    const node = () => this.node
+    const replica = () => this.node
     return {
       ofAllShards: after,
       get logTimeAheadMs() {
-        return node()?.clocks.logTimeAheadMs ?? 0
+        return replica()?.clocks.logTimeAheadMs ?? 0
       },
       itemsAfter,
     }
@@ -244,7 +244,7 @@ export class ClientGateway implements ClientStore {
   changeItemSizeMax(bytes: number): string {
     const { min, max } = ITEM_SIZE_BOUNDS
     if (!(bytes >= min && bytes <= max)) {
-      return `SERVER_ERROR the size of an item is at least ${min} and at most ${max} bytes\r\nend\r\n`
+      return `SERVER_ERROR the maximum item size must be at least ${min} and at most ${max} bytes\r\nend\r\n`
     }
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
     const { isDone, why } = this.node.admin.changeItemSizeMax(bytes)
@@ -272,7 +272,7 @@ export class ClientGateway implements ClientStore {
     if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
     const isCount = /^[1-9]\d{0,3}$/.test(word)
     if (!isCount && word !== 'stop') {
-      return 'SERVER_ERROR name a number of shards, or stop\r\nend\r\n'
+      return 'SERVER_ERROR the argument must be a shard count or "stop"\r\nend\r\n'
     }
     const { isDone, isRefused, why } = this.divide(isCount ? Number(word) : null)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
@@ -288,14 +288,14 @@ export class ClientGateway implements ClientStore {
 
   /** Starts, changes or stops resharding; see shards/migration/reshard.ts. */
   divide(wanted: number | readonly number[] | null): Divided {
-    const { node } = this
-    if (!node) return { isDone: false, why: this.#options.whyNoNode() }
+    const replica = this.node
+    if (!replica) return { isDone: false, why: this.#options.whyNoNode() }
     const { shards } = this
-    const liveCount = node.members.liveCount + (shards?.gossip.liveCount ?? 0)
+    const liveCount = replica.members.liveCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
-    return divide({ node, group, liveCount, ...balancers, shards: views }, wanted)
+    return divide({ node: replica, group, liveCount, ...balancers, shards: views }, wanted)
   }
 
   setVerbosity(level: number): void {
@@ -399,12 +399,12 @@ export class ClientGateway implements ClientStore {
   }
 
   confirmTerm(done: (failure: string | null) => void): void {
-    const { node } = this
-    if (!node) return done(this.#options.whyNoNode())
-    const { raft } = node
+    const replica = this.node
+    if (!replica) return done(this.#options.whyNoNode())
+    const { raft } = replica
     const { term } = raft
     const whyLate = () => (raft.term === term ? null : whyNotLeader(raft.leaderId))
-    node.barrier(readerOf((failure) => done(failure ?? whyLate())))
+    replica.barrier(readerOf((failure) => done(failure ?? whyLate())))
   }
 
   openBackup(): Promise<Backup> {

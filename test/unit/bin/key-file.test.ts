@@ -62,7 +62,7 @@ test('the status says who has which key, and who is not heard because of that', 
   expect(describeGates(coming)).toEqual([
     'cluster key k1, accepts plain too: a',
     'no cluster key: b, c',
-    'dropped by c: 1,200 with a broken seal',
+    'dropped by c: 1,200 failing authentication',
   ])
   expect(unheardSenders(coming)).toEqual([])
   expect(unheardSenders([gate('a', ['k2', 'k1']), gate('b', ['k1'])])).toEqual([

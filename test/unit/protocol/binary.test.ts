@@ -29,7 +29,7 @@ const K251 = 'k'.repeat(251)
 const NOOP = requestPacket(0x0a)
 const UNKNOWN = '81 Unknown command'
 const INVALID = '4 Invalid arguments'
-const TOO_LONG = '4 Key too long for one with blanks or line ends'
+const TOO_LONG = '4 Key too long: at most 186 bytes if it has a space or line feed'
 const STRANGER = '20 Auth failure.'
 const NO_ROOM = '82 out of memory storing object'
 

@@ -72,7 +72,7 @@ describe('lengths that can not be a peer’s', () => {
     decoder.push(bytes.subarray(0, 7))
     expect(decoder.next()).toBeNull()
     decoder.push(bytes.subarray(7))
-    expect(() => decoder.next()).toThrow(`a frame of ${header} + ${payload} bytes`)
+    expect(() => decoder.next()).toThrow(`frame too large: ${header} + ${payload} bytes`)
   })
 
   test('the longest that can be waits', () => {
@@ -89,7 +89,7 @@ describe('lengths that can not be a peer’s', () => {
   test('another protocol’s first bytes throw', () => {
     const decoder = new FrameDecoder()
     decoder.push(Buffer.from('GET / HTTP/1.1\r\n'))
-    expect(() => decoder.next()).toThrow('a frame of')
+    expect(() => decoder.next()).toThrow('frame too large')
   })
 })
 
