@@ -1,23 +1,19 @@
-/**
- * One timer for many deadlines: it fires at the earliest time that was asked for.
- *
- * The later times are forgotten. So whoever is called has to ask for the next one.
- */
+/** One timer for many deadlines. It keeps only the earliest, so the callback must set the next. */
 import type { Io, Timer } from '../io/io.ts'
 
 export class Alarm {
   readonly #io: Io
-  readonly #onRing: (nowMs: number) => void
+  readonly #onFire: (nowMs: number) => void
   #timer: Timer | null = null
   #atMs = Number.POSITIVE_INFINITY
 
-  /** @param onRing Handles everything that is due, and then calls `ringAt` for the next time. */
-  constructor(io: Io, onRing: (nowMs: number) => void) {
+  /** @param onFire Handles everything that is due, then calls `schedule` for the next deadline. */
+  constructor(io: Io, onFire: (nowMs: number) => void) {
     this.#io = io
-    this.#onRing = onRing
+    this.#onFire = onFire
   }
 
-  /** Makes the alarm fire at `atMs`, unless it is set to an earlier time already. */
+  /** Fires the alarm at `atMs`, unless it is already set to an earlier time. */
   ringAt(atMs: number, nowMs: number): void {
     if (atMs >= this.#atMs) return
     this.#timer?.cancel()
@@ -25,7 +21,7 @@ export class Alarm {
     this.#timer = this.#io.timers.after(Math.max(0, atMs - nowMs), () => {
       this.#timer = null
       this.#atMs = Number.POSITIVE_INFINITY
-      this.#onRing(this.#io.clock.monotonicMs())
+      this.#onFire(this.#io.clock.monotonicMs())
     })
   }
 

@@ -1,7 +1,5 @@
 /**
- * The types of the client library that programs import.
- *
- * `connect` is in client.ts. docs/ERRORS.md has all error codes, with what to do about each.
+ * The client library's public types. `connect` is in client.ts; docs/ERRORS.md lists the errors.
  *
  *     const client = await connect('127.0.0.1:5002')
  *     await client.set('greeting', 'hello', { expiresInS: 3_600 })
@@ -13,15 +11,12 @@ import type { Login } from './login.ts'
 
 export type { Address, ClientTls, Login }
 
-/**
- * An address: `host:port`, with an IPv6 address in brackets, or an object with `host` and `port`.
- */
+/** `host:port`, with an IPv6 address in brackets, or an object with `host` and `port`. */
 export type Where = Address | string
 
 /**
- * Where the cluster is: the addresses of its load balancers, or `{ servers: [...] }` with the
- * addresses of servers if there is no load balancer. One that answers is enough: it names the
- * others.
+ * The addresses of the cluster's load balancers, or `{ servers: [...] }` if it has none. One
+ * reachable address is enough: the client discovers the servers from it.
  */
 export type Cluster = Where | readonly Where[] | { readonly servers: readonly Where[] }
 
@@ -30,14 +25,11 @@ export interface ConnectOptions {
   /** The user and password to log in with, if the servers were started with `--auth-file`. */
   readonly login?: Login | null
   /**
-   * Speaks TLS to servers and load balancers, if those were started with `--tls-cert`. With `true`
-   * their certificates have to be of an authority that Node trusts.
+   * Connects with TLS, for servers and load balancers started with `--tls-cert`. With `true`, their
+   * certificates must be signed by an authority that Node trusts.
    */
   readonly tls?: boolean | ClientTls | null
-  /**
-   * How long each call may take, its retries included, unless the call has its own `timeoutMs`. The
-   * default is 5,000.
-   */
+  /** The default timeout of each call in milliseconds, including retries. Default: 5,000. */
   readonly timeoutMs?: number
   /** Replaces clock, timers and network in tests. */
   readonly io?: Io
@@ -45,45 +37,45 @@ export interface ConnectOptions {
 
 /** Options of every call. */
 export interface CallOptions {
-  /** How long the call may take in milliseconds, its retries included. */
+  /** The timeout of the call in milliseconds, including retries. */
   readonly timeoutMs?: number
-  /** Ends the call at once when it is aborted. A write that was already sent may still happen. */
+  /** Aborts the call immediately. A write that was already sent may still take effect. */
   readonly signal?: AbortSignal
 }
 
 /** Options of `get` and `gets`. */
 export interface ReadOptions extends CallOptions {
   /**
-   * How current the result has to be.
+   * The consistency level.
    *
-   * - `linearizable`, the default: the read sees every write that was acknowledged to any client
+   * - `linearizable` (default): the read sees every write that was acknowledged to any client
    *   before the call.
-   * - `local`: one server answers at once with what it has, which may be out of date. A later local
+   * - `local`: one server answers immediately from its own copy, which may be stale. A later local
    *   read may even return an older value.
    */
   readonly read?: 'linearizable' | 'local'
 }
 
-/** Options of calls that store a value. A number in their place means `expiresInS`. */
+/** Options of calls that store a value. Passing a number instead sets `expiresInS`. */
 export interface WriteOptions extends CallOptions {
   /** A number from 0 to 2^32 - 1 that is stored with the value. */
   readonly flags?: number
   /**
-   * Expires the item after this many whole seconds. With 0, or without this option, it does not
-   * expire. For more than thirty days the time is computed with this machine's clock.
+   * Expires the item after this many whole seconds. Default: 0, no expiry. Beyond thirty days, the
+   * expiry time is computed with this machine's clock.
    */
   readonly expiresInS?: number
-  /** Another name for `expiresInS`, in seconds too. */
+  /** An alias of `expiresInS`, also in seconds. */
   readonly ttl?: number
   /** Expires the item at this time, rounded up to a second. Use it instead of `expiresInS`. */
   readonly expiresAt?: Date
 }
 
-/** An item: its value, and what is stored with it. */
+/** A value with its metadata. */
 export interface Item {
   readonly value: Buffer
   readonly flags: number
-  /** A number that changes with every change of the item. Pass it to `cas`. */
+  /** The item's version, which changes on every modification. Pass it to `cas`. */
   readonly casUnique: bigint
 }
 
@@ -91,15 +83,14 @@ export interface Item {
 export type Value = Buffer | string
 
 /**
- * A connection to a cluster, made by `connect`.
+ * A connection to a cluster, created by `connect`.
  *
- * A call that fails rejects with a `StoreError`, whose `definite` says whether the call certainly
- * had no effect.
+ * A failed call rejects with a `StoreError`, whose `definite` is true if the call certainly had no
+ * effect.
  *
- * Many calls can be made at the same time. Writes are sent in the order of the calls, and so are
- * reads, but neither waits for the other, and a call that is repeated after a failure may be
- * overtaken. In a cluster of several shards, calls to one shard do not wait for those to another. Await
- * a call if the next one relies on its effect.
+ * Calls may run concurrently. Writes are sent in call order, and so are reads, but neither waits
+ * for the other, and a retried call may be overtaken. In a sharded cluster, calls to different
+ * shards are independent. Await a call if the next one depends on its effect.
  */
 export interface Client {
   /**
@@ -163,15 +154,14 @@ export interface Client {
    */
   delete(key: string, options?: CallOptions): Promise<boolean>
   /**
-   * Adds to a number that is stored as decimal digits. The number stays below 2^64: beyond that it
-   * starts at 0 again.
-   * @param by How much to add; 1 unless given.
+   * Increments a number stored as decimal digits. The number wraps around to 0 at 2^64.
+   * @param by The amount to add. Default: 1.
    * @returns the new number, or null if the key has no value.
    */
   incr(key: string, by?: number | bigint, options?: CallOptions): Promise<bigint | null>
   /**
-   * Subtracts from a number that is stored as decimal digits, and stops at 0.
-   * @param by How much to subtract; 1 unless given.
+   * Decrements a number stored as decimal digits, stopping at 0.
+   * @param by The amount to subtract. Default: 1.
    * @returns the new number, or null if the key has no value.
    */
   decr(key: string, by?: number | bigint, options?: CallOptions): Promise<bigint | null>
@@ -182,36 +172,34 @@ export interface Client {
    */
   touch(key: string, expiresInS: number, options?: CallOptions): Promise<boolean>
   /**
-   * Changes the value of a key with a function, and starts again if another client changed it
-   * meanwhile.
+   * Atomically changes the value of a key with a function, retrying if another client modifies it.
    *
-   * It reads the value, calls `change` and writes the result back, at most `UPDATE_ATTEMPTS_MAX`
-   * times. An existing item keeps its flags and its expiry unless `options` sets others.
-   * @param change Gets the value, or null if there is none, and returns the new value, null to
-   * delete the item, or undefined to leave it as it is. It is called once for each attempt.
-   * @returns the value that the key has afterwards, or null.
+   * Reads the value, calls `change` and writes the result back, at most `UPDATE_ATTEMPTS_MAX`
+   * times. An existing item keeps its flags and expiry unless `options` overrides them.
+   * @param change Called once per attempt with the value, or null if there is none. Returns the new
+   * value, null to delete the item, or undefined to leave it unchanged.
+   * @returns the key's resulting value, or null.
    */
   update(
     key: string,
     change: (value: Buffer | null) => Value | null | undefined,
     options?: WriteOptions | number,
   ): Promise<Buffer | null>
-  /** Removes all items, at once or after `delayS` seconds. */
+  /** Removes all items, immediately or after `delayS` seconds. */
   flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void>
   /**
-   * Reads the statistics of the server that leads, or of another one if the leader can't be
-   * reached. In a cluster of several shards these are the sums over all shards; a group is that of
-   * the first shard.
+   * Reads the statistics of the leader, or of another server if the leader is unreachable. In a
+   * sharded cluster, counters are summed over all shards and a group comes from shard 0.
    * @param about One of memcached's groups of statistics, such as `settings`.
    * @returns a Map from name to value.
    */
   stats(about?: string, options?: CallOptions): Promise<Map<string, string>>
-  /** Closes the client: waits until all earlier calls have ended, then closes the connections. */
+  /** Waits for all pending calls to settle, then closes the connections. */
   close(): Promise<void>
 
-  /** Does the same as `set`. Stores that have a manager and storage nodes often name it so. */
+  /** An alias of `set`. */
   put(key: string, value: Value, options?: WriteOptions | number): Promise<void>
-  /** Does the same as `close`, under the name that such stores have for it. */
+  /** An alias of `close`. */
   finalize(): Promise<void>
 }
 

@@ -4,9 +4,9 @@ import { type Address, addressText, type Io, type Timer, TlsError } from '../io/
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
-/** How long to connect and log in: as long as other requests to a server may take. */
+/** Timeout for connecting and logging in; the same as for other requests to a server. */
 const CONNECT_MS = 3_000
-/** How long the first byte may take: the server writes the whole file before it sends any of it. */
+/** Timeout for the first byte: the server writes the whole file before sending any of it. */
 const PREPARE_MS = 10 * 60_000
 const STALL_MS = 30_000
 const LINE_BYTES_MAX = 1_024
@@ -15,20 +15,20 @@ const END = Buffer.from('\r\nEND\r\n')
 export interface BackupSink {
   /** Called first, with the length of the file. */
   begin(bytes: number): void
-  /** Takes the next piece. The next call comes only after the promise has resolved. */
-  write(piece: Buffer): Promise<void>
+  /** Receives the next chunk. Not called again until the promise resolves. */
+  write(chunk: Buffer): Promise<void>
 }
 
 /**
- * @param io Its streams log in, and are open when the server has accepted the client.
- * @throws Error with a message of one line; a LoginError if the server did not accept the client.
- * The sink then has only a part of the file.
+ * @param io Its streams log in, and open once the server has accepted the client.
+ * @throws Error with a one-line message, or LoginError if the server rejected the client. The sink
+ * then holds only part of the file.
  */
 export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = `server ${addressText(address)}`
     let head: Buffer | null = Buffer.alloc(0)
-    /** How many bytes of the file are still to come. */
+    /** Bytes of the file not yet received. */
     let left = 0
     let tail = Buffer.alloc(0)
     let work: Promise<void> = Promise.resolve()
@@ -40,7 +40,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
       isOver = true
       timer.cancel()
       stream.destroy()
-      // Wait for the write that is under way: afterwards the caller may use the sink.
+      // Wait for the write in flight, so that the caller can then use the sink safely.
       void work.catch(() => {}).then(finish)
     }
     const fail = (why: string) => end(() => reject(new Error(`${where}: ${why}`)))
@@ -49,7 +49,7 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
       timer = io.timers.after(ms, () => fail(`no data received for ${ms / 1_000} s`))
     }
 
-    const takeHead = (chunk: Buffer) => {
+    const onHead = (chunk: Buffer) => {
       const bytes = Buffer.concat([head ?? chunk, chunk])
       head = bytes
       const lineEnd = bytes.indexOf('\r\n')
@@ -61,23 +61,26 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
       if (line.startsWith(DENIED)) return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
       if (length === undefined) {
-        return fail(line === 'ERROR' ? 'it makes no backups' : line.replace(/^SERVER_ERROR /, ''))
+        return fail(
+          line === 'ERROR' ? 'it does not support backups' : line.replace(/^SERVER_ERROR /, ''),
+        )
       }
       head = null
       left = Number(length)
       sink.begin(left)
-      takeFile(bytes.subarray(lineEnd + 2))
+      onFileData(bytes.subarray(lineEnd + 2))
     }
-    const takeFile = (chunk: Buffer) => {
-      const piece = chunk.subarray(0, left)
-      left -= piece.length
-      tail = Buffer.concat([tail, chunk.subarray(piece.length)])
-      if (tail.length >= END.length && !tail.equals(END)) return fail('it sent more than it said')
+    const onFileData = (chunk: Buffer) => {
+      const data = chunk.subarray(0, left)
+      left -= data.length
+      tail = Buffer.concat([tail, chunk.subarray(data.length)])
+      if (tail.length >= END.length && !tail.equals(END))
+        return fail('it sent more data than it announced')
       stream.pause()
       timer.cancel()
-      const isWhole = tail.length === END.length
-      work = sink.write(piece).then(() => {
-        if (isWhole) return end(resolve)
+      const isComplete = tail.length === END.length
+      work = sink.write(data).then(() => {
+        if (isComplete) return end(resolve)
         if (isOver) return
         arm(STALL_MS)
         stream.resume()
@@ -91,8 +94,8 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
       },
       onData(chunk) {
         if (isOver) return
-        if (head) takeHead(chunk)
-        else takeFile(chunk)
+        if (head) onHead(chunk)
+        else onFileData(chunk)
       },
       onEnd: () =>
         void work.catch(() => {}).then(() => fail('it closed the connection before the end')),

@@ -1,25 +1,20 @@
-/**
- * Asks load balancers, or servers, a question: sends one line, and receives lines up to `end`.
- *
- * Each question has a TCP connection of its own.
- */
+/** Queries load balancers or servers: one request line per connection, answered up to `end`. */
 
 import { type Address, addressText, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
-/** Whom to ask. Servers answer the same questions, on their port for clients. */
+/** The kind of process to query. Servers answer the same queries on their client port. */
 export type Whom = 'load balancer' | 'server'
 
 const TIMEOUT_MS = 3_000
 const ANSWER_BYTES_MAX = 1024 * 1024
 
 /**
- * @param command Such as `get-servers` or `status`; or a command of memcached whose reply ends with
- * `END`.
- * @param signal When it is aborted the question ends at once, and its connection is closed.
- * @returns the lines of the answer, without the last.
- * @throws Error with a message of one line that says what to check. Its `cause` is the bare reason.
+ * @param command Such as `get-servers`, `status`, or a memcached command whose reply ends in `END`.
+ * @param signal Cancels the query and closes its connection.
+ * @returns the lines of the reply, without the terminator.
+ * @throws Error with a one-line message that says what to check. Its `cause` is the bare reason.
  */
 export function ask(
   io: Io,
@@ -32,25 +27,25 @@ export function ask(
   const where = `${whom} ${addressText(address)}`
   const [start, port] = whom === 'server' ? ['addsrv', 7001] : ['addlb', 5002]
   /**
-   * Load balancers and servers also have a port for servers, which is easily confused with this
-   * one.
+   * Load balancers and servers also have a peer port, which is easily confused with the client
+   * port.
    */
-  const isPort = `is that its port for clients (${port} by default)?`
+  const portHint = `is that its port for clients (${port} by default)?`
   return new Promise((resolve, reject) => {
     let text = ''
     const fail = (why: string, advice = '') =>
       end(new Error(`${where} ${why}${advice}`, { cause: new Error(why) }))
     const finish = () => {
       timer.cancel()
-      signal?.removeEventListener('abort', forget)
+      signal?.removeEventListener('abort', onAbort)
       stream.destroy()
     }
     const end = (error: Error) => {
       finish()
       reject(error)
     }
-    const forget = () => fail(`was not awaited: request cancelled`)
-    signal?.addEventListener('abort', forget)
+    const onAbort = () => fail(`was not awaited: request cancelled`)
+    signal?.addEventListener('abort', onAbort)
     const timer = io.timers.after(timeoutMs, () => fail(`did not answer within ${timeoutMs} ms`))
     const stream = io.network.connect(address, {
       onData(chunk) {
@@ -67,7 +62,7 @@ export function ask(
         if (text.startsWith(DENIED)) return reject(deniedBy(where, lines[0] ?? ''))
         resolve(lines.slice(0, end))
       },
-      onEnd: () => fail('closed the connection without an answer', `: ${isPort}`),
+      onEnd: () => fail('closed the connection without an answer', `: ${portHint}`),
       onClose: (error) => {
         if (error instanceof LoginError || error instanceof TlsError) {
           const message = `${where} ${error.message}`
@@ -80,7 +75,7 @@ export function ask(
         const code = error && 'code' in error ? String(error.code) : 'closed'
         fail(
           `can't be reached (${code})`,
-          `: is it running, and ${isPort} start one with: store ${start}`,
+          `: is it running, and ${portHint} start one with: store ${start}`,
         )
       },
     })
@@ -89,10 +84,10 @@ export function ask(
 }
 
 /**
- * Asks the load balancers one after the other, until one gives an answer that `read` accepts.
- * @param read Parses the lines of an answer. @throws if they do not have what is wanted.
- * @param timeoutMs How long each of them may take.
- * @throws LoginError as soon as one is refused; else an Error with what each of them said.
+ * Queries the load balancers in turn until one gives a reply that `read` accepts.
+ * @param read Parses the lines of a reply, and throws if they are unusable.
+ * @param timeoutMs The timeout per load balancer.
+ * @throws LoginError as soon as a login is rejected; otherwise an Error that lists each failure.
  */
 export async function askBalancers<T>(
   io: Io,

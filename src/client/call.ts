@@ -1,4 +1,4 @@
-/** One call that a program made, until it has its result; it may be sent several times. */
+/** The state of one API call until it settles. A call may be sent several times. */
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
 import type { CallNumber } from './numbers.ts'
@@ -11,33 +11,30 @@ export class Call {
   readonly bytes: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: StoreError) => void
-  /** By which the program may end it. */
   signal: AbortSignal | undefined = undefined
-  /** Removes the listener on the program's AbortSignal. */
+  /** Removes the listener from `signal`. */
   forgetSignal: (() => void) | null = null
   /**
-   * The connection that it was given to; null while it waits for a server, and when it has ended.
+   * The connection that holds the call; null while it waits for a server, and once it has settled.
    */
   session: { readonly server: string; leave(call: Call): void } | null = null
-  /**
-   * Its position in the order in which that session wrote its calls; -1 if it is not written yet.
-   */
+  /** The call's position in that connection's write order; -1 if not yet written. */
   seq = -1
-  /** The number under which a write is sent, each time; null if it has none. */
+  /** The sequence number that makes a write idempotent across attempts; null if it has none. */
   number: CallNumber | null = null
-  /** Whether it has its result. */
+  /** Whether the call has settled. */
   isOver = false
-  /** How many attempts of a write may have been made, or still be made, for all that is known. */
+  /** Attempts of a write whose outcome is unknown: they may have been applied, or may still be. */
   openCount = 0
-  /** How many attempts may still be answered, as their connections are open. */
+  /** Attempts that may still get a reply because their connections are open. */
   owedCount = 0
-  /** When it was last written to a connection, and how long after that the server refused it. */
+  /** When the call was last written to a connection, and how long the server took to reject it. */
   writtenMs = 0
   refusalMs = 0
-  /** How often it failed for a reason that may pass, and the last of these failures. */
+  /** The number of transient failures, and the last one. */
   failureCount = 0
   lastFailure: Failure | null = null
-  /** After a failure it is sent again at this time. */
+  /** When to retry after a failure. */
   dueMs = 0
 
   constructor(
@@ -60,7 +57,6 @@ export class Call {
     return this.openCount > 0
   }
 
-  /** Whether it is written to the connection that it was given to. */
   get isWritten(): boolean {
     return this.seq >= 0
   }

@@ -1,20 +1,19 @@
 /**
- * Sends each call to a server of one shard, and again where that is safe, until it has an answer or its
- * time is over.
+ * Sends calls to the servers of one shard, retrying where that is safe, until reply or timeout.
  *
- * In: requests. Out: for each its result, or a StoreError. `definite` is true there only if no
- * server can have received the request, or if the server that received it said that it did nothing.
+ * A StoreError is `definite` only if no server can have received the request, or if the server that
+ * received it reported that it did nothing.
  *
- * - A read is repeated after every kind of failure.
- * - A write is repeated if it certainly did not happen: it was never written to a connection, or
- *   its server said `not stored`. But it is not repeated if less time is left than the server took
- *   to say so: it would time out before the next refusal, and its outcome would not be known.
- * - A write whose connection was lost, or whose server said `outcome unknown`, is repeated if it has
- *   a number (numbers.ts), since it counts once then.
- * - A write whose key has moved goes to the caller of the shard that has it now.
+ * - A read is retried after any failure.
+ * - A write is retried if it certainly had no effect: it was never written to a connection, or the
+ *   server replied `not stored`. It is not retried if less time remains than that rejection took:
+ *   it would time out before the next rejection, leaving its outcome unknown.
+ * - After a lost connection or `outcome unknown`, a write is retried only if it has a sequence
+ *   number (numbers.ts), which makes it idempotent.
+ * - A write whose key has migrated goes to the Caller of the shard that now owns the key.
  *
- * A call waits in one of three places: with a session; in `#unsent` until some server may be tried;
- * or in `#resting` after a failure that may pass. One timer serves them all.
+ * A pending call is held by a session, in `#unsent` until a server is available, or in
+ * `#backingOff` after a transient failure. One timer serves all of them.
  */
 import type { Io } from '../io/io.ts'
 import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
@@ -34,26 +33,23 @@ import { type Request, UNEXPECTED } from './requests.ts'
 import { LANES, type LaneName, laneOf, Servers, STALL_MS } from './servers.ts'
 import type { Session } from './session.ts'
 
-/** The most calls, and bytes of calls, that may wait at once; more fail with `busy`. */
+/** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
 export const CALL_BYTES_MAX = 256 * 1024 * 1024
 
-const LOOK = 'it may have happened: read the key before you repeat it'
+const ADVICE = 'it may have happened: read the key before you repeat it'
 
-/**
- * After an answer the directory is asked again: after the first time at the latest, and after the
- * second one at the earliest.
- */
-const LEARN_INTERVAL_MS = 10_000
-const LEARN_PAUSE_MS = 100
-/** A link may be so slow. */
+/** The maximum and minimum delay between a directory reply and the next query. */
+const REFRESH_INTERVAL_MS = 10_000
+const REFRESH_PAUSE_MS = 100
+/** The slowest link speed assumed. */
 const SLOW_BYTES_PER_MS = 200
-/** While there are calls, connections are checked this often. */
+/** Interval between connection checks while calls are pending. */
 const WATCH_MS = 1_000
 
 /**
- * Finds the caller for a key that has moved.
- * @param shard The one that a server has named; null if it knew none.
+ * Finds the Caller for a key that has migrated.
+ * @param shard The shard that a server named as the owner; null if it knew none.
  */
 export type OwnerOf = (key: string, shard: number | null) => Caller
 
@@ -67,20 +63,17 @@ export class Caller {
   readonly #alarm: Alarm
   readonly #calls = new Set<Call>()
   #bytes = 0
-  /**
-   * The calls of each lane that no server can take at present, in the order in which they were
-   * made.
-   */
+  /** Per lane, the calls that no server can accept yet, in call order. */
   #unsent: Record<LaneName, Call[]> = { reads: [], writes: [] }
-  #resting: Call[] = []
-  /** Ends the query to the directory that is under way; null if there is none. */
-  #learning: AbortController | null = null
-  /** How many queries in a row have found no leader. */
-  #learnFailureCount = 0
-  #learnFromMs = 0
-  #learnAtMs = 0
+  #backingOff: Call[] = []
+  /** Cancels the directory query in flight; null if there is none. */
+  #refreshing: AbortController | null = null
+  /** Consecutive queries that found no leader. */
+  #refreshFailureCount = 0
+  #refreshFromMs = 0
+  #refreshAtMs = 0
   /** The last reason why a server could not be used. */
-  #trouble = 'no server was ready'
+  #lastError = 'no server was ready'
   #isClosed = false
   #onIdle: (() => void) | null = null
   #onClosed: (() => void) | null = null
@@ -91,24 +84,21 @@ export class Caller {
     this.#io = io
     this.#directory = directory
     this.#shard = shard
-    this.#alarm = new Alarm(io, (nowMs) => this.#ring(nowMs))
-    this.#numbers = new Numbers(io.clock, shard, (nowMs) => this.#learnSoon(nowMs))
+    this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
+    this.#numbers = new Numbers(io.clock, shard, (nowMs) => this.#refreshSoon(nowMs))
     this.#servers = new Servers(serversIo, this.#numbers, {
-      onReply: (session, ...reply) => this.#takeReply(session, ...reply),
-      onLateReply: (...reply) => this.#takeLateReply(...reply),
+      onReply: (session, ...reply) => this.#onReply(session, ...reply),
+      onLateReply: (...reply) => this.#onLateReply(...reply),
       onRoom: () => this.#sendUnsent(),
-      onLost: (session, ...loss) => this.#takeLoss(session, ...loss),
+      onLost: (session, ...loss) => this.#onLost(session, ...loss),
       onAllClosed: () => this.#onClosed?.(),
     })
     this.followDirectory()
   }
 
-  /**
-   * Asks for the servers for the first time.
-   * @throws StoreError `unreachable` or `login`
-   */
+  /** Runs the initial server discovery. @throws StoreError `unreachable` or `login` */
   async start(): Promise<void> {
-    const error = await this.#learn()
+    const error = await this.#refresh()
     if (!error) return
     const isLogin = error instanceof LoginError && error.isFinal
     throw new StoreError(isLogin ? 'login' : 'unreachable', `connect: ${error.message}`)
@@ -124,11 +114,11 @@ export class Caller {
   }
 
   /**
-   * Makes a write anew whose key has moved, for the time that is left. It is another `Call`, so that late
-   * answers to the old number are not taken for answers to the new one.
-   * @param isNews Whether this shard was named as the one that has the key.
+   * Reissues a write whose key has migrated, with its remaining time. It becomes a new `Call`, so
+   * late replies to the old sequence number are not mistaken for replies to the new one.
+   * @param isRedirect Whether a server named this shard as the key's owner.
    */
-  #takeOver(moved: Call, refusal: Refusal, isNews: boolean): void {
+  #reissue(moved: Call, refusal: Refusal, isRedirect: boolean): void {
     const { request, timeoutMs, deadlineMs, resolve, reject } = moved
     const call = new Call(request, timeoutMs, deadlineMs - timeoutMs, resolve, reject)
     call.signal = moved.signal
@@ -137,8 +127,8 @@ export class Caller {
     call.failureCount = moved.failureCount
     const nowMs = this.#io.clock.monotonicMs()
     if (!this.#admit(call, nowMs)) return
-    // Two shards may name each other for a moment.
-    if (!isNews || call.failureCount > 0) return this.#rest(call, refusal)
+    // Two shards may briefly redirect to each other.
+    if (!isRedirect || call.failureCount > 0) return this.#backOff(call, refusal)
     call.failureCount++
     this.#send(call, nowMs)
   }
@@ -166,13 +156,13 @@ export class Caller {
     return this.#calls.size === 0
   }
 
-  /** Takes note of what the directory has heard last, whoever has asked it. */
+  /** Applies the directory's latest reply, whichever caller requested it. */
   followDirectory(): void {
     const learned = this.#directory.newest(this.#shard)
     if (learned) this.#servers.learn(learned)
   }
 
-  /** Resolves when all calls have ended. */
+  /** Resolves when all calls have settled. */
   idle(): Promise<void> {
     if (this.#calls.size === 0) return Promise.resolve()
     return new Promise((resolve) => {
@@ -180,14 +170,11 @@ export class Caller {
     })
   }
 
-  /**
-   * Closes all connections, and resolves when they are closed. To be called only when no call is
-   * left.
-   */
+  /** Closes all connections. Call it only when no call is pending. */
   close(): Promise<void> {
     this.#isClosed = true
     this.#alarm.cancel()
-    this.#learning?.abort()
+    this.#refreshing?.abort()
     return new Promise((resolve) => {
       this.#onClosed = resolve
       this.#servers.close()
@@ -201,23 +188,22 @@ export class Caller {
     if (this.#isTooLate(call, nowMs)) return
     const { isLocal } = call.request
     const lane = laneOf(call.request)
-    // Calls that still wait to be sent are not overtaken. Only local reads may go first, as they
-    // use other connections.
+    // Do not overtake unsent calls. Only local reads may, because they use other connections.
     const isNext = isLocal || this.#unsent[lane].length === 0
     const session = isNext ? this.#servers.choose(call.request, nowMs) : null
     if (session) session.send(call)
     else this.#unsent[lane].push(call)
-    if (isLocal ? session === null : !this.#servers.isLeader(session)) this.#learnSoon(nowMs)
-    if (nowMs >= this.#learnAtMs) void this.#learn()
+    if (isLocal ? session === null : !this.#servers.isLeader(session)) this.#refreshSoon(nowMs)
+    if (nowMs >= this.#refreshAtMs) void this.#refresh()
     if (!session) this.#alarm.ringAt(this.#servers.nextRetryMs(nowMs), nowMs)
   }
 
-  /** Fails a write that would time out before the server refuses it again. */
+  /** Fails a write that would time out before the server rejects it again. */
   #isTooLate(call: Call, nowMs: number): boolean {
     const { lastFailure, refusalMs, deadlineMs, timeoutMs } = call
     const leftMs = deadlineMs - nowMs
     if (!lastFailure || refusalMs === 0 || leftMs >= refusalMs) return false
-    if (call.mayHaveHappened) return false // an answer may still tell
+    if (call.mayHaveHappened) return false // a reply may still reveal the outcome
     const triedMs = Math.round(timeoutMs - leftMs)
     const end = `tried for ${triedMs} of ${timeoutMs} ms: too little time is left for another attempt`
     this.#fail(call, { code: lastFailure.code, why: `${lastFailure.why} (${end})` })
@@ -236,31 +222,28 @@ export class Caller {
     }
   }
 
-  /**
-   * Puts calls back that a connection did not send.
-   * @param calls They all come from one connection, and were made before those that wait already.
-   */
-  #takeBack(calls: readonly Call[]): void {
+  /** Requeues one connection's unsent calls, which are older than those already queued. */
+  #requeue(calls: readonly Call[]): void {
     const [first] = calls
     if (!first) return
     const lane = laneOf(first.request)
     this.#unsent[lane] = [...calls, ...this.#unsent[lane]]
   }
 
-  /** Lets a call wait for some time before it is sent again. */
-  #rest(call: Call, failure: Failure): void {
+  /** Schedules a retry after a backoff delay. */
+  #backOff(call: Call, failure: Failure): void {
     const nowMs = this.#io.clock.monotonicMs()
     call.lastFailure = failure
     call.failureCount++
     call.dueMs = nowMs + backoffMs(call.failureCount, this.#io.random)
-    this.#resting.push(call)
+    this.#backingOff.push(call)
     this.#alarm.ringAt(call.dueMs, nowMs)
-    this.#learnSoon(nowMs)
+    this.#refreshSoon(nowMs)
   }
 
   // ------------------------------------------------------------- results
 
-  #takeReply(
+  #onReply(
     session: Session,
     call: Call,
     line: string,
@@ -274,22 +257,24 @@ export class Caller {
       return true
     }
     const refusal = refusalOf(line, call.request, session.server)
-    // Only writes need these: a read that fails did nothing.
+    // Only writes need this accounting: a failed read has no effect.
     if (!call.request.isRead) {
       if (refusal.code !== 'unknown' || line === SESSION_OVER) call.openCount--
-      if (refusal.code === 'notNumber') call.openCount = 0 // found when it was applied
+      if (refusal.code === 'notNumber') call.openCount = 0 // detected when the write was applied
       call.refusalMs = this.#io.clock.monotonicMs() - call.writtenMs
     }
     const shard = shardMovedTo(line)
-    if (shard !== undefined) this.#takeMoved(call, refusal, shard)
-    else if (line === SESSION_OVER) this.#takeSessionOver(call, refusal)
-    else if (refusal.isTransient || isOpen(call, refusal)) this.#rest(call, refusal)
+    if (shard !== undefined) this.#onMoved(call, refusal, shard)
+    else if (line === SESSION_OVER) this.#onSessionExpired(call, refusal)
+    else if (refusal.isTransient || isInDoubt(call, refusal)) this.#backOff(call, refusal)
     else this.#fail(call, refusal)
     return refusal.code !== 'protocol' || line.startsWith('ERROR')
   }
 
-  /** An earlier attempt of a numbered write is answered. If it was refused, a later one may do better. */
-  #takeLateReply(call: Call, line: string, items: readonly RawItem[]): void {
+  /**
+   * Handles a reply to an earlier attempt of a write. After a rejection, a later one may succeed.
+   */
+  #onLateReply(call: Call, line: string, items: readonly RawItem[]): void {
     const result = call.request.readReply(line, items, [])
     if (result === UNEXPECTED) {
       const { code } = refusalOf(line, call.request, '')
@@ -300,27 +285,29 @@ export class Caller {
     call.resolve(result)
   }
 
-  /** The write's number is used up, and none of its attempts has happened. */
-  #takeMoved(call: Call, refusal: Refusal, shard: number | null): void {
+  /** The write's sequence number is consumed, and none of its attempts took effect. */
+  #onMoved(call: Call, refusal: Refusal, shard: number | null): void {
     const owner = this.#ownerOf(call.request.key, shard)
     this.#end(call)
     this.#numbers.moved()
-    owner.#takeOver(call, refusal, shard !== null && owner !== this)
-    this.#learnSoon(this.#io.clock.monotonicMs())
+    owner.#reissue(call, refusal, shard !== null && owner !== this)
+    this.#refreshSoon(this.#io.clock.monotonicMs())
   }
 
-  /** Sends a write under another number, unless it was sent under this one before. */
-  #takeSessionOver(call: Call, refusal: Refusal): void {
+  /**
+   * Resends a write with a new sequence number, unless an earlier attempt may have taken effect.
+   */
+  #onSessionExpired(call: Call, refusal: Refusal): void {
     if (call.number) this.#numbers.over(call.number)
     if (call.openCount > call.owedCount) return this.#fail(call, refusal)
-    // A slow server may still tell what became of an earlier attempt, as when its shard has ended.
-    if (call.mayHaveHappened) return this.#rest(call, refusal)
+    // A slow server may still report an earlier attempt's outcome, e.g. if its shard was removed.
+    if (call.mayHaveHappened) return this.#backOff(call, refusal)
     call.number = null
-    this.#takeBack([call])
+    this.#requeue([call])
     this.#sendUnsent()
   }
 
-  #takeLoss(
+  #onLost(
     session: Session,
     why: string,
     isLoginRefused: boolean,
@@ -328,12 +315,12 @@ export class Caller {
     sent: readonly Call[],
   ): void {
     const what = `server ${session.server} ${why}`
-    this.#trouble = what
+    this.#lastError = what
     const notRead: Failure = { code: 'notRead', why: what }
-    const unknown: Failure = { code: 'unknown', why: `${what} after it was sent: ${LOOK}` }
+    const unknown: Failure = { code: 'unknown', why: `${what} after it was sent: ${ADVICE}` }
     const again: Call[] = []
     for (const call of sent) {
-      if (call.request.isRead) this.#rest(call, notRead)
+      if (call.request.isRead) this.#backOff(call, notRead)
       else if (call.number) again.push(call)
       else this.#fail(call, unknown)
     }
@@ -343,45 +330,45 @@ export class Caller {
       if (isLoginRefused) this.#fail(call, failure)
       else call.lastFailure = failure
     }
-    this.#takeBack(isLoginRefused ? again : [...again, ...unsent])
-    if (this.#calls.size > 0) this.#learnSoon(this.#io.clock.monotonicMs())
+    this.#requeue(isLoginRefused ? again : [...again, ...unsent])
+    if (this.#calls.size > 0) this.#refreshSoon(this.#io.clock.monotonicMs())
     this.#sendUnsent()
   }
 
   /**
-   * Handles a server that does not answer: its reads, and what was not sent, go elsewhere. So do numbered
-   * writes, later and later: where all servers are slow, more copies would make them slower. Writes
-   * without a number stay, because they may have happened.
+   * Handles an unresponsive server: its reads and unsent calls go elsewhere. So do idempotent
+   * writes, with growing delays, because duplicates would further slow an overloaded cluster.
+   * Writes without a sequence number stay, because they may have taken effect.
    */
-  #takeStall(session: Session, isNew: boolean): void {
+  #onStall(session: Session, isNew: boolean): void {
     const failure: Failure = { code: 'notRead', why: `server ${session.server} does not answer` }
     const again: Call[] = []
     const nowMs = this.#io.clock.monotonicMs()
     for (const call of session.written()) {
-      const isPatient = !call.number || nowMs < call.writtenMs + patienceMs(call)
-      if (!call.request.isRead && isPatient) continue
+      const mustWait = !call.number || nowMs < call.writtenMs + resendDelayMs(call)
+      if (!call.request.isRead && mustWait) continue
       session.leave(call)
-      if (call.request.isRead) this.#rest(call, failure)
+      if (call.request.isRead) this.#backOff(call, failure)
       else again.push(call)
     }
-    const unknown: Failure = { code: 'unknown', why: `${failure.why}: ${LOOK}` }
+    const unknown: Failure = { code: 'unknown', why: `${failure.why}: ${ADVICE}` }
     for (const call of again) call.lastFailure = unknown
     if (!isNew && again.length === 0) return
-    this.#trouble = failure.why
-    this.#takeBack([...again, ...session.takeUnsent()])
+    this.#lastError = failure.why
+    this.#requeue([...again, ...session.takeUnsent()])
     this.#sendUnsent()
-    this.#learnSoon(nowMs)
+    this.#refreshSoon(nowMs)
   }
 
   /**
-   * Ends calls whose time is over, but only after the event loop has read what has arrived: if the
-   * program was busy, their answers may be there already.
+   * Expires overdue calls, but only after the event loop has read pending input: if the program was
+   * busy, their replies may have arrived already.
    */
   #expireSoon(calls: readonly Call[]): void {
     this.#io.timers.soon(() => {
       for (const call of calls) if (this.#calls.has(call)) this.#expire(call)
-      // connections that nobody waits for any more are closed
-      if (!this.#isClosed) this.#ring(this.#io.clock.monotonicMs())
+      // Close the connections on which no call waits any more.
+      if (!this.#isClosed) this.#onAlarm(this.#io.clock.monotonicMs())
     })
   }
 
@@ -389,7 +376,7 @@ export class Caller {
     const { request, session, timeoutMs, lastFailure } = call
     if (session && call.isWritten) {
       const what = `server ${session.server} did not answer within ${timeoutMs} ms`
-      const advice = request.isRead ? '' : `: ${LOOK}`
+      const advice = request.isRead ? '' : `: ${ADVICE}`
       const before = lastFailure ? `; before that: ${lastFailure.why}` : ''
       this.#fail(call, { code: 'timeout', why: `${what}${advice}${before}` })
     } else if (lastFailure) {
@@ -399,14 +386,14 @@ export class Caller {
       const why = `server ${session.server} accepted no request within ${timeoutMs} ms`
       this.#fail(call, { code: 'timeout', why }, true)
     } else {
-      const why = `no server accepted it within ${timeoutMs} ms: ${this.#trouble}`
+      const why = `no server accepted it within ${timeoutMs} ms: ${this.#lastError}`
       this.#fail(call, { code: 'unreachable', why })
     }
   }
 
   #abort(call: Call): void {
     const isUnknown = call.mayHaveHappened
-    const why = isUnknown ? `aborted after it was sent: ${LOOK}` : 'aborted by its signal'
+    const why = isUnknown ? `aborted after it was sent: ${ADVICE}` : 'aborted by its signal'
     this.#fail(call, { code: 'aborted', why }, !isUnknown)
   }
 
@@ -426,13 +413,13 @@ export class Caller {
     this.#calls.delete(call)
     if (this.#calls.size > 0) return
     this.#unsent = { reads: [], writes: [] }
-    this.#resting = []
+    this.#backingOff = []
     this.#onIdle?.()
   }
 
   // --------------------------------------------------------------------------- time
 
-  #ring(nowMs: number): void {
+  #onAlarm(nowMs: number): void {
     let nextMs = nowMs + WATCH_MS
     const overdue: Call[] = []
     for (const call of this.#calls) {
@@ -442,68 +429,69 @@ export class Caller {
     if (overdue.length > 0) this.#expireSoon(overdue)
     nextMs = Math.min(
       nextMs,
-      this.#servers.check(nowMs, (session, isNew) => this.#takeStall(session, isNew)),
+      this.#servers.check(nowMs, (session, isNew) => this.#onStall(session, isNew)),
     )
-    const resting = this.#resting
-    this.#resting = []
-    for (const call of resting) {
+    const backingOff = this.#backingOff
+    this.#backingOff = []
+    for (const call of backingOff) {
       if (!this.#calls.has(call)) continue
       if (call.dueMs <= nowMs) this.#send(call, nowMs)
       else {
-        this.#resting.push(call)
+        this.#backingOff.push(call)
         nextMs = Math.min(nextMs, call.dueMs)
       }
     }
     this.#sendUnsent()
     if (this.#calls.size === 0) return
-    if (nowMs >= this.#learnAtMs) void this.#learn()
-    else nextMs = Math.min(nextMs, this.#learnAtMs)
+    if (nowMs >= this.#refreshAtMs) void this.#refresh()
+    else nextMs = Math.min(nextMs, this.#refreshAtMs)
     this.#alarm.ringAt(nextMs, nowMs)
   }
 
   // -------------------------------------------------------------------- finding servers
 
-  #learnSoon(nowMs: number): void {
-    this.#learnAtMs = Math.min(this.#learnAtMs, this.#learnFromMs)
-    if (nowMs < this.#learnAtMs) this.#alarm.ringAt(this.#learnAtMs, nowMs)
-    else void this.#learn()
+  #refreshSoon(nowMs: number): void {
+    this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#refreshFromMs)
+    if (nowMs < this.#refreshAtMs) this.#alarm.ringAt(this.#refreshAtMs, nowMs)
+    else void this.#refresh()
   }
 
-  /**
-   * Asks the directory for the servers and the leader.
-   * @returns the error if that failed.
-   */
-  async #learn(): Promise<Error | null> {
-    if (this.#learning || this.#isClosed) return null
-    const learning = new AbortController()
-    this.#learning = learning
-    this.#learnAtMs = Number.POSITIVE_INFINITY
+  /** Queries the directory for the servers and the leader. @returns the error, if any. */
+  async #refresh(): Promise<Error | null> {
+    if (this.#refreshing || this.#isClosed) return null
+    const refreshing = new AbortController()
+    this.#refreshing = refreshing
+    this.#refreshAtMs = Number.POSITIVE_INFINITY
     const learned = await this.#directory
-      .learn(this.#shard, this.#servers.addresses, learning.signal)
+      .learn(this.#shard, this.#servers.addresses, refreshing.signal)
       .catch((error: Error) => error)
-    this.#learning = null
+    this.#refreshing = null
     if (this.#isClosed) return null
     const hasLeader = !(learned instanceof Error) && learned.leader !== null
-    this.#learnFailureCount = hasLeader ? 0 : this.#learnFailureCount + 1
+    this.#refreshFailureCount = hasLeader ? 0 : this.#refreshFailureCount + 1
     const nowMs = this.#io.clock.monotonicMs()
-    const pauseMs = hasLeader ? LEARN_PAUSE_MS : backoffMs(this.#learnFailureCount, this.#io.random)
-    this.#learnFromMs = nowMs + pauseMs
-    this.#learnAtMs = hasLeader ? nowMs + LEARN_INTERVAL_MS : this.#learnFromMs
-    if (learned instanceof Error) this.#trouble = learned.message
+    const pauseMs = hasLeader
+      ? REFRESH_PAUSE_MS
+      : backoffMs(this.#refreshFailureCount, this.#io.random)
+    this.#refreshFromMs = nowMs + pauseMs
+    this.#refreshAtMs = hasLeader ? nowMs + REFRESH_INTERVAL_MS : this.#refreshFromMs
+    if (learned instanceof Error) this.#lastError = learned.message
     else this.#servers.learn(learned)
     this.#sendUnsent()
-    if (this.#calls.size > 0) this.#alarm.ringAt(this.#learnAtMs, nowMs)
+    if (this.#calls.size > 0) this.#alarm.ringAt(this.#refreshAtMs, nowMs)
     return learned instanceof Error ? learned : null
   }
 }
 
-/** How long to wait for the answer to a numbered write before it is sent elsewhere as well. */
-function patienceMs({ openCount, bytes }: Call): number {
+/** How long to wait for the reply to an idempotent write before also sending it elsewhere. */
+function resendDelayMs({ openCount, bytes }: Call): number {
   return STALL_MS * 2 ** (openCount - 1) + Math.floor(bytes / SLOW_BYTES_PER_MS)
 }
 
-/** Whether an attempt of this write may have happened, whatever the last one came to. */
-function isOpen(call: Call, { code }: Refusal): boolean {
-  const isSoEachTime = code === 'tooLarge' || code === 'invalid'
-  return call.number !== null && call.mayHaveHappened && !isSoEachTime
+/**
+ * Whether to retry because an attempt of this write may have taken effect despite the rejection.
+ */
+function isInDoubt(call: Call, { code }: Refusal): boolean {
+  const isPermanent = code === 'tooLarge' || code === 'invalid'
+  return call.number !== null && call.mayHaveHappened && !isPermanent
 }

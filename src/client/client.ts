@@ -1,8 +1,6 @@
 /**
- * The client library's entry: `connect`, and the client that it returns.
- *
- * api.ts describes the calls, errors.ts how they fail. shards.ts gives them to the shard that they are about.
- * caller.ts sends them, and repeats them where that is safe.
+ * The client library's entry point. api.ts describes the calls and errors.ts their failures;
+ * shards.ts routes each call to its shard, and caller.ts sends and retries it.
  */
 
 import { createNodeIo } from '../io/node-js.ts'
@@ -64,13 +62,10 @@ const TIMEOUT_MS = 5_000
 const TIMEOUT_MS_MAX = 24 * 3_600 * 1_000
 
 /**
- * Connects to a cluster: finds its servers. A connection to a server is opened when a call needs
- * it.
- *
+ * Connects to a cluster and discovers its servers. Connections to servers are opened on demand.
  * @param cluster The addresses of load balancers, or `{ servers: [...] }`; each is `host:port`.
- * @returns the client, to be closed with `close`.
- * @throws StoreError `unreachable`, `login` or `invalid` if none of the addresses can name a
- * server.
+ * @returns the client. Close it with `close`.
+ * @throws StoreError `unreachable`, `login` or `invalid` if no server can be discovered.
  */
 export async function connect(cluster: Cluster, options: ConnectOptions = {}): Promise<Client> {
   const { balancers, servers } = parseCluster(cluster)
@@ -103,10 +98,7 @@ function checkedTls(given: true | ClientTls): ClientTls {
   }
 }
 
-/**
- * Does the same as `connect`, under the name that stores with a manager and storage nodes have for
- * it.
- */
+/** An alias of `connect`. */
 export const init = connect
 
 class ShardsClient implements Client {

@@ -1,11 +1,9 @@
 /**
- * Finds out which servers there are and which one leads, by asking load balancers and then servers.
+ * Discovers the servers and a shard's leader by querying load balancers, then servers.
  *
- * In: addresses to ask, and the shard in question. Out: the first answer that names its leader; if no
- * answer does, one that names servers. An answer may be wrong or out of date. That only costs time,
- * because every server takes every request.
- *
- * The next address is asked as soon as the one before has failed, or has been silent for a while.
+ * The result is the first reply that names the leader or, failing that, one that lists servers. A
+ * wrong or stale reply only costs time, because every server accepts every request. The next
+ * address is queried as soon as the previous one fails, or after `HEDGE_MS` without a reply.
  */
 import { type Address, addressText, asError, type Io, type Timer } from '../io/io.ts'
 import { isRange, RANGES_MAX } from '../protocol/cluster/hash-ranges.ts'
@@ -25,12 +23,9 @@ import { LoginError } from './login.ts'
 import { shardOf } from './placing.ts'
 
 export interface Learned {
-  /**
-   * The shard's servers, in the order in which to try them: those that are most likely to answer come
-   * first.
-   */
+  /** The shard's servers, those most likely to respond first. */
   readonly servers: readonly Address[]
-  /** Those of other shards, in such an order: they pass on what they are asked. */
+  /** Servers of other shards, in the same order. They forward requests. */
   readonly others: readonly Address[]
   readonly leader: Address | null
 }
@@ -41,8 +36,8 @@ interface Candidate {
   readonly io: Io
 }
 
-const ANSWER_MS = 1_000
-const PATIENCE_MS = 150
+const QUERY_TIMEOUT_MS = 1_000
+const HEDGE_MS = 150
 const MEMBERS_MAX = 1_000
 
 export class Directory {
@@ -62,63 +57,63 @@ export class Directory {
     this.#seeds = seeds
   }
 
-  /** How many shards the cluster has, as far as is known. */
+  /** The number of shards, according to the latest reply. */
   get shardCount(): number {
     return this.#newest?.status.shards?.length || 1
   }
 
-  /** The shard that has a key, as far as is known: servers pass on what is another one's. */
+  /**
+   * The key's owner according to the latest reply. If that is stale, servers forward the request.
+   */
   shardOf(key: string): number {
     return shardOf(key, this.#newest?.status.shards ?? [])
   }
 
-  /** What the newest answer says about a shard; null if there was none yet. */
+  /** The shard's servers according to the latest reply; null before the first reply. */
   newest(shard: ShardPlace): Learned | null {
     return this.#newest && this.#withSeeds(learnedFrom(this.#newest, shard))
   }
 
   /**
-   * @param known Servers to ask, in addition to those that the program named.
-   * @param signal Ends the query at once.
-   * @throws LoginError if a server does not accept this client; else an Error with what each of
-   * those that were asked said.
+   * @param known Servers to query in addition to the seed addresses.
+   * @throws LoginError if a server rejects this client; otherwise an Error that lists each failure.
    */
   learn(shard: ShardPlace, known: readonly Address[], signal: AbortSignal): Promise<Learned> {
     const candidates = this.#candidates(known)
     return new Promise((resolve, reject) => {
-      const rest = new AbortController()
+      const queries = new AbortController()
       const failures: unknown[] = []
       let fallback: Learned | null = null
       let nextCount = 0
-      let overCount = 0
-      let patience: Timer | null = null
+      let settledCount = 0
+      let hedgeTimer: Timer | null = null
 
       const finish = (learned: Learned | null) => {
-        patience?.cancel()
+        hedgeTimer?.cancel()
         signal.removeEventListener('abort', onAbort)
-        rest.abort()
+        queries.abort()
         if (learned) resolve(learned)
         else reject(failures.find((error) => error instanceof LoginError) ?? joined(failures))
       }
       const onAbort = () => finish(null)
-      const onOver = () => {
-        if (rest.signal.aborted) return
-        overCount++
-        if (overCount === candidates.length) finish(fallback)
+      const onSettled = () => {
+        if (queries.signal.aborted) return
+        settledCount++
+        if (settledCount === candidates.length) finish(fallback)
         else askNext()
       }
       const askNext = () => {
-        patience?.cancel()
+        hedgeTimer?.cancel()
         const candidate = candidates[nextCount]
         if (!candidate) return
         const balancer = this.#balancers.indexOf(candidate.address)
         nextCount++
-        patience = this.#io.timers.after(PATIENCE_MS, askNext)
+        hedgeTimer = this.#io.timers.after(HEDGE_MS, askNext)
         const { io, address, whom } = candidate
-        ask(io, address, 'status', whom, ANSWER_MS, rest.signal)
+        ask(io, address, 'status', whom, QUERY_TIMEOUT_MS, queries.signal)
           .then((lines) => {
             const answer = readStatus(lines, whom, address)
-            if (rest.signal.aborted) return
+            if (queries.signal.aborted) return
             this.#newest = answer
             const learned = this.#withSeeds(learnedFrom(answer, shard))
             if (learned.leader && balancer !== -1) this.#firstBalancer = balancer
@@ -126,7 +121,7 @@ export class Directory {
             else fallback ??= learned
           })
           .catch((error) => failures.push(error))
-          .then(onOver)
+          .then(onSettled)
       }
       signal.addEventListener('abort', onAbort)
       if (signal.aborted) finish(null)
@@ -135,8 +130,8 @@ export class Directory {
   }
 
   /**
-   * Adds the servers that the program named. This machine may not reach members at the addresses
-   * that they report; then the named ones are the only way to the cluster.
+   * Adds the seed servers. If the addresses that members advertise are unreachable from this
+   * machine, the seeds are the only route to the cluster.
    */
   #withSeeds({ servers, others, leader }: Learned): Learned {
     const isNew = (seed: Address) => ![...servers, ...others].some((server) => isSame(server, seed))
@@ -159,7 +154,7 @@ export class Directory {
   }
 }
 
-/** What somebody has said about the cluster. */
+/** A status reply and the address that it came from. */
 interface Answer {
   readonly status: ClusterStatus
   readonly asked: Address
@@ -175,7 +170,7 @@ const STATUS_SHAPE = {
   shards: optional(listOf(isShard, MEMBERS_MAX)),
 }
 
-/** @throws Error if the answer names no server. */
+/** @throws Error if the reply lists no server. */
 function readStatus([line = '']: readonly string[], whom: string, asked: Address): Answer {
   const who = `${whom} ${addressText(asked)}`
   const status = parseObject(line)
@@ -190,12 +185,11 @@ function learnedFrom({ status, asked }: Answer, { index, count }: ShardPlace): L
   const shard = shards.length === count ? shards[index] : undefined
   const { leader } = shard ?? status
   const named = members.find(({ id }) => id === leader)
-  // Servers that have not joined a cluster take no requests yet, and dead ones take none: they come
-  // last.
+  // Servers that are down or have not joined a cluster accept no requests, so they come last.
   const rank = ({ cluster, alive }: (typeof members)[number]) =>
     (alive === false ? 2 : 0) + (cluster === null ? 1 : 0)
-  // A server that listens on all addresses reports `0.0.0.0` or `::`. It is on the same machine as
-  // the process that answered (`store up`), so that one's host is used.
+  // A server that listens on all addresses reports `0.0.0.0` or `::`. It shares a machine with the
+  // process that replied (`store up`), so use that process's host.
   const addressOf = ({ cip, cport }: (typeof members)[number]): Address => {
     return { host: cip === '0.0.0.0' || cip === '::' ? asked.host : cip, port: cport }
   }

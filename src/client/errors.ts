@@ -1,10 +1,8 @@
-/**
- * The errors with which calls fail. docs/ERRORS.md has the same codes, with what to do about each.
- */
+/** The errors of the client library. docs/ERRORS.md says what to do about each code. */
 
 /** All error codes; the value says whether the call certainly had no effect. */
 export const ERROR_CODES = {
-  /** The call itself was wrong: its key, value, number or an option. */
+  /** The key, value, number or an option is invalid. */
   invalid: true,
   /** The value is longer than the cluster allows. */
   tooLarge: true,
@@ -12,29 +10,29 @@ export const ERROR_CODES = {
   notNumber: true,
   /** The cluster has no memory or disk space left for the value. */
   noRoom: true,
-  /** The write was not made, and never will be. */
+  /** The write was not applied, and never will be. */
   notStored: true,
   /** The read got no result. */
   notRead: true,
-  /** No server could be reached, so that nothing was sent. */
+  /** No server could be reached, so nothing was sent. */
   unreachable: true,
   /** A server refused this client's login, or requires one. */
   login: true,
-  /** This client's user has no right to the call, or to its key. */
+  /** The user lacks permission for the call or its key. */
   denied: true,
   /** Other clients changed the item during each attempt of `update`. */
   conflict: true,
   /** The client was closed before the call. */
   closed: true,
-  /** Too many calls of this client are waiting already. */
+  /** This client has too many pending calls. */
   busy: true,
-  /** The write was sent, and it is not known whether it was made or still will be. */
+  /** The write was sent, and it is unknown whether it was or will be applied. */
   unknown: false,
-  /** No answer came in time; `definite` is true if nothing was sent. */
+  /** No reply arrived in time; `definite` is true if nothing was sent. */
   timeout: false,
-  /** The call's AbortSignal ended it; `definite` is true if nothing was sent. */
+  /** The call was aborted by its AbortSignal; `definite` is true if nothing was sent. */
   aborted: false,
-  /** The server's answer is none that a server of this version gives. */
+  /** The server's reply is not valid in this version of the protocol. */
   protocol: false,
 } as const
 

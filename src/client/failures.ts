@@ -1,13 +1,9 @@
-/**
- * Translates a server's error line: which error it is for the call, and whether to try again.
- *
- * Pure. docs/PROTOCOL.md has the lines, docs/ERRORS.md the codes.
- */
+/** Maps a server's error line (docs/PROTOCOL.md) to an error code and a retry decision. Pure. */
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type Request, shownKey } from './requests.ts'
 
-/** Why an attempt failed. It becomes a StoreError only if the call is not tried again. */
+/** Why an attempt failed. It becomes a StoreError only if the call is not retried. */
 export interface Failure {
   readonly code: ErrorCode
   /** The reason, worded to follow the name of the call and its key. */
@@ -15,13 +11,11 @@ export interface Failure {
 }
 
 export interface Refusal extends Failure {
-  /** Whether the request was certainly not carried out, and may succeed next time. */
+  /** Whether the request certainly had no effect, and may succeed if retried. */
   readonly isTransient: boolean
 }
 
-/**
- * For each beginning of a line: the code, whether a new attempt may succeed, and advice for people.
- */
+/** Per reply prefix: the error code, whether a retry may succeed, and advice for the user. */
 const MEANINGS: readonly (readonly [
   start: string,
   code: ErrorCode,
@@ -64,7 +58,7 @@ export function refusalOf(line: string, request: Request, server: string): Refus
     const [, code, isTransient, advice] = meaning
     return { code, isTransient, why: `${what}, says server ${server}: ${advice}` }
   }
-  // A read that failed had no effect, whatever the reason. So it can always be tried again.
+  // A failed read has no effect, so it can always be retried.
   if (request.isRead && line.startsWith('SERVER_ERROR ')) {
     const why = `${what}, says server ${server}: try again later`
     return { code: 'notRead', isTransient: true, why }
@@ -74,9 +68,7 @@ export function refusalOf(line: string, request: Request, server: string): Refus
   return { code: 'protocol', isTransient: false, why }
 }
 
-/**
- * @param definite Only needed if it differs from what the code implies. Reads are always definite.
- */
+/** @param definite Overrides what the code implies. Reads are always definite. */
 export function errorOf(request: Request, { code, why }: Failure, definite?: boolean): StoreError {
   const what = request.key === '' ? request.verb : `${request.verb} ${shownKey(request.key)}`
   return new StoreError(code, `${what}: ${why}`, request.isRead ? true : definite)

@@ -1,18 +1,15 @@
-/**
- * Divides a request that is about several shards into one for each of them, and makes one result of
- * theirs. Pure.
- */
+/** Splits a multi-shard request into one request per shard, and merges the results. Pure. */
 import { ERROR_CODES, StoreError } from './errors.ts'
 import { getManyRequest, type Request } from './requests.ts'
 
-/** @returns the request for each shard that has a part in it. */
+/** @returns the request for each shard involved. */
 export function partsOf(
   request: Request,
   count: number,
   shardOf: (key: string) => number,
 ): Map<number, Request> {
   const { verb, keys, isLocal } = request
-  // Servers bring it to the other shards.
+  // Servers propagate `flush_all` to the other shards.
   if (verb === 'flushAll') return new Map([[0, request]])
   if (!keys) return new Map(Array.from({ length: count }, (_, shard) => [shard, request]))
   const keysOf = new Map<number, string[]>()
@@ -31,19 +28,18 @@ export function partsOf(
   )
 }
 
-/** @param results Those of all parts. */
+/** @param results The results of all parts. */
 export function joined({ keys, verb }: Request, results: readonly unknown[]): unknown {
   if (keys) return inOrder(keys, results as Map<string, unknown>[])
   return verb === 'stats' ? sumsOf(results as Map<string, string>[]) : results[0]
 }
 
-/** What `stats` says in whole numbers that are no amounts. */
-const NO_AMOUNTS = ['pid', 'uptime', 'time', 'pointer_size', 'threads', 'accepting_conns']
+/** Integer statistics that must not be summed. */
+const NOT_SUMMED = ['pid', 'uptime', 'time', 'pointer_size', 'threads', 'accepting_conns']
 
 /**
- * Adds up what the leaders count. Groups of statistics such as `settings`, which do not name the shard, are
- * those of the first.
- * @throws StoreError if a server of another shard has answered, as none of the right one was reached.
+ * Sums the leaders' counters. Groups without a `shard` field, such as `settings`, are shard 0's.
+ * @throws StoreError if a shard was unreachable, so that a server of another shard replied.
  */
 function sumsOf(statistics: readonly Map<string, string>[]): Map<string, string> {
   const sums = new Map(statistics[0])
@@ -55,8 +51,8 @@ function sumsOf(statistics: readonly Map<string, string>[]): Map<string, string>
     if (shard === 0) continue
     for (const [name, count] of counts) {
       const sum = sums.get(name) ?? '0'
-      const isAmount = !NO_AMOUNTS.includes(name) && /^\d+$/.test(count) && /^\d+$/.test(sum)
-      if (isAmount) sums.set(name, String(BigInt(sum) + BigInt(count)))
+      const isSummed = !NOT_SUMMED.includes(name) && /^\d+$/.test(count) && /^\d+$/.test(sum)
+      if (isSummed) sums.set(name, String(BigInt(sum) + BigInt(count)))
     }
   }
   sums.delete('shard')
@@ -68,7 +64,7 @@ function inOrder(keys: readonly string[], found: readonly Map<string, unknown>[]
   return new Map(keys.flatMap((key) => (all.has(key) ? [[key, all.get(key)]] : [])))
 }
 
-/** @param errors Those of the parts that have failed. @param isDoneInPart Whether others have changed something. */
+/** @param isDoneInPart Whether the parts that did not fail modified data. */
 export function failureOfAll(errors: readonly StoreError[], isDoneInPart: boolean): StoreError {
   const error = errors.find(({ definite }) => !definite) ?? (errors[0] as StoreError)
   if (!isDoneInPart || !error.definite) return error

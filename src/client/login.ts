@@ -1,30 +1,28 @@
 /**
- * Logs in to servers before anything else is sent.
+ * Wraps an Io so that its streams log in first, as memcached text protocol clients do.
  *
- * In: an Io, and a login if there is one. Out: an Io whose streams log in as clients of memcached's
- * text protocol do, and hide the reply from their users. If a server refuses the login, or requires
- * one and there is none, the stream closes with a LoginError, and nothing that was written to it
+ * The reply to the login is hidden from the stream's user. If a server rejects the login, or
+ * requires one and there is none, the stream closes with a LoginError, and nothing written to it
  * has had an effect.
  *
- * A server that requires a login takes the first `set` for one. So a stream without a login first
- * sends `version`. Otherwise the value of a `set` could be taken for a login, and the reply STORED
- * would not mean that it was stored.
+ * A server that requires a login treats the first `set` as one, so a stream without a login first
+ * sends `version`. Otherwise a value could be mistaken for a login, and the reply STORED would not
+ * mean that it was stored.
  */
 
 import { type Io, type Stream, type StreamHandler, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 
 export interface Login {
-  /** The name; it has no space. */
+  /** The user name, without spaces. */
   readonly user: string
   readonly password: string
 }
 
-/** A server did not accept this client's connection; nothing had an effect. */
+/** A server rejected this client's connection; no request had an effect. */
 export class LoginError extends Error {
   /**
-   * Whether the login is the reason, so that another attempt would fail too. Too many connections,
-   * for example, are not final.
+   * Whether the login itself is at fault, so a retry would fail too (unlike a connection limit).
    */
   readonly isFinal: boolean
   /** The server's reply to the login; empty if there was none. */
@@ -37,7 +35,7 @@ export class LoginError extends Error {
   }
 }
 
-/** @param line By which a server has said that the user has no right to a request. */
+/** @param line The server's "access denied" reply. */
 export function deniedBy(server: string, line: string): LoginError {
   const why = textOf(line).replace('CLIENT_ERROR ', '')
   return new LoginError(`${server}: ${why}: check --auth-file`, true)
@@ -55,7 +53,7 @@ export function withLogin(io: Io, login: Login | null): Io {
       connect(remote, handler) {
         const stream: Stream = io.network.connect(
           remote,
-          untilIn(handler, login, () => stream.destroy()),
+          awaitLogin(handler, login, () => stream.destroy()),
         )
         stream.write(greeting(login))
         return stream
@@ -65,10 +63,9 @@ export function withLogin(io: Io, login: Login | null): Io {
 }
 
 /**
- * Builds the first request of a stream.
- *
- * A login's flags and exptime are ignored, so this sends invalid ones. A server that requires no
- * login then refuses the line, instead of storing the password where everybody could read it.
+ * Builds the first request of a stream. A login's flags and exptime are ignored, so this sends
+ * invalid ones: a server that requires no login then rejects the line instead of storing the
+ * password as a readable item.
  */
 function greeting(login: Login | null): Buffer {
   if (!login) return Buffer.from('version\r\n')
@@ -81,7 +78,11 @@ function greeting(login: Login | null): Buffer {
 }
 
 /** Wraps `handler` so that it does not see the first line, which is the reply to the login. */
-function untilIn(handler: StreamHandler, login: Login | null, destroy: () => void): StreamHandler {
+function awaitLogin(
+  handler: StreamHandler,
+  login: Login | null,
+  destroy: () => void,
+): StreamHandler {
   let head: Buffer | null = Buffer.alloc(0)
   let failure: LoginError | null = null
   const fail = (why: string, line = '') => {
@@ -89,8 +90,8 @@ function untilIn(handler: StreamHandler, login: Login | null, destroy: () => voi
     destroy()
   }
   return {
-    // `handler.onOpen` is called only after the server accepted the client, and nothing of the
-    // program's was sent before that.
+    // `handler.onOpen` is called only once the server has accepted the client, so the program sends
+    // nothing before that.
     onData(chunk) {
       if (head === null) return handler.onData(chunk)
       head = Buffer.concat([head, chunk])
@@ -113,7 +114,7 @@ function untilIn(handler: StreamHandler, login: Login | null, destroy: () => voi
   }
 }
 
-/** @returns why the server did not accept the client; null if this answer means that it did. */
+/** @returns why the server rejected the client; null if the reply means that it was accepted. */
 function refusal(line: string, login: Login | null): string | null {
   switch (line) {
     case 'STORED':

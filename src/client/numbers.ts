@@ -1,53 +1,51 @@
 /**
- * Numbers a client's writes, so that one may be sent again when nobody can say what became of it: the
- * cluster applies each number once.
+ * Assigns sequence numbers to a client's writes. The cluster applies each number at most once, so a
+ * write with an unknown outcome is idempotent and can be resent.
  *
- * The numbers count within a session. The cluster opens it when a connection asks, before the first
- * write, and ends it when it was not used for a minute. Without one, writes have no number: servers
- * of earlier versions know no sessions.
- *
- * A session belongs to one shard, so each shard's writes have numbers of their own.
+ * Numbers are scoped to a session, which belongs to one shard. A connection requests the session
+ * before the first write, and the cluster expires it after a minute without use. Servers of earlier
+ * versions have no sessions; writes then carry no number.
  */
 import type { Clock } from '../io/io.ts'
 import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
 import { onceLine, SESSION_REPLY } from '../protocol/commands/session-lines.ts'
 
-/** The cluster keeps outcomes of a client up to so many numbers behind the oldest that it waits for. */
+/** The cluster stores outcomes for at most this many numbers past the oldest pending one. */
 const AHEAD_MAX = 10_000
-/** A session that was not used for so long may be over soon, and another one is opened. */
+/** A session idle for this long may expire soon, so a new one is opened. */
 const IDLE_MS = 20_000
-/** When to ask again after a refusal: of servers that know no sessions, and for another reason. */
-const UNKNOWN_MS = 60_000
+/** Delay before requesting a session again: if sessions are unsupported, and after other errors. */
+const UNSUPPORTED_MS = 60_000
 const REFUSED_MS = 1_000
 
 interface WriteSession {
   readonly id: number
   lastNumber: number
-  /** All numbers up to this one belong to calls that have ended. */
+  /** All calls up to this sequence number have settled. Sent as `heard` in the `once` line. */
   heard: number
   readonly open: Set<number>
 }
 
-/** The number of a call. It is sent with each attempt. */
+/** A call's sequence number, sent with each attempt. */
 export interface CallNumber {
   readonly session: WriteSession
   readonly number: number
 }
 
 export class Numbers {
-  /** Asks a server for a session. */
+  /** The request line that opens a session. */
   request: string
   readonly #shard: ShardPlace
   readonly #clock: Clock
   readonly #onRefused: (nowMs: number) => void
   #session: WriteSession | null = null
-  /** Whether sessions are asked of the first shard, as its own one has ended. */
+  /** Whether sessions are requested from shard 0 because this shard was removed. */
   #isBorrowed = false
   #usedMs = 0
-  /** Until then writes have no number. */
-  #withoutUntilMs = 0
+  /** Until this time, writes carry no sequence number. */
+  #unnumberedUntilMs = 0
 
-  /** @param onRefused A server knows sessions and opens none: the cluster may have other shards by now. */
+  /** @param onRefused Called if a server supports sessions but opens none, as after resharding. */
   constructor(clock: Clock, shard: ShardPlace, onRefused: (nowMs: number) => void) {
     this.#onRefused = onRefused
     this.#shard = shard
@@ -55,45 +53,45 @@ export class Numbers {
     this.#clock = clock
   }
 
-  /** Whether a connection is to ask for a session before it sends further writes. */
+  /** Whether a connection must request a session before it sends further writes. */
   mustAsk(nowMs: number): boolean {
     if (this.#session && nowMs - this.#usedMs > IDLE_MS) this.#session = null
-    return this.#session === null && nowMs >= this.#withoutUntilMs
+    return this.#session === null && nowMs >= this.#unnumberedUntilMs
   }
 
-  /** The answer to `request`. */
+  /** Handles the reply to `request`. */
   answered(line: string): void {
     const nowMs = this.#clock.monotonicMs()
     const [word, id = ''] = line.split(' ')
-    if (this.#session) return // another connection has asked too, and was faster
+    if (this.#session) return // another connection opened one first
     if (word === SESSION_REPLY && /^\d{1,16}$/.test(id)) {
       this.#session = { id: Number(id), lastNumber: 0, heard: 0, open: new Set() }
       this.#usedMs = nowMs
     } else {
-      const isUnknown =
+      const isUnsupported =
         line === 'ERROR' || line.startsWith('SERVER_ERROR not stored: not a command')
-      if (!this.#takeCount(line))
-        this.#withoutUntilMs = nowMs + (isUnknown ? UNKNOWN_MS : REFUSED_MS)
-      if (!isUnknown) this.#onRefused(nowMs)
+      if (!this.#updateShardCount(line))
+        this.#unnumberedUntilMs = nowMs + (isUnsupported ? UNSUPPORTED_MS : REFUSED_MS)
+      if (!isUnsupported) this.#onRefused(nowMs)
     }
   }
 
   /**
-   * A refusal may tell that the number of shards has changed. A session of any shard will do then: its answers
-   * say where keys have moved to.
-   * @returns whether there is something else to ask for now.
+   * A rejection may report a new shard count. A session with any shard then suffices, because its
+   * replies say where keys have migrated. Released clients match this text too, so it is frozen.
+   * @returns whether `request` changed.
    */
-  #takeCount(refusal: string): boolean {
-    const [, told] = /the cluster has (one|\d+) shard/.exec(refusal) ?? []
-    if (told === undefined) return false
-    const count = told === 'one' ? 1 : Number(told)
+  #updateShardCount(refusal: string): boolean {
+    const [, reported] = /the cluster has (one|\d+) shard/.exec(refusal) ?? []
+    if (reported === undefined) return false
+    const count = reported === 'one' ? 1 : Number(reported)
     const before = this.request
     this.#isBorrowed = this.#shard.index >= count
     this.request = requestFor({ index: this.#isBorrowed ? 0 : this.#shard.index, count })
     return this.request !== before
   }
 
-  /** A key is not of the session's shard. If that stood in for one that had ended, this one may be back. */
+  /** Handles a redirect. If the session was borrowed from shard 0, this shard may exist again. */
   moved(): void {
     if (!this.#isBorrowed) return
     this.#isBorrowed = false
@@ -101,7 +99,7 @@ export class Numbers {
     this.request = requestFor(this.#shard)
   }
 
-  /** The next number; null if writes have none now. */
+  /** The next sequence number; null if none is available. */
   next(nowMs: number): CallNumber | null {
     const session = this.#session
     if (!session || session.lastNumber >= session.heard + AHEAD_MAX) return null
@@ -111,7 +109,7 @@ export class Numbers {
     return { session, number }
   }
 
-  /** The call has ended: the cluster may forget its outcome, and never applies it from now on. */
+  /** Marks a call as settled: the cluster may forget its outcome, and will never apply it later. */
   end({ session, number }: CallNumber): void {
     session.open.delete(number)
     while (session.heard < session.lastNumber && !session.open.has(session.heard + 1)) {
@@ -119,7 +117,7 @@ export class Numbers {
     }
   }
 
-  /** The cluster does not know this session any more. */
+  /** Discards a session that the cluster no longer knows. */
   over({ session }: CallNumber): void {
     if (this.#session === session) this.#session = null
   }
@@ -129,7 +127,7 @@ function requestFor({ index, count }: ShardPlace): string {
   return count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
 }
 
-/** The line that goes before the request. */
+/** The `once` line that precedes the request. */
 export function lineOf({ session: { id, heard }, number }: CallNumber): string {
   return onceLine({ session: id, number, heard })
 }

@@ -1,8 +1,4 @@
-/**
- * Lets many calls wait for one AbortSignal with a single listener.
- *
- * With more than ten listeners Node would warn of a memory leak on the program's standard error.
- */
+/** Shares one AbortSignal listener among many calls: Node warns of a leak beyond ten listeners. */
 interface Waiting {
   readonly all: Set<() => void>
   readonly call: () => void
@@ -12,8 +8,8 @@ const waiting = new WeakMap<AbortSignal, Waiting>()
 
 /**
  * @param fn Called once, when the signal is aborted. The signal must not be aborted yet.
- * @returns a function that removes `fn`. With the last one the listener is removed too, because
- * Node keeps signals that are made of other signals in memory as long as they have a listener.
+ * @returns a function that removes `fn`. Removing the last callback also removes the listener,
+ * because Node retains composite signals as long as they have one.
  */
 export function onAbort(signal: AbortSignal, fn: () => void): () => void {
   const { all, call } = waiting.get(signal) ?? listenTo(signal)

@@ -1,16 +1,16 @@
-/** Finds the shard that has a key, by what is known of the cluster. Pure. */
+/** Finds the shard that owns a key, according to the known shard map. Pure. */
 import { isIn } from '../protocol/cluster/hash-ranges.ts'
 import { shardOfHash } from '../protocol/cluster/shard-map.ts'
 import type { ShardStatus } from '../protocol/cluster/status.ts'
 import { hashOf as hashOfBytes } from '../protocol/key-hash.ts'
 
-/** The hash is that of the key's bytes. */
+/** Hashes the key's UTF-8 bytes. */
 export function hashOf(key: string): number {
   const isAscii = Buffer.byteLength(key) === key.length
   return hashOfBytes(isAscii ? key : Buffer.from(key).toString('latin1'))
 }
 
-/** @param shards None, if there is one. */
+/** @param shards Empty in an unsharded cluster. */
 export function shardOf(key: string, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {
   if (shards.length < 2) return 0
   const hash = hashOf(key)

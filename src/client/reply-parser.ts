@@ -1,14 +1,10 @@
 /**
- * Parses the bytes that a server sends into replies.
+ * Parses a server's byte stream into replies: the last line of each, with the preceding items
+ * (`VALUE`) and statistics (`STAT`). The text protocol delimits replies, so no request is needed.
  *
- * In: chunks, split anywhere. Out: for each reply its last line, with the items (`VALUE`) and the
- * statistics (`STAT`) that came before it. The parser need not know the requests, because
- * memcached's text protocol shows where a reply ends. Nobody else may use the chunks afterwards:
- * values of a short chunk are parts of it. Those of a long one are copied, because a value that the
- * program keeps would keep the whole chunk in memory.
- *
- * A chunk is converted to one string, and its lines are substrings: that is cheaper than a call
- * into Node for each line.
+ * The parser takes ownership of each chunk: values in a short chunk are views of it. Values in a
+ * long chunk are copied, because a retained value would keep the whole chunk in memory. Each chunk
+ * is decoded to one string, which is cheaper than one call into Node per line.
  */
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 
@@ -17,7 +13,7 @@ export interface RawItem {
   readonly key: string
   readonly flags: number
   readonly value: Buffer
-  /** Only there in replies to `gets`. */
+  /** Present only in replies to `gets`. */
   readonly casUnique: string | null
 }
 
@@ -27,14 +23,11 @@ export type OnReply = (
   statistics: readonly string[],
 ) => void
 
-/** The server sent something that is not this protocol, so what follows can't be parsed either. */
+/** The server violated the protocol, so the rest of the stream cannot be parsed. */
 export class ProtocolError extends Error {}
 
 const LINE_BYTES_MAX = 4_096
-/**
- * Up to this length values are not copied. A copy would keep as much in memory, because Node takes
- * small buffers from a pool of this size.
- */
+/** Values in chunks up to this size are not copied: a copy would pin a Node pool just as large. */
 const SHORT_CHUNK_BYTES_MAX = Buffer.poolSize
 const NONE: readonly never[] = []
 
@@ -45,7 +38,7 @@ export class ReplyParser {
   readonly #onReply: OnReply
   /** The beginning of a line whose end has not arrived. */
   #rest: Buffer | null = null
-  /** A value that has not arrived completely. `bytes` has room for it and the line end after it. */
+  /** A partially received value. `bytes` is sized for the value and its CRLF. */
   #partial: { readonly item: RawItem; readonly bytes: Buffer; filled: number } | null = null
   #items: RawItem[] | null = null
   #statistics: string[] | null = null
@@ -79,13 +72,13 @@ export class ReplyParser {
       if (end === at || text.charCodeAt(end - 1) !== CR) {
         throw new ProtocolError('a line does not end with CRLF')
       }
-      at = this.#takeLine(bytes, text, at, end - 1)
+      at = this.#parseLine(bytes, text, at, end - 1)
     }
   }
 
   /** @returns the offset of the next line. */
-  #takeLine(bytes: Buffer, text: string, at: number, end: number): number {
-    if (text.startsWith('VALUE ', at)) return this.#takeValue(text.slice(at, end), bytes, end + 2)
+  #parseLine(bytes: Buffer, text: string, at: number, end: number): number {
+    if (text.startsWith('VALUE ', at)) return this.#parseValue(text.slice(at, end), bytes, end + 2)
     const line = lineOf(text, at, end)
     if (line.startsWith('STAT ')) {
       this.#statistics ??= []
@@ -100,7 +93,7 @@ export class ReplyParser {
     return end + 2
   }
 
-  #takeValue(line: string, bytes: Buffer, at: number): number {
+  #parseValue(line: string, bytes: Buffer, at: number): number {
     const { key, flags, length, casUnique } = parseValueLine(line)
     const end = at + length
     if (end + 2 <= bytes.length) {
@@ -115,10 +108,7 @@ export class ReplyParser {
     return bytes.length
   }
 
-  /**
-   * Adds an item to the reply. Most replies have one item, and an array that is made with it takes
-   * less memory than an empty one that grows.
-   */
+  /** Most replies have one item, and an array literal uses less memory than a grown empty array. */
   #add(item: RawItem): void {
     if (this.#items) this.#items.push(item)
     else this.#items = [item]
@@ -142,7 +132,7 @@ export class ReplyParser {
   }
 }
 
-/** The bytes of a value: a part of a short chunk, or a copy. */
+/** The bytes of a value: a view of a short chunk, or a copy. */
 function ownPart(bytes: Buffer, start: number, end: number): Buffer {
   if (bytes.length <= SHORT_CHUNK_BYTES_MAX) return bytes.subarray(start, end)
   const part = Buffer.allocUnsafe(end - start)
@@ -150,7 +140,7 @@ function ownPart(bytes: Buffer, start: number, end: number): Buffer {
   return part
 }
 
-/** Returns constants for the two most frequent lines, so that no string is made for them. */
+/** Returns constants for the two most frequent lines, to avoid allocating strings. */
 function lineOf(text: string, at: number, end: number): string {
   if (end - at === 3 && text.startsWith('END', at)) return 'END'
   if (end - at === 6 && text.startsWith('STORED', at)) return 'STORED'

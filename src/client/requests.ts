@@ -1,14 +1,11 @@
 /**
- * Builds the request of each call, in memcached's text protocol, and interprets its reply.
+ * Builds each call's request in memcached's text protocol (doc/protocol.txt), and reads its reply.
  *
- * In: what a program passed. Out: a Request, which can be sent any number of times and which reads
- * its own reply. All arguments are checked here, before anything is sent. Pure, except that expiry
- * times far ahead are computed with the wall clock.
+ * A Request can be sent any number of times. All arguments are validated here, before anything is
+ * sent. Pure, except that distant expiry times are computed with the wall clock.
  *
- * A request is latin1 text, one character for each byte. Short values are part of it, because a
- * socket takes one string for many requests at the least cost. Long values stay Buffers.
- *
- * Source: memcached's doc/protocol.txt.
+ * A request is latin1 text, one character per byte. Short values are inlined, because one string
+ * for many requests is the cheapest socket write. Long values stay Buffers.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { OLDER_SERVERS } from '../protocol/memcached/replies.ts'
@@ -21,11 +18,11 @@ export interface Request {
   readonly verb: string
   /** The key; empty if the call has none, or many. */
   readonly key: string
-  /** The keys of a call that has many; else null. */
+  /** The keys of a multi-key call; otherwise null. */
   readonly keys: readonly string[] | null
-  /** Whether it changes nothing, so that it can always be repeated. */
+  /** Whether the request is read-only, and so always safe to retry. */
   readonly isRead: boolean
-  /** Whether any server may answer from what it has, without asking the leader. */
+  /** Whether any server may answer from its own copy, without asking the leader. */
   readonly isLocal: boolean
   /** The request as latin1 text, one character for each byte. */
   readonly text: string
@@ -34,10 +31,7 @@ export interface Request {
   readonly readReply: ReplyReader
 }
 
-/**
- * Interprets a reply.
- * @returns the result of the call, or UNEXPECTED if this can't be a reply to it.
- */
+/** @returns the result of the call, or UNEXPECTED if the reply does not match the request. */
 export type ReplyReader = (
   line: string,
   items: readonly RawItem[],
@@ -52,7 +46,7 @@ export type StoreVerb = 'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas'
 const TEXT_BYTES_MAX = 2 * 1024
 /** The limit for all keys of one `get`; servers accept a line of 1 MiB. */
 const KEYS_BYTES_MAX = 512 * 1024
-/** The longest relative time; memcached takes a larger number for Unix time. */
+/** The longest relative time; memcached treats a larger number as Unix time. */
 const RELATIVE_S_MAX = 30 * 24 * 3_600
 const UINT32_MAX = 2 ** 32 - 1
 const UINT64_MAX = 2n ** 64n - 1n
@@ -60,7 +54,7 @@ const SECONDS_MAX = 100 * 365 * 24 * 3_600
 
 // ---------------------------------------------------------------------- replies
 
-/** Makes a reader for replies of one word, from a table of their meanings. */
+/** Creates a reader that maps one-word replies to results. */
 function words(table: Readonly<Record<string, unknown>>): ReplyReader {
   const meanings = new Map(Object.entries(table))
   return (line) => (meanings.has(line) ? meanings.get(line) : UNEXPECTED)
@@ -159,10 +153,7 @@ export function storeRequest(
   return writeValue(verb, key, line, value, bytes, STORE_REPLIES[verb])
 }
 
-/**
- * Like `cas`, but the item keeps its expiry. The result is `tooOld` if the cluster's version can't
- * do that.
- */
+/** Like `cas`, but keeps the expiry. The result is `tooOld` if the cluster lacks support for it. */
 export function casKeepingRequest(
   key: string,
   value: Value,
@@ -175,16 +166,13 @@ export function casKeepingRequest(
   return writeValue('cas', key, line, value, bytes, readKeptOrNot)
 }
 
-/**
- * Asks how long an item has left, in seconds, rounded up. The result is 0 if it does not expire,
- * and null if there is no item.
- */
+/** Reads an item's TTL in seconds, rounded up: 0 if it never expires, null if it is missing. */
 export function timeLeftRequest(key: string): Request {
   return read('gets', key, `me ${keyText('gets', key)}\r\n`, readTimeLeft, false)
 }
 
 export function deleteRequest(key: string): Request {
-  // With that key as its last word the line would ask for no reply. The 0 after it is ignored.
+  // A final `noreply` would suppress the reply. The server ignores the 0 after it.
   const end = key === 'noreply' ? ' 0' : ''
   return write('delete', key, `delete ${keyText('delete', key)}${end}\r\n`, readDeleted)
 }
@@ -312,7 +300,7 @@ function utf8Of(verb: string, key: unknown): string {
   if (typeof key !== 'string' || key.length > KEY_BYTES_MAX) throw badKey(verb, key)
   const bytes = Buffer.from(key)
   const text = bytes.toString('latin1')
-  // Half a surrogate pair has no UTF-8 form: it would become the bytes of another key.
+  // A lone surrogate has no UTF-8 form: it would be encoded as the bytes of another key.
   const isBad = [...text].some((character) => character <= ' ' || character === '\x7f')
   if (isBad || bytes.toString() !== key) throw badKey(verb, key)
   return text
@@ -358,11 +346,11 @@ function expiryOf(
   if (!Number.isSafeInteger(seconds) || expiresInS !== 0) {
     throw invalid(verb, key, 'expiresAt must be a Date, without expiresInS', expiresAt)
   }
-  // a smaller number would be taken for a time from now
+  // The server would treat a smaller number as a relative time.
   return unixTime(Math.max(RELATIVE_S_MAX + 1, seconds))
 }
 
-/** A time as a server takes it: the one number that means -1 there becomes the next. */
+/** Skips the one timestamp that servers interpret as -1. */
 function unixTime(seconds: number): number {
   return seconds === UNSIGNED_MINUS_ONE ? seconds + 1 : seconds
 }

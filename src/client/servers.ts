@@ -1,16 +1,12 @@
 /**
- * Keeps the servers that a client knows and its connections to them, and chooses where a call goes.
+ * Tracks the known servers and the connections to them, and chooses a connection for each call.
  *
- * Reads go over one connection and writes over another; each is opened when it is needed. A server
- * does not overlap reads with writes of one connection. So on a single one a program that does both
- * in turns would wait for each call before the next one starts.
+ * Reads and writes use separate connections, opened on demand. A server does not overlap reads with
+ * writes on one connection, so alternating calls would otherwise run one at a time.
  *
- * In: what the directory learned, and calls. Out: the connection for each call, and what happens to
- * connections. A server that could not be reached is tried again after a pause, which grows each
- * time. One that does not answer gets no calls until it does.
- *
- * Servers of other shards get calls only while none of the shard's own can be reached. So a shard without
- * a leader costs the others nothing.
+ * An unreachable server is retried with backoff; an unresponsive one gets no calls until it
+ * replies. Servers of other shards get calls only while all of this shard's servers are
+ * unreachable, so a leaderless shard puts no load on the others.
  */
 import { type Address, addressText, type Io } from '../io/io.ts'
 import { backoffMs } from './backoff.ts'
@@ -19,7 +15,7 @@ import type { Numbers } from './numbers.ts'
 import type { Request } from './requests.ts'
 import { Session, type SessionOwner } from './session.ts'
 
-/** What the owner of all sessions is told about each of them. */
+/** Callbacks for the events of all sessions. */
 export interface SessionsOwner {
   onReply(session: Session, ...reply: Parameters<SessionOwner['onReply']>): boolean
   onLateReply: SessionOwner['onLateReply']
@@ -29,20 +25,20 @@ export interface SessionsOwner {
   onAllClosed(): void
 }
 
-/** One of a server's two connections, or the time at which it may be opened again. */
+/** One of a server's two connections, or the time at which it may be reopened. */
 interface Lane {
   readonly address: Address
   readonly numbers: Numbers | null
   session: Session | null
   failureCount: number
-  /** Whether the last connection was never open. */
+  /** Whether the last connection attempt failed before it opened. */
   isUnreachable: boolean
   retryAtMs: number
 }
 
 interface Server {
   readonly address: Address
-  /** Whether it is one of another shard. */
+  /** Whether the server belongs to another shard. */
   isOther: boolean
   readonly reads: Lane
   readonly writes: Lane
@@ -65,10 +61,7 @@ export class Servers {
   /** By address, in the order in which to try them. */
   #servers = new Map<string, Server>()
   #leader: Server | null = null
-  /**
-   * The server that gets the local reads. It stays the same, so that they seldom return older
-   * values than before.
-   */
+  /** The server for local reads. It is sticky, so that successive reads rarely go back in time. */
   #local: Server | null = null
   /** All sessions whose connection is not closed yet. */
   readonly #sessions = new Set<Session>()
@@ -80,7 +73,7 @@ export class Servers {
     this.#owner = owner
   }
 
-  /** Of the shard's own servers. */
+  /** The addresses of this shard's servers. */
   get addresses(): Address[] {
     return this.#own.map(({ address }) => address)
   }
@@ -118,18 +111,15 @@ export class Servers {
     }
   }
 
-  /**
-   * Chooses the connection for a request.
-   * @returns null if no server may be tried now.
-   */
+  /** Chooses the connection for a request; null if no server may be tried now. */
   choose(request: Request, nowMs: number): Session | null {
     const { isLocal } = request
     const lane = laneOf(request)
     const preferred = (isLocal ? this.#local : this.#leader)?.[lane] ?? null
     const own = preferred?.session?.takesCalls() ? preferred.session : null
     if (own && isTrusted(preferred)) return own
-    // A server that has failed is connected to again while another one gets the call. It gets calls
-    // again once it has accepted this client.
+    // Reconnect to a failed server in the background while another server gets the call. The failed
+    // server gets calls again once it has accepted this client.
     const tried = own ?? (!isLocal && preferred ? this.#try(preferred, nowMs) : null)
     const session = tried && isTrusted(preferred) ? tried : this.#chooseAny(lane, nowMs)
     if (session && isLocal) {
@@ -140,10 +130,7 @@ export class Servers {
     return session
   }
 
-  /**
-   * Chooses any server: one whose connection is open, else one that has not failed, else one whose
-   * connection is being opened or may be tried again.
-   */
+  /** Prefers an open connection, then a server that has not failed, then any that may be tried. */
   #chooseAny(name: LaneName, nowMs: number): Session | null {
     const own = this.#own.map((server) => server[name])
     const isOwnGone = own.every(({ isUnreachable }) => isUnreachable)
@@ -159,10 +146,7 @@ export class Servers {
     return null
   }
 
-  /**
-   * The lane's connection, opened if need be. @returns null if it takes no calls, or may not be
-   * opened yet.
-   */
+  /** The lane's connection, opened if needed; null if it accepts no calls or is in backoff. */
   #try(lane: Lane, nowMs: number): Session | null {
     if (lane.session) return lane.session.takesCalls() ? lane.session : null
     if (lane.retryAtMs > nowMs) return null
@@ -178,8 +162,7 @@ export class Servers {
         lane.session = null
         lane.failureCount++
         lane.isUnreachable = !session.isOpen
-        // A server that does not answer may still accept connections at once, so it gets a longer
-        // pause.
+        // An unresponsive server may still accept connections immediately, so wait longer.
         const pauseMs = session.isStalled ? STALL_MS : backoffMs(lane.failureCount, this.#io.random)
         lane.retryAtMs = this.#io.clock.monotonicMs() + pauseMs
         this.#owner.onLost(session, ...loss)
@@ -195,9 +178,8 @@ export class Servers {
   }
 
   /**
-   * Closes connections that do not open in time, those to servers that left the cluster, and those
-   * of silent servers once no call waits for them.
-   * @param onStalled Called as long as a server has not answered for too long.
+   * Closes connections that do not open in time, and idle ones to removed or unresponsive servers.
+   * @param onStalled Called at each check while a server's reply is overdue.
    * @returns when to check again.
    */
   check(nowMs: number, onStalled: (session: Session, isNew: boolean) => void): number {
@@ -229,7 +211,7 @@ export class Servers {
     return this.#own.some(({ reads, writes }) => reads.session?.isOpen || writes.session?.isOpen)
   }
 
-  /** The earliest time at which a server may be tried that may not be tried now. */
+  /** The earliest time at which a server's backoff ends. */
   nextRetryMs(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const { reads, writes } of this.#servers.values()) {
@@ -245,7 +227,7 @@ export class Servers {
   }
 }
 
-/** Whether calls may be given to it before its connection is open. */
+/** Whether the lane may be given calls before its connection is open. */
 function isTrusted(lane: Lane | null): boolean {
   return lane !== null && (lane.failureCount === 0 || lane.session?.isOpen === true)
 }

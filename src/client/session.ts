@@ -1,18 +1,15 @@
 /**
- * One connection to one server: sends requests without waiting for replies, which come in order.
+ * One pipelined connection to one server. Replies arrive in request order.
  *
- * In: calls. Out, to its owner: each call with its reply. When the connection closes, the owner
- * gets the calls that were never written, which certainly did not happen, and separately those that
- * were written. Nothing is written before the server has accepted this client.
+ * Nothing is written before the server has accepted this client, and a session for sequence numbers
+ * (numbers.ts) is requested before the first write. The requests of one event loop turn share one
+ * socket write. Under backpressure, further calls queue here and can be withdrawn. When the
+ * connection closes, the owner gets back the unsent calls, which certainly had no effect,
+ * separately from the sent ones.
  *
- * All requests of one turn of the event loop are sent in one write. While the socket is full the
- * others wait here, and can still be taken back.
- *
- * Before the first write it asks for a session, in which writes are numbered (numbers.ts).
- *
- * A call may leave before its reply has come, because its time is over or it is tried elsewhere.
- * That reply is then ignored, unless the call has a number: a numbered write counts once, so any of its
- * replies will do. To recognize it, each call has the position at which it was written (`seq`).
+ * A call may leave before its reply arrives, because it timed out or is retried elsewhere; its
+ * write position (`seq`) identifies that reply. The reply is then ignored, unless the call is an
+ * idempotent write, for which a reply to any attempt is valid.
  */
 
 import { type Address, addressText, type Io, type Stream, TlsError } from '../io/io.ts'
@@ -23,19 +20,19 @@ import { ProtocolError, type RawItem, ReplyParser } from './reply-parser.ts'
 
 export interface SessionOwner {
   onOpen(): void
-  /** @returns whether the line is a reply to this call. If not, no later reply can be trusted. */
+  /** @returns whether the line matches this call. If not, no later reply can be trusted. */
   onReply(
     call: Call,
     line: string,
     items: readonly RawItem[],
     statistics: readonly string[],
   ): boolean
-  /** This write was sent elsewhere as well, or is about to be. */
+  /** A reply to a write that was also sent elsewhere, or is about to be. */
   onLateReply(call: Call, line: string, items: readonly RawItem[]): void
-  /** The session takes calls again, after it did not answer or had too many of them. */
+  /** The session accepts calls again after it was stalled or full. */
   onRoom(): void
   /**
-   * The connection was lost or given up.
+   * The connection was lost or abandoned.
    * @param why The reason, worded to follow `server 10.0.0.8:7001`.
    */
   onLost(why: string, isLoginRefused: boolean, unsent: Call[], sent: Call[]): void
@@ -43,16 +40,13 @@ export interface SessionOwner {
   onClosed(): void
 }
 
-/**
- * About this much is given to the socket at once. What it can't send yet stays here and can be
- * taken back.
- */
+/** Approximate size of one socket write. Calls that stay queued can still be withdrawn. */
 const WRITE_BYTES = 256 * 1024
 /** At most this many replies may be outstanding, including those whose calls have left. */
-const OWED_MAX = 100_000
-/** So long it is worth waiting for a session. */
-const ASKING_MS_MAX = 10_000
-/** Items of `#sent` that have their replies are removed when there are this many. */
+const OUTSTANDING_MAX = 100_000
+/** How long a pending session request keeps the connection from counting as idle. */
+const SESSION_WAIT_MS_MAX = 10_000
+/** Answered entries of `#sent` are removed once there are this many. */
 const SLACK_MAX = 4_096
 const LINE_END = Buffer.from('\r\n')
 
@@ -67,7 +61,7 @@ export class Session {
   readonly #parser: ReplyParser
   /** Calls that are not written yet. */
   #queue: Call[] = []
-  /** Calls that were written, in order, or null where a session was asked for; those before `#head` have replies. */
+  /** Written calls in order, with null for a session request. Those before `#head` are answered. */
   #sent: (Call | null | undefined)[] = []
   #head = 0
   /** The `seq` of the first item of `#sent`. */
@@ -76,12 +70,12 @@ export class Session {
   #waitingCount = 0
   #isOpen = false
   #isLost = false
-  #hasRoom = true
+  #isWritable = true
   #isFlushDue = false
   #wasFull = false
-  /** Whether a session is asked for. Meanwhile nothing else is written. */
-  #isAsking = false
-  #askedMs = 0
+  /** Whether a session request is in flight. Nothing else is written meanwhile. */
+  #isOpeningSession = false
+  #requestedMs = 0
   #progressMs: number
   /** Whether replies are outstanding and none has come for too long. */
   isStalled = false
@@ -93,16 +87,16 @@ export class Session {
     this.#owner = owner
     this.startedMs = io.clock.monotonicMs()
     this.#progressMs = this.startedMs
-    this.#parser = new ReplyParser((...reply) => this.#takeReply(...reply))
+    this.#parser = new ReplyParser((...reply) => this.#onReply(...reply))
     this.#stream = io.network.connect(address, {
       onOpen: () => {
         this.#isOpen = true
         this.#owner.onOpen()
         this.#flush()
       },
-      onData: (chunk) => this.#takeChunk(chunk),
+      onData: (chunk) => this.#onChunk(chunk),
       onDrain: () => {
-        this.#hasRoom = true
+        this.#isWritable = true
         this.#progressMs = this.#io.clock.monotonicMs()
         this.#flush()
       },
@@ -127,11 +121,11 @@ export class Session {
 
   /** Whether another call may be sent here. If the session is full, `onRoom` tells when it may. */
   takesCalls(): boolean {
-    this.#wasFull = this.#sent.length - this.#head + this.#queue.length >= OWED_MAX
+    this.#wasFull = this.#sent.length - this.#head + this.#queue.length >= OUTSTANDING_MAX
     return !this.#isLost && !this.isStalled && !this.#wasFull
   }
 
-  /** Since when the server has been silent while replies are outstanding; null if none are. */
+  /** When the server last made progress; null if no reply is outstanding. */
   get silentSinceMs(): number | null {
     return this.#sent.length > this.#head ? this.#progressMs : null
   }
@@ -140,11 +134,13 @@ export class Session {
     return this.#waitingCount
   }
 
-  /** Whether nothing is expected from it any more. */
+  /** Whether no call needs this connection any more. */
   get isIdle(): boolean {
     const isAwaited = (call: Call | null | undefined) => call?.number && !call.isOver
-    const isAsking = this.#isAsking && this.#io.clock.monotonicMs() < this.#askedMs + ASKING_MS_MAX
-    if (this.#waitingCount > 0 || isAsking || this.#sent.some(isAwaited)) return false
+    const isOpening =
+      this.#isOpeningSession &&
+      this.#io.clock.monotonicMs() < this.#requestedMs + SESSION_WAIT_MS_MAX
+    if (this.#waitingCount > 0 || isOpening || this.#sent.some(isAwaited)) return false
     return !this.#queue.some((call) => call.session === this)
   }
 
@@ -155,7 +151,7 @@ export class Session {
     this.#scheduleFlush()
   }
 
-  /** Lets a call go that no longer waits here. */
+  /** Detaches a call from this connection. */
   leave(call: Call): void {
     if (call.seq >= 0) this.#waitingCount--
     call.session = null
@@ -172,7 +168,7 @@ export class Session {
     return calls
   }
 
-  /** Takes back the calls that were not written. */
+  /** Removes and returns the calls that were not written. */
   takeUnsent(): Call[] {
     const calls = this.#queue.filter((call) => call.session === this)
     for (const call of calls) this.leave(call)
@@ -180,7 +176,7 @@ export class Session {
     return calls
   }
 
-  /** Gives up the connection, and hands its calls back to the owner. */
+  /** Abandons the connection, and returns its calls to the owner. */
   lose(why: string, isLoginRefused = false): void {
     if (this.#isLost) return
     this.#isLost = true
@@ -204,26 +200,24 @@ export class Session {
   }
 
   #flush(): void {
-    if (this.#isLost || !this.#hasRoom || this.#isAsking || this.#queue.length === 0) return
+    if (this.#isLost || !this.#isWritable || this.#isOpeningSession || this.#queue.length === 0)
+      return
     const nowMs = this.#io.clock.monotonicMs()
     if (this.#sent.length === this.#head) this.#progressMs = nowMs
     if (this.#numbers?.mustAsk(nowMs)) {
-      this.#isAsking = true
-      this.#askedMs = nowMs
+      this.#isOpeningSession = true
+      this.#requestedMs = nowMs
       this.#sent.push(null)
-      this.#hasRoom = this.#stream.write(this.#numbers.request)
+      this.#isWritable = this.#stream.write(this.#numbers.request)
       return
     }
     const queue = this.#queue
     let at = 0
-    while (at < queue.length && this.#hasRoom) at = this.#writeFrom(queue, at, nowMs)
+    while (at < queue.length && this.#isWritable) at = this.#writeFrom(queue, at, nowMs)
     this.#queue = at === queue.length ? [] : queue.slice(at)
   }
 
-  /**
-   * Writes calls from the queue, about `WRITE_BYTES` of them.
-   * @returns the index in the queue at which to go on.
-   */
+  /** Writes about `WRITE_BYTES` of queued calls. @returns the index of the next unwritten call. */
   #writeFrom(queue: readonly Call[], from: number, nowMs: number): number {
     let at = from
     let text = ''
@@ -245,22 +239,22 @@ export class Session {
       text += call.request.text
       if (call.request.body) {
         chunks ??= []
-        // Copied because the program may change the bytes once the call has ended, and the socket
-        // may not have sent them by then.
+        // Copy the body: the program may modify it once the call settles, which can happen before
+        // the socket has sent it.
         chunks.push(Buffer.from(text, 'latin1'), Buffer.from(call.request.body), LINE_END)
         text = ''
       }
     }
     if (chunks) {
       if (text !== '') chunks.push(Buffer.from(text, 'latin1'))
-      this.#hasRoom = this.#stream.writeAll(chunks)
+      this.#isWritable = this.#stream.writeAll(chunks)
     } else if (text !== '') {
-      this.#hasRoom = this.#stream.write(text)
+      this.#isWritable = this.#stream.write(text)
     }
     return at
   }
 
-  #takeChunk(chunk: Buffer): void {
+  #onChunk(chunk: Buffer): void {
     if (this.#isLost) return
     this.#progressMs = this.#io.clock.monotonicMs()
     const wasBlocked = this.isStalled || this.#wasFull
@@ -275,7 +269,7 @@ export class Session {
     if (wasBlocked && !this.#isLost) this.#owner.onRoom()
   }
 
-  #takeReply(line: string, items: readonly RawItem[], statistics: readonly string[]): void {
+  #onReply(line: string, items: readonly RawItem[], statistics: readonly string[]): void {
     if (this.#isLost) return
     if (this.#head === this.#sent.length) {
       throw new ProtocolError(`unsolicited reply ${JSON.stringify(line.slice(0, 100))}`)
@@ -289,7 +283,7 @@ export class Session {
       this.#head = 0
     }
     if (call === null) {
-      this.#isAsking = false
+      this.#isOpeningSession = false
       this.#numbers?.answered(line)
       return this.#scheduleFlush()
     }

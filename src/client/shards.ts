@@ -1,9 +1,7 @@
 /**
- * Gives each call to the shard that has its key. Each shard has a Caller of its own, with connections to
- * that shard's servers, so one that does not answer holds up no calls for the others.
- *
- * In: requests. Out: their results. What is about many keys, or about none, goes to several shards at the
- * same time, and has one result (join.ts).
+ * Routes each call to the shard that owns its key. Each shard has its own Caller and connections,
+ * so an unresponsive shard does not delay calls to the others. Multi-key and keyless requests go to
+ * several shards concurrently, and their results are merged (join.ts).
  */
 import type { Io } from '../io/io.ts'
 import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
@@ -12,9 +10,9 @@ import type { Directory } from './directory.ts'
 import { failureOfAll, joined, partsOf } from './join.ts'
 import type { Request } from './requests.ts'
 
-const WHOLE: ShardPlace = { index: 0, count: 1 }
-/** So long `stats` waits for news of the shards. */
-const LEARN_MS = 500
+const UNSHARDED: ShardPlace = { index: 0, count: 1 }
+/** How long `stats` waits for the shard map. */
+const SHARD_MAP_WAIT_MS = 500
 
 type CreateCaller = (place: ShardPlace, ownerOf: OwnerOf) => Caller
 
@@ -22,21 +20,21 @@ export class ShardedCaller {
   readonly #directory: Directory
   readonly #io: Io
   readonly #createCaller: CreateCaller
-  /** For a cluster that is not divided, and for as long as it is not known how many shards there are. */
-  readonly #whole: Caller
+  /** The caller for an unsharded cluster, also used while the shard count is unknown. */
+  readonly #unsharded: Caller
   /**
-   * For the shards of a cluster that has several, made when they are needed. They are kept by how many there
-   * are: a program may go on when all data is deleted and its servers begin anew with other shards.
+   * Callers by shard count and index, created on demand. The count is part of the key because a
+   * program may outlive a cluster that is wiped and restarted with different shards.
    */
   readonly #callers = new Map<number, Map<number, Caller>>()
-  /** Calls of `stats`, which are with no caller at times. */
-  readonly #counting = new Set<Promise<unknown>>()
+  /** Pending `stats` calls, which at times are not held by any caller. */
+  readonly #pendingStats = new Set<Promise<unknown>>()
 
   constructor(io: Io, directory: Directory, createCaller: CreateCaller) {
     this.#io = io
     this.#directory = directory
     this.#createCaller = createCaller
-    this.#whole = this.#create(WHOLE)
+    this.#unsharded = this.#create(UNSHARDED)
   }
 
   #create(place: ShardPlace): Caller {
@@ -51,25 +49,22 @@ export class ShardedCaller {
     return this.#callerOf(shard, Math.max(shardCount, shard + 1))
   }
 
-  /**
-   * Asks for the servers for the first time.
-   * @throws StoreError `unreachable` or `login`
-   */
+  /** Runs the initial server discovery. @throws StoreError `unreachable` or `login` */
   start(): Promise<void> {
-    return this.#whole.start()
+    return this.#unsharded.start()
   }
 
   call<T>(request: Request, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
     if (request.verb === 'stats') {
-      const counting = this.#count(request, timeoutMs, signal)
-      this.#counting.add(counting)
-      return counting.finally(() => this.#counting.delete(counting)) as Promise<T>
+      const pending = this.#stats(request, timeoutMs, signal)
+      this.#pendingStats.add(pending)
+      return pending.finally(() => this.#pendingStats.delete(pending)) as Promise<T>
     }
     const { shardCount } = this.#directory
-    if (shardCount === 1) return this.#whole.call(request, timeoutMs, signal)
+    if (shardCount === 1) return this.#unsharded.call(request, timeoutMs, signal)
     const { key } = request
     if (key === '') {
-      // The program may change its list before there is a result.
+      // The program may modify its key list before the call settles.
       const kept = { ...request, keys: request.keys && [...request.keys] }
       return this.#callSeveral(kept, shardCount, timeoutMs, signal) as Promise<T>
     }
@@ -77,18 +72,19 @@ export class ShardedCaller {
     return this.#callerOf(shard, shardCount).call(request, timeoutMs, signal)
   }
 
-  /** No server passes on `stats`, so it has to be known which shards there are now. */
-  async #count(request: Request, timeoutMs: number, signal: AbortSignal | undefined) {
+  /** Servers do not forward `stats`, so it needs the current shard map. */
+  async #stats(request: Request, timeoutMs: number, signal: AbortSignal | undefined) {
     const { clock, timers } = this.#io
     const endMs = clock.monotonicMs() + timeoutMs
     if (this.#directory.shardCount === 1) {
-      const counts = await this.#whole.call<Map<string, string>>(request, timeoutMs, signal)
+      const counts = await this.#unsharded.call<Map<string, string>>(request, timeoutMs, signal)
       if (!counts.has('shard')) return counts
     }
     const late = new AbortController()
-    const timer = timers.after(Math.min(LEARN_MS, timeoutMs / 2), () => late.abort())
-    const known = this.#directory.newest(WHOLE)?.servers ?? []
-    await this.#directory.learn(WHOLE, known, late.signal).catch(() => {}) // what is known may do
+    const timer = timers.after(Math.min(SHARD_MAP_WAIT_MS, timeoutMs / 2), () => late.abort())
+    const known = this.#directory.newest(UNSHARDED)?.servers ?? []
+    // If the query fails, the cached map may suffice.
+    await this.#directory.learn(UNSHARDED, known, late.signal).catch(() => {})
     timer.cancel()
     for (const caller of this.#all) caller.followDirectory()
     const leftMs = Math.max(1, Math.round(endMs - clock.monotonicMs()))
@@ -112,7 +108,7 @@ export class ShardedCaller {
   }
 
   #callerOf(index: number, count: number): Caller {
-    if (count === 1) return this.#whole
+    if (count === 1) return this.#unsharded
     let callers = this.#callers.get(count)
     if (!callers) {
       callers = new Map()
@@ -127,21 +123,21 @@ export class ShardedCaller {
   }
 
   get #all(): Caller[] {
-    return [this.#whole, ...[...this.#callers.values()].flatMap((callers) => [...callers.values()])]
+    return [
+      this.#unsharded,
+      ...[...this.#callers.values()].flatMap((callers) => [...callers.values()]),
+    ]
   }
 
-  /** Resolves when all calls have ended. */
+  /** Resolves when all calls have settled. */
   async idle(): Promise<void> {
-    await Promise.allSettled(this.#counting)
-    // A write whose key has moved may go to one that was idle before.
+    await Promise.allSettled(this.#pendingStats)
+    // A write whose key has migrated may move to a caller that was already idle.
     do await Promise.all(this.#all.map((caller) => caller.idle()))
     while (!this.#all.every((caller) => caller.isIdle))
   }
 
-  /**
-   * Closes all connections, and resolves when they are closed. To be called only when no call is
-   * left.
-   */
+  /** Closes all connections. Call it only when no call is pending. */
   async close(): Promise<void> {
     await Promise.all(this.#all.map((caller) => caller.close()))
   }

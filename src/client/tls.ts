@@ -1,4 +1,4 @@
-/** Makes all connections of an Io speak TLS. */
+/** Wraps an Io so that all its connections use TLS. */
 import type { ClientTls, Io } from '../io/io.ts'
 
 /** @param tls Returns the options for the next connection; null for no TLS. */

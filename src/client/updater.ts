@@ -1,15 +1,13 @@
 /**
- * The call `update`: reads a value, changes it and writes it back, until no other client
- * interferes.
+ * Implements `update`: a read-modify-write loop that retries on conflict.
  *
- * Attempts and time are limited. From the second conflict on it pauses for a random time, so that
- * many clients that update one key do not collide again and again. If the outcome of a write is
- * unknown it stops: another attempt could apply a change twice.
+ * Attempts and time are bounded. From the second conflict on, a random backoff keeps clients from
+ * colliding repeatedly. A write with an unknown outcome ends the loop, because another attempt
+ * could apply the change twice.
  *
- * The item keeps its expiry, to the millisecond, because the servers keep it. Servers of earlier
- * versions can't; with them the item gets the seconds that it has left, rounded up. So each update
- * may make it expire a second or two later, and an item that is updated more often than that never
- * expires.
+ * The servers preserve the item's expiry to the millisecond. Servers of earlier versions cannot, so
+ * there the item gets its remaining seconds, rounded up. Each update may then extend the expiry by
+ * a second or two, and an item that is updated more often than that never expires.
  */
 import type { Io } from '../io/io.ts'
 import { type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.ts'
@@ -22,8 +20,8 @@ export interface UpdateCalls {
   gets(timeoutMs: number): Promise<Item | null>
   add(value: Value, timeoutMs: number): Promise<boolean>
   /**
-   * @param expiresInS null if the item shall keep its expiry.
-   * @returns `tooOld` if the cluster's version can't do that; then nothing happened.
+   * @param expiresInS null to keep the item's expiry.
+   * @returns `tooOld`, without any effect, if the cluster's version does not support that.
    */
   cas(value: Value, item: Item, expiresInS: number | null, timeoutMs: number): Promise<CasOutcome>
   /** The seconds that the item has left: null if there is no item, 0 if it does not expire. */
@@ -47,7 +45,7 @@ export class Updater {
     this.#io = io
   }
 
-  /** Resolves when no update is under way. */
+  /** Resolves when no update is in flight. */
   idle(): Promise<void> {
     if (this.#count === 0) return Promise.resolve()
     return new Promise((resolve) => {
@@ -94,7 +92,7 @@ export class Updater {
       const item = await calls.gets(leftMs())
       const value = change(item?.value ?? null)
       if (value === undefined) return item?.value ?? null
-      // If `change` takes long, its result is still written, even when the time is over.
+      // Write the result of a slow `change` even if the deadline has passed.
       const writeMs = () => Math.max(1, leftMs())
       if (value === null) {
         if (!item || (await calls.deleteIf(item.casUnique, writeMs())) !== 'exists') return null
@@ -105,10 +103,7 @@ export class Updater {
     throw conflict(UPDATE_ATTEMPTS_MAX)
   }
 
-  /**
-   * Waits for a random time. It ends early when the signal is aborted; the next call then fails for
-   * that.
-   */
+  /** Waits for a random time, or until the signal is aborted, which then fails the next call. */
   #pause(count: number, signal: AbortSignal | undefined): Promise<void> {
     const wholeMs = Math.min(PAUSE_MS_FIRST * 2 ** count, PAUSE_MS_MAX)
     return new Promise((resolve) => {

@@ -8,7 +8,7 @@ export interface Asked {
   readonly servers: readonly Address[]
 }
 
-/** @throws StoreError `invalid` if one of them is not an address. */
+/** @throws StoreError `invalid` if an address is malformed. */
 export function parseCluster(cluster: Cluster): Asked {
   if (typeof cluster === 'object' && cluster !== null && 'servers' in cluster) {
     return { balancers: [], servers: parseList(cluster.servers, 'server') }

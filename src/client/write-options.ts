@@ -1,6 +1,6 @@
 /**
- * Normalizes the ways to give an expiry. Plain JavaScript has no compiler to point out one that this
- * library does not know, and ignoring it would store the item forever. Pure.
+ * Normalizes the expiry options. An unrecognized one is rejected: plain JavaScript has no compiler
+ * to catch it, and ignoring it would store the item forever. Pure.
  */
 import type { WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'

@@ -208,9 +208,13 @@ describe('what goes wrong is one clear line, and leaves nothing half', () => {
   test.each([
     ['an early end', 'BACKUP 100\r\nkeystore 1 ', 'it closed the connection before the end'],
     ['a file that is none', 'BACKUP 4\r\nnone\r\nEND\r\n', 'what came is damaged: b.tmp: '],
-    ['more than was said', 'BACKUP 4\r\nnone more than that', 'it sent more than it said'],
+    [
+      'more than was said',
+      'BACKUP 4\r\nnone more than that',
+      'it sent more data than it announced',
+    ],
     ['a reason', 'SERVER_ERROR no backup: busy\r\n', 'no backup: busy'],
-    ['another protocol', 'ERROR\r\n', 'it makes no backups'],
+    ['another protocol', 'ERROR\r\n', 'it does not support backups'],
   ])('%s', async (_what, text, why) => {
     const server = await answering(text)
     const { code, stderr } = await store('backup', 'b', '--server', `127.0.0.1:${server.port}`)
