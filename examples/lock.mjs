@@ -3,11 +3,11 @@
  *
  *     node examples/lock.mjs 127.0.0.1:5002
  *
- * Who adds the item holds the lock, until he deletes it or it expires: so a program that died
- * holds it no longer than that. But one that merely slept does not know that it expired. No
- * lock can help there; what it protects can: each holder has a token larger than those of all
- * holders before him, and whatever has seen a larger one refuses him. The token is the item's
- * CAS unique, which grows with every change of the item.
+ * The client that adds the item holds the lock until it deletes the item or the item expires, so a
+ * crashed program cannot hold it forever. But a paused program does not know that its lock expired.
+ * Only the protected resource can handle that: each holder gets a larger token than all earlier
+ * holders, and the resource rejects tokens below the largest that it has seen. The token is the
+ * item's CAS unique, which grows with every change of the item.
  *
  * Source: Kleppmann, "How to do distributed locking" (2016).
  */
@@ -21,14 +21,14 @@ const PAUSE_MS = 20
  * Waits for the lock.
  * @param {import('raftcached').Client} client
  * @param {string} name
- * @param {number} expiresInS whole seconds, and up to one more
+ * @param {number} expiresInS whole seconds; the lock may last up to one second longer
  * @returns its fencing token, and `release`, which says whether it was still held.
  */
 async function acquire(client, name, expiresInS) {
   const key = `lock:${name}`
   for (;;) {
-    // A name for this attempt alone: one whose outcome is unknown may still succeed, late,
-    // and must not be taken for the next.
+    // Use a new ID per attempt: an attempt with an unknown outcome may succeed late, and must not
+    // be mistaken for the next one.
     const holder = randomUUID()
     await client.add(key, holder, { expiresInS }).catch(throwDefinite)
     const item = await client.gets(key)
@@ -48,12 +48,12 @@ async function acquire(client, name, expiresInS) {
   }
 }
 
-/** What may have happened is looked at next; what went wrong for sure is the caller's. */
+/** Ignores an unknown outcome, which the next read resolves, and rethrows all other errors. */
 function throwDefinite(error) {
   if (!(error instanceof StoreError) || error.definite) throw error
 }
 
-/** What the lock protects, such as a file server. It knows nothing of locks, only of tokens. */
+/** The protected resource, such as a file server. It checks only tokens, not locks. */
 class Ledger {
   balance = 0
   #token = 0n
@@ -70,7 +70,7 @@ const client = await connect(process.argv[2] ?? '127.0.0.1:5002')
 const ledger = new Ledger()
 const name = `ledger-${randomUUID()}`
 
-// Many at once, and none loses what another has added.
+// Concurrent deposits lose no updates.
 async function deposit() {
   const lock = await acquire(client, name, 30)
   const balance = ledger.balance
@@ -81,7 +81,7 @@ async function deposit() {
 await Promise.all(Array.from({ length: 20 }, deposit))
 console.log(`20 deposits, balance ${ledger.balance}`)
 
-// One sleeps past its expiry, holding the lock as it thinks.
+// One holder sleeps past its expiry, and still assumes that it has the lock.
 const sleeper = await acquire(client, name, 1)
 const next = await acquire(client, name, 30)
 console.log(`the next one writes: ${ledger.write(100, next.token)}`)

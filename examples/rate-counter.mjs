@@ -1,12 +1,11 @@
 /**
- * At most so many requests a minute from each caller, counted for all servers of a service.
+ * A per-caller rate limit, shared by all servers of a service.
  *
  *     node examples/rate-counter.mjs 127.0.0.1:5002
  *
- * Each window of time has a counter of its own, which expires when nobody asks for it any
- * more. `incr` is one step, so that no two requests get the same number, and exactly as many
- * pass as may. What can't be counted because the store can't be reached passes: a limit is
- * no reason to be down.
+ * Each time window has its own counter, which expires after the window. `incr` is atomic, so no two
+ * requests get the same number and exactly the allowed number pass. The limiter fails open: if the
+ * store is unreachable, requests pass.
  */
 import { connect, StoreError } from 'raftcached'
 
@@ -15,8 +14,8 @@ const WINDOW_S = 60
 /**
  * @param {import('raftcached').Client} client
  * @param {string} caller
- * @param {number} limit requests a window
- * @returns {Promise<boolean>} whether this one may pass.
+ * @param {number} limit requests per window
+ * @returns {Promise<boolean>} whether this request may pass.
  */
 async function mayPass(client, caller, limit, nowMs = Date.now()) {
   const window = Math.floor(nowMs / 1_000 / WINDOW_S)
@@ -28,12 +27,12 @@ async function mayPass(client, caller, limit, nowMs = Date.now()) {
   }
 }
 
-/** Adds one. @returns the sum. */
+/** Increments the counter. @returns the new count. */
 async function count(client, key) {
   for (;;) {
     const sum = await client.incr(key)
     if (sum !== null) return sum
-    // Somebody else may be faster: then it is there, and is incremented.
+    // If another client creates the counter first, loop and increment it.
     if (await client.add(key, '1', { expiresInS: 2 * WINDOW_S })) return 1n
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Sessions of a web server that outlive it, and that all of its processes share: a store for
- * express-session, and a server that counts a visitor's visits.
+ * An express-session store whose sessions survive restarts and are shared by all web server
+ * processes, with a demo server that counts visits.
  *
- *     node examples/session-store.mjs 127.0.0.1:5002     and again, while a browser looks on
+ *     node examples/session-store.mjs 127.0.0.1:5002     (restart it: the count survives)
  *
  * Needs `npm install express express-session`. With --port 0 the system chooses one.
  */
@@ -11,7 +11,7 @@ import express from 'express'
 import session from 'express-session'
 import { connect } from 'raftcached'
 
-/** Where a cookie has no age of its own. */
+/** The expiry for cookies without a `maxAge`. */
 const EXPIRES_IN_S = 24 * 3_600
 
 class RaftcachedStore extends session.Store {
@@ -32,7 +32,7 @@ class RaftcachedStore extends session.Store {
     answer(this.#client.set(key(id), JSON.stringify(data), options), callback)
   }
 
-  /** A visitor was here, and nothing changed. */
+  /** Extends a session that was used but not modified. */
   touch(id, data, callback) {
     answer(this.#client.touch(key(id), ageOf(data)), callback)
   }
@@ -54,7 +54,9 @@ function ageOf({ cookie }) {
   return Math.ceil((cookie.originalMaxAge ?? 1_000 * EXPIRES_IN_S) / 1_000)
 }
 
-/** What a callback throws is not the store's failure. */
+/**
+ * Runs the callback outside the promise, so that its exceptions are not treated as store errors.
+ */
 function answer(promise, callback = () => {}) {
   promise.then(
     (value) => setImmediate(callback, null, value),

@@ -1,10 +1,6 @@
 /**
- * The commands of the client: for each its parameters, its help text and its function.
- *
- * One table serves the command line (../client.ts), the prompt and scripts (session.ts).
- *
- * In: bytes as they were typed, and a Client. Out: replies. If the store answers "no", for example
- * because a key has no value, that is a reply. All errors are thrown.
+ * The client's command table, shared by the command line, the prompt and scripts (session.ts). A
+ * negative answer from the store, such as a missing key, is a reply; all errors are thrown.
  */
 
 import type { Client, WriteOptions } from '../../src/client/api.ts'
@@ -54,7 +50,7 @@ export interface Command {
   readonly help: string
   /** An example of the command, as it is typed after `client` or at the prompt. */
   readonly example: string
-  /** Whether the last parameter is the rest of the line, as it is. */
+  /** Whether the last parameter is the rest of the line, verbatim. */
   readonly takesRest?: boolean
   /** @param args As many as `params` allows. */
   run(context: Context, args: readonly Buffer[], options: Options): Promise<readonly Reply[]>
@@ -125,22 +121,22 @@ export const COMMANDS: readonly Command[] = [
     example: 'write greeting "hello world"',
     run: setItem,
   },
-  storeWhere('add', 'it has a value', {
+  conditionalStore('add', 'it has a value', {
     options: WRITE,
     help: 'store a value only if the key does not exist',
     example: 'add lock me --expires 30',
   }),
-  storeWhere('replace', 'it has no value', {
+  conditionalStore('replace', 'it has no value', {
     options: WRITE,
     help: 'store a value only if the key exists',
     example: 'replace greeting hi',
   }),
-  storeWhere('append', 'it has no value, or the two together would be too long', {
+  conditionalStore('append', 'it has no value, or the two together would be too long', {
     options: [],
     help: 'append to an existing value',
     example: 'append greeting ", and goodbye"',
   }),
-  storeWhere('prepend', 'it has no value, or the two together would be too long', {
+  conditionalStore('prepend', 'it has no value, or the two together would be too long', {
     options: [],
     help: 'prepend to an existing value',
     example: 'prepend greeting "well: "',
@@ -169,8 +165,8 @@ export const COMMANDS: readonly Command[] = [
     example: 'delete greeting',
     run: async (context, args) => {
       const [key = ''] = args.map(wordOf)
-      const wasThere = await context.client.delete(key, callOptions(context))
-      return [wasThere ? done('DELETED', { key, deleted: true }) : noSuchKey(key)]
+      const existed = await context.client.delete(key, callOptions(context))
+      return [existed ? done('DELETED', { key, deleted: true }) : noSuchKey(key)]
     },
   },
   {
@@ -182,8 +178,8 @@ export const COMMANDS: readonly Command[] = [
     run: async (context, args) => {
       const [key = '', time = ''] = args.map(wordOf)
       const seconds = wholeNumber('seconds', time)
-      const wasThere = await context.client.touch(key, seconds, callOptions(context))
-      return [wasThere ? done('TOUCHED', { key, touched: true }) : noSuchKey(key)]
+      const existed = await context.client.touch(key, seconds, callOptions(context))
+      return [existed ? done('TOUCHED', { key, touched: true }) : noSuchKey(key)]
     },
   },
   {
@@ -251,7 +247,7 @@ export const COMMANDS: readonly Command[] = [
   },
 ]
 
-function storeWhere(
+function conditionalStore(
   name: 'add' | 'replace' | 'append' | 'prepend',
   whyNot: string,
   about: Pick<Command, 'options' | 'help' | 'example'>,
@@ -299,9 +295,7 @@ async function setItem(
   return [stored(key, result === 'stored', 'it has changed since')]
 }
 
-/**
- * Stores a value if the old one is as expected. memcached's own cas compares CAS uniques instead.
- */
+/** Stores a value if the old value is as expected. memcached's `cas` compares CAS uniques. */
 async function compareAndSwap(
   context: Context,
   args: readonly Buffer[],
@@ -341,10 +335,7 @@ function counted(key: string, sum: bigint | null): Reply {
   return sum === null ? noSuchKey(key) : done(String(sum), { key, found: true, value: String(sum) })
 }
 
-/**
- * Converts an argument other than a value to text. @throws UsageError if it is not UTF-8, since it
- * would become a different key.
- */
+/** Decodes a non-value argument. @throws UsageError if it is not UTF-8: the key would change. */
 function wordOf(bytes: Buffer = Buffer.alloc(0)): string {
   const text = textOf(bytes)
   if (text !== null) return text

@@ -45,7 +45,7 @@ export async function withClient<T>(
   }
 }
 
-/** @throws StoreError if nobody answers. */
+/** @throws StoreError if no load balancer or server responds. */
 function statusOf(cluster: Cluster): Promise<ClusterStatus> {
   return fetchStatus(cluster.io, cluster.asked, cluster.whom).catch((error: Error) => {
     throw error instanceof LoginError ? error : new StoreError('unreachable', error.message)

@@ -1,10 +1,10 @@
 /**
- * The history of the prompt: the lines that were typed, in a file, the newest last.
+ * The prompt's history file, newest line last.
  *
- * A new file is for its owner alone, because values may be typed; one that exists keeps its mode. Each line is appended when it is
- * entered, so that nothing is lost if the process is killed, and two prompts can share the file. If
- * it has too many lines the oldest are removed at the next start. If it can't be written the prompt
- * says so once, and works without it.
+ * A new file is readable only by its owner, because lines may contain values; an existing file
+ * keeps its mode. Each line is appended when entered, so a kill loses nothing and two prompts can
+ * share the file. Excess lines are removed at the next start. If the file cannot be written, the
+ * prompt warns once and continues without it.
  */
 import {
   appendFileSync,
@@ -18,14 +18,13 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 
 export const HISTORY_LINES_MAX = 1_000
-/** Longer lines are not kept: they were pasted, and nobody looks for them here. */
+/** Longer lines were probably pasted, and are not worth keeping. */
 const LINE_CHARACTERS_MAX = 4_096
 const OWNER_ONLY = 0o600
 
 /**
- * @param environment `RAFTCACHED_HISTORY` in it names the file; if it is empty there is no history.
- * @param home Returns the user's home directory. It throws if there is none; then there is no
- * history, unless the environment names a file.
+ * @param environment Its `RAFTCACHED_HISTORY` names the file; an empty value disables history.
+ * @param home Returns the home directory. If it throws, there is no default history file.
  */
 export function historyPath(environment: NodeJS.ProcessEnv, home = homedir): string | null {
   const named = environment.RAFTCACHED_HISTORY

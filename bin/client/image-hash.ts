@@ -1,12 +1,11 @@
 /**
- * Computes the average hash of an image: images that look alike have the same hash, or nearly.
+ * Computes the average hash of a JPEG, PNG, GIF or WebP image, as 16 hex digits. Similar images
+ * have equal or close hashes. The image is converted to grey and reduced to 8x8 pixels; each pixel
+ * gives one bit, row by row: 1 if it is above the mean.
  *
- * In: a file in jpeg, png, gif or webp. Out: 16 hex digits. The image is made grey and reduced to 8
- * x 8 pixels; each pixel gives one bit, row by row: 1 if it is above the mean.
- *
- * The bits are the same as those of Pillow and ImageHash, as far as the decoders agree, because the
- * hashes in one store are made by many programs. Image libraries differ in how they reduce images.
- * So that is done here, with Pillow's fixed-point numbers, and transparency is ignored.
+ * Many programs may write hashes to one store, so the bits match those of Pillow and ImageHash as
+ * far as the decoders agree. Image libraries resample differently, so resampling is done here, with
+ * Pillow's fixed-point arithmetic. Transparency is ignored.
  *
  * Source: Pillow's src/libImaging/Resample.c and Convert.c (ITU-R 601-2 luma); imagehash's
  * average_hash.
@@ -103,10 +102,10 @@ function transposed({ width, height, pixels }: GreyImage): GreyImage {
   return { width: height, height: width, pixels: result }
 }
 
-/** The pixels of a row of `length` that pixel `x` of `SIDE` is made of, and the weight of each. */
+/** The source pixels, in a row of `length`, that contribute to pixel `x`, and their weights. */
 function weightsOf(x: number, length: number): { start: number; weights: number[] } {
   const scale = length / SIDE
-  // an image that is enlarged needs no wider filter
+  // Upscaling needs no wider filter.
   const stretch = Math.max(scale, 1)
   const center = (x + 0.5) * scale
   const reach = LANCZOS_LOBES * stretch

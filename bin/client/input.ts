@@ -1,4 +1,4 @@
-/** Reads standard input, which has a script, or the value that is given as `-`. */
+/** Reads standard input: a script, or a value given as `-`. */
 import { fstatSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { StoreError } from '../../src/client/errors.ts'
@@ -10,17 +10,12 @@ export function openInput(): Readable {
   return process.stdin
 }
 
-/**
- * Refuses a directory as standard input, which Node would read as an empty stream. @throws
- * FileError
- */
+/** @throws FileError if standard input is a directory, which Node would read as an empty stream. */
 export function assertNoDirectory(fd: number): void {
   if (fstatSync(fd).isDirectory()) throw new FileError("standard input can't be read (EISDIR)")
 }
 
-/**
- * Reads all of standard input, but no more than a cluster accepts. @throws StoreError `tooLarge`
- */
+/** Reads all of standard input. @throws StoreError `tooLarge` beyond the maximum item size. */
 export async function readValue(input: Readable): Promise<Buffer> {
   const chunks: Buffer[] = []
   let bytes = 0

@@ -1,4 +1,4 @@
-/** Finds characters that people can't see in a typed line, as in text copied from a web page. Pure. */
+/** Detects invisible characters in a typed line, as in text copied from a web page. Pure. */
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { paramsOf, parseLine } from './parse.ts'
 import { WORDS } from './session.ts'
@@ -6,8 +6,7 @@ import { WORDS } from './session.ts'
 const INVISIBLE = /(?![ \t])[\p{Z}\p{Cc}\p{Default_Ignorable_Code_Point}]/u
 
 /**
- * Looks at the keys of a line, or at all of it if it is not a valid command. Values may have any
- * character.
+ * Checks the keys of a line, or the whole line if it is not a valid command. Values are exempt.
  * @returns a warning that names the character, or null.
  */
 export function invisibleWarning(line: string): string | null {

@@ -1,7 +1,5 @@
 /**
- * The exit status of the client's commands: a number for each kind of failure.
- *
- * So a script knows whether it may try again without parsing messages.
+ * The client's exit statuses, which tell a script whether it may retry without parsing messages.
  */
 import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
@@ -11,13 +9,13 @@ export const EXIT = {
   /** The store answered "no": there is no such key, or the value was not stored or swapped. */
   no: 1,
   usage: 2,
-  /** It failed, and certainly had no effect. */
+  /** The command failed, and certainly had no effect. */
   notDone: 3,
-  /** It failed, and may have had an effect, or may still have one. */
+  /** The command failed, and may have had an effect, or may still have one. */
   unknown: 4,
   /** No server answered, or one refused the login or requires one. */
   unreachable: 5,
-  /** A file of this machine, or an image, can't be read or written. */
+  /** A local file or image can't be read or written. */
   file: 6,
   /** Interrupted by Ctrl-C; shells use the same number. */
   interrupted: 130,
@@ -34,16 +32,16 @@ export const EXIT_HELP = `Exit status:
   6  a file, or standard output, can't be read or written
   130  interrupted`
 
-/** The command as it was typed is wrong. */
+/** The command or its arguments are invalid. */
 export class UsageError extends Error {}
 
-/** A file of this machine can't be read or written. */
+/** A local file can't be read or written. */
 export class FileError extends Error {}
 
-/** A signal has ended the command. */
+/** A signal interrupted the command. */
 export class InterruptedError extends Error {}
 
-/** Handles an error of a disk. @throws FileError */
+/** Returns a handler that rethrows a disk error as a FileError. */
 export function cantWrite(path: string): (error: NodeJS.ErrnoException) => never {
   return (error) => {
     throw new FileError(`${path} can't be written (${error.code ?? error.message})`)
@@ -66,11 +64,11 @@ export function exitStatusOf(error: unknown): number {
   }
   if (error instanceof FileError) return EXIT.file
   if (error instanceof InterruptedError) return EXIT.interrupted
-  const isOfSystem = error instanceof Error && 'path' in error && 'code' in error
-  return isOfSystem ? EXIT.file : EXIT.unknown
+  const isSystemError = error instanceof Error && 'path' in error && 'code' in error
+  return isSystemError ? EXIT.file : EXIT.unknown
 }
 
-/** The graver of two exit statuses. A script of several commands ends with the gravest. */
+/** The more severe of two exit statuses. A script exits with the most severe one. */
 export function graver(a: number, b: number): number {
   const order: readonly number[] = [
     ...[EXIT.done, EXIT.no, EXIT.usage, EXIT.file],
@@ -79,9 +77,7 @@ export function graver(a: number, b: number): number {
   return order.indexOf(a) >= order.indexOf(b) ? a : b
 }
 
-/**
- * The object that `--json` prints for an error; `definite` says whether it certainly had no effect.
- */
+/** The `--json` form of an error. `definite` is true if the command certainly had no effect. */
 export function errorJson(error: unknown, message: string): Record<string, unknown> {
   const code = error instanceof StoreError ? error.code : kindOf(error)
   const definite = exitStatusOf(error) !== EXIT.unknown

@@ -1,19 +1,16 @@
 /**
- * Parses a typed line into a call of one of the commands.
+ * Parses a typed line into a command with its arguments and options.
  *
- * In: the line and the list of commands. Out: the command with its arguments and options; null if
- * the line is empty or a comment, which begins with #.
- *
- * Options come after the command's name, as on a command line. A word is an argument and not an
- * option if it is in quotes, if the command has no such option, or if it comes after `--`.
- * `--name=value` is an option only where the command would otherwise have too many arguments.
+ * Options follow the command name. A word is an argument rather than an option if it is quoted, if
+ * the command has no such option, or if it follows `--`. `--name=value` is an option only if the
+ * command would otherwise have too many arguments.
  */
 import { type Command, OPTIONS, type OptionName, type Options } from './commands.ts'
 import { UsageError } from './outcome.ts'
 import { splitWords, type Word } from './words.ts'
 
 export interface Param {
-  /** The parameter's name; `key` for all that are keys. */
+  /** The parameter's name; every key parameter is named `key`. */
   readonly name: string
   readonly isNeeded: boolean
   readonly isMany: boolean
@@ -43,7 +40,7 @@ export function usageOf({ name, params, options }: Command): string {
   return [name, params, ...optional].filter((part) => part !== '').join(' ')
 }
 
-/** @throws UsageError */
+/** @returns null if the line is empty or a `#` comment. @throws UsageError */
 export function parseLine<C extends Command>(
   line: string,
   commands: readonly C[],
@@ -61,24 +58,18 @@ export function parseLine<C extends Command>(
   return { command, args: args.map(({ bytes }) => bytes), options }
 }
 
-/**
- * Parses a command whose last parameter is the rest of the line. That is taken as it is, unless all
- * of it is quoted.
- */
+/** Parses a command whose last parameter is the rest of the line: verbatim, unless fully quoted. */
 function parseRest<C extends Command>(line: string, command: C): Call & { command: C } {
-  const behindName = line.replace(/^[ \t]*[^ \t]+/, '')
-  const first = firstWord(behindName)
+  const afterName = line.replace(/^[ \t]*[^ \t]+/, '')
+  const first = firstWord(afterName)
   if (!first) throw missing(command)
   // One space separates the two; further spaces belong to the rest.
-  const rest = behindName.slice(first.end + 1)
+  const rest = afterName.slice(first.end + 1)
   if (rest.trim() === '') throw missing(command)
   return { command, args: [first.bytes, unquotedRest(rest)], options: {} }
 }
 
-/**
- * The first word of the text. The rest is not split, because it may be anything, such as an
- * unclosed quote.
- */
+/** The first word of the text. The rest is not split: it may contain an unclosed quote. */
 function firstWord(text: string): Word | null {
   const begin = /[^ \t]/.exec(text)?.index
   if (begin === undefined) return null

@@ -6,7 +6,7 @@ import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram } from '../lib/environment.ts'
 import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { COMMANDS, OPTIONS, type Command as Word } from './commands.ts'
+import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
@@ -50,13 +50,13 @@ Examples:
     .addHelpText(
       'after',
       `
-At the prompt help lists the commands, Tab completes them and the keys named so far, Ctrl-C
-clears the line, Ctrl-D ends. What was typed is kept in ~/.raftcached_history, or in the file
-that $RAFTCACHED_HISTORY names.
+At the prompt, help lists the commands, Tab completes commands and keys used so far, Ctrl-C
+clears the line, and Ctrl-D exits. History is saved in ~/.raftcached_history, or in the file
+named by $RAFTCACHED_HISTORY.
 
-A script gets a reply a line, in order; error: line N: why for a line that failed. The lines
-behind that one are run all the same, unless no server can be reached. The exit status is
-that of the gravest failure, 0 where there was none.
+A script prints one reply per line, in order, and "error: line N: reason" for a failed line.
+Later lines still run, unless no server can be reached. The exit status is that of the most
+severe failure, or 0 if there was none.
 
 ${PUT_GET_HELP}
 
@@ -90,25 +90,25 @@ Examples:
       }),
     )
 
-  for (const word of COMMANDS) addWord(program, word)
+  for (const word of COMMANDS) addCommand(program, word)
 
   addFlags(program.command('import <file>'))
     .description('import items from a JSON Lines file, as written by client export')
     .addHelpText(
       'after',
       `
-A line an item: {"key":"k","value":"v","flags":0,"expiresAt":"2026-12-31T23:59:59Z"}. A value
-that is not text is in "base64" instead; flags and expiresAt may be left out. What has expired
-is left out. A time without a zone is UTC. Pretty-printed objects, one array of objects, and
-UTF-16 with a byte order mark are read too.
+One item per line: {"key":"k","value":"v","flags":0,"expiresAt":"2026-12-31T23:59:59Z"}. Use
+"base64" instead of "value" for binary data; flags and expiresAt are optional. Expired items
+are skipped. A time without a zone is UTC. Pretty-printed objects, one array of objects, and
+UTF-16 with a byte order mark are also accepted.
 
-Interrupted, or failed, it leaves <file>.progress, which says how many lines are stored for
-good, and the same command goes on from there.
+An interrupted or failed import records the number of durably stored lines in
+<file>.progress. Run the same command to resume.
 
-A line is set again where nobody knows what became of it, and the first may take effect yet,
-from a server that hangs: then a later line of its key is not set (exit status 4) until the
-command is given again. What others have set since it may undo; and so may what an import had
-sent that ended before it was done, later lines too.
+A line whose outcome is unknown is sent again, but a hung server may still apply the first
+attempt. The import therefore stops at a later line with the same key (exit status 4) until
+you rerun it. Such a late write can overwrite newer writes by other clients. Requests sent by
+an import that ended early can do the same, and can also overwrite later lines.
 
 Example:
   client import ./items.jsonl`,
@@ -125,12 +125,12 @@ Example:
     .addHelpText(
       'after',
       `
-Takes a backup into <file>.backup, as store backup does, makes lines out of it, and removes
-it. Interrupted when the backup is whole, the same command goes on with it, and has the items
-as of then; interrupted before, it begins anew. CAS uniques are not kept.
+Saves a backup to <file>.backup, as store backup does, converts it, and removes it. If the
+export is interrupted after the backup is complete, the same command resumes from that backup;
+otherwise it starts over. CAS uniques are not exported.
 
-To standard output, the backup is in the folder for temporary files ($TMPDIR) meanwhile, and
-what was exported is said on standard error.
+When exporting to standard output, the backup is kept in the temporary directory ($TMPDIR),
+and the summary is printed to standard error.
 
 Examples:
   client export ./items.jsonl
@@ -151,8 +151,8 @@ function addFlags(command: Command): Command {
     .option('--timeout <ms>', 'timeout of each request', parseCount)
 }
 
-/** Adds a command of the table in client/commands.ts to the program. */
-function addWord(program: Command, word: Word): void {
+/** Adds a command from the table in commands.ts to the program. */
+function addCommand(program: Command, word: ClientCommand): void {
   const command = addFlags(program.command(`${word.name} ${word.params}`.trimEnd()))
   for (const name of word.options) {
     const { value, help } = OPTIONS[name]
@@ -179,21 +179,21 @@ function addWord(program: Command, word: Word): void {
     })
 }
 
-/** Ends the process when standard output can't be written. */
-function endWhereUnwritten(): void {
+/** Exits when standard output can't be written. */
+function exitOnOutputError(): void {
   process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
-    if (code === 'EPIPE') process.exit() // the reader has all that it wants: `| head`
+    if (code === 'EPIPE') process.exit() // the reader is done, as with `| head`
     process.stderr.write(`client: standard output can't be written (${code})\n`)
-    // This has its own exit status, as it says nothing about the request, unless that failed with a
-    // graver one.
+    // This says nothing about the request, so it has its own exit status, unless the request's is
+    // more severe.
     process.exit(graver(Number(process.exitCode ?? EXIT.done), EXIT.file))
   })
-  process.stderr.on('error', () => {}) // the exit status still tells the result
+  process.stderr.on('error', () => {}) // the exit status still reports the result
 }
 
 /** Runs a command, and reports a failure in one line. */
 async function run(flags: ClientFlags, command: () => Promise<number>): Promise<void> {
-  endWhereUnwritten()
+  exitOnOutputError()
   try {
     process.exitCode = await command()
   } catch (error) {

@@ -1,9 +1,8 @@
 /**
- * The client's prompt at a terminal, with editing, completion and history by node:readline.
+ * The interactive prompt, with editing, completion and history from node:readline.
  *
- * Ctrl-C clears the line, or ends a command that is running; pressed twice on an empty line it ends
- * the prompt, as Ctrl-D does. A command that fails prints one line, and the prompt goes on. Its
- * exit status is always 0.
+ * Ctrl-C clears the line or aborts the running command; pressed twice on an empty line it exits, as
+ * Ctrl-D does. A failed command prints one line and the prompt continues. The exit status is 0.
  */
 import { createInterface } from 'node:readline'
 import { explain } from '../../src/admin/explain.ts'

@@ -1,8 +1,6 @@
 /**
- * `client --put KEY --val VALUE` and `client --get KEY`: the flags and the words that stores with a
- * manager and storage nodes have.
- *
- * The replies name a server, such as `server3`: the one that leads the servers which have the key.
+ * `client --put KEY --val VALUE` and `client --get KEY`, for compatibility with stores that have a
+ * manager and storage nodes. Replies name the leader of the key's shard, such as `server3`.
  */
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
@@ -21,8 +19,8 @@ export const PUT_GET_HELP = `\
 With --put or --get it stores or reads one key, and names a server:
   client --put key1 --val value1    prints OK, server3
   client --get key1                 prints key1, value1, server3
-That server leads those that have the key. server3 is the third of the cluster's members in the
-order of their ports. If none is known to lead just then, the reply ends before its name.`
+The server is the leader of the key's shard; server3 is the third cluster member in port
+order. If no leader is known at that moment, the name is omitted.`
 
 const PUT: Command = {
   name: '--put',
@@ -52,8 +50,8 @@ const GET: Command = {
 }
 
 /**
- * @returns the command that the flags ask for, with its arguments; null if they ask for none.
- * @throws UsageError if they do not fit together.
+ * @returns the command that the flags select, with its arguments; null if they select none.
+ * @throws UsageError if the flags conflict.
  */
 export function commandOf({
   put,
@@ -73,10 +71,7 @@ export function commandOf({
   return get === undefined ? null : { command: GET, words: [get] }
 }
 
-/**
- * The server that leads those that have the key.
- * @returns null if none is known to. The call has succeeded by then, so this is no failure.
- */
+/** The leader of the key's shard; null if unknown, which is no failure: the call has succeeded. */
 async function ownerOf(key: string, { status }: Context): Promise<string | null> {
   const cluster = await status().catch(() => null)
   return cluster && serverNameOf(cluster, key)
@@ -96,13 +91,13 @@ export function serverNameOf(
 
 function found(key: string, value: Buffer, server: string | null): Reply {
   const before = Buffer.from(`${key}, `)
-  const behind = namesOf(server)
+  const suffix = namesOf(server)
     .map((name) => `, ${name}`)
     .join('')
   return {
     isDone: true,
-    text: `${printable(before)}${printable(value)}${behind}`,
-    bytes: Buffer.concat([before, value, Buffer.from(behind)]),
+    text: `${printable(before)}${printable(value)}${suffix}`,
+    bytes: Buffer.concat([before, value, Buffer.from(suffix)]),
     value,
     json: { key, found: true, ...valueJson(value), server },
   }

@@ -1,16 +1,10 @@
-/**
- * The reply of a command in the three forms that may be needed: text for a person, exact bytes for
- * a pipe, and an object for a program.
- */
+/** A command's reply in three forms: text for a person, exact bytes for a pipe, and JSON. */
 import { onOneLine, printable } from '../../src/protocol/printable.ts'
 
 export interface Reply {
-  /**
-   * Whether the store did what was asked, or had what was asked for. If not, that is still no
-   * error.
-   */
+  /** False for a negative answer, such as a missing key, which is not an error. */
   readonly isDone: boolean
-  /** A line, or several for a table. It has no control characters that could affect a terminal. */
+  /** One line, or several for a table. Contains no control characters that affect a terminal. */
   readonly text: string
   /** Printed instead of `text` by a script whose output a program reads. */
   readonly line?: string
@@ -29,7 +23,7 @@ export function notDone(text: string, json: object): Reply {
   return { isDone: false, text, json }
 }
 
-/** A reply that shows a value after some words. */
+/** A reply that shows a value after a prefix. */
 export function shown(before: string, value: Buffer, json: object): Reply {
   const prefix = before === '' ? '' : `${before} `
   return {
@@ -48,10 +42,7 @@ export function noSuchKey(key: string): Reply {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/**
- * @returns the text, or null if the bytes are not UTF-8: decoding them anyway would give a
- * different text.
- */
+/** @returns the text, or null if the bytes are not UTF-8, since decoding would alter them. */
 export function textOf(bytes: Buffer): string | null {
   try {
     return utf8.decode(bytes)

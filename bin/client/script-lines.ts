@@ -15,7 +15,7 @@ export async function* scriptLines(
   input: AsyncIterable<Buffer>,
   bytesMax = LINE_BYTES_MAX,
 ): AsyncGenerator<string | UsageError> {
-  // It is fed by hand: in a pipeline its error would discard the complete lines that it buffers.
+  // Fed manually: in a pipeline, its error would discard the complete lines that it buffers.
   const splitter = split2(LINE_END, { maxLength: bytesMax }).on('error', () => {})
   let pending = ''
   for await (const chunk of streamAsUtf8(input)) {

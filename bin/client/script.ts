@@ -1,10 +1,9 @@
 /**
- * Runs commands from a pipe or a file: each line after the one before it was answered.
+ * Runs commands from a pipe or a file, one at a time.
  *
- * Each command has its reply on standard output, in order: one line, or several for a list. For one
- * that fails that is `error: line N: why`, and the next commands still run. Only if no server can
- * be reached, or a line is too long, does the script stop. At the end standard error says how many failed, and the exit
- * status is that of the gravest failure.
+ * Replies go to standard output in order. A failed command prints `error: line N: reason`, and the
+ * script continues unless no server can be reached or a line is too long. At the end, standard
+ * error gets the number of failures, and the exit status is that of the most severe one.
  */
 import type { Readable, Writable } from 'node:stream'
 import { explain } from '../../src/admin/explain.ts'
@@ -70,7 +69,7 @@ export async function runScript(
       if (isStopped) break
     }
   }
-  input.destroy() // otherwise a writer that goes on would keep this process alive
+  input.destroy() // otherwise an active writer would keep this process alive
   if (failures > 0) {
     const what = failures === 1 ? '1 command failed' : `${failures} commands failed, the first`
     const end = isStopped ? '; what follows was not run' : ''
@@ -88,7 +87,7 @@ function decode(bytes: string): string {
   )
 }
 
-/** Writes a line, and waits until the output has taken it. */
+/** Writes a line, and waits until the output has accepted it. */
 function write(output: Writable, line: string): Promise<void> {
   return new Promise((resolve, reject) => {
     output.write(`${line}\n`, (error) => (error ? reject(error) : resolve()))

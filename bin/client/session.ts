@@ -1,9 +1,4 @@
-/**
- * Runs typed lines, for the prompt and for scripts.
- *
- * In: lines, one at a time, and beginnings of words to complete. Out: the replies, and the
- * completions. It remembers the keys that were named, so that it can complete them.
- */
+/** Runs and completes typed lines for the prompt and scripts. Remembers keys for completion. */
 import { COMMANDS, type Command, type Context, OPTIONS } from './commands.ts'
 import { UsageError } from './outcome.ts'
 import { paramsOf, parseLine, usageOf } from './parse.ts'
@@ -40,7 +35,7 @@ export const WORDS: readonly Command[] = [...COMMANDS, HELP, QUIT, EXIT]
 
 export class Session {
   readonly #context: Context
-  /** The keys that were named so far, the latest last. */
+  /** The keys used so far, most recent last. */
   readonly #keys = new Set<string>()
 
   constructor(context: Context) {
@@ -62,10 +57,7 @@ export class Session {
     return replies
   }
 
-  /**
-   * Completes the last word of a line, for node:readline.
-   * @returns the possible completions, and the word as it is.
-   */
+  /** Completes the last word of a line, for node:readline. @returns the matches and that word. */
   complete(line: string): [hits: string[], word: string] {
     const words = line.trimStart().split(/[ \t]+/)
     const word = words.pop() ?? ''
@@ -74,17 +66,16 @@ export class Session {
 
   #hits(before: readonly string[], word: string): string[] {
     const [name] = before
-    const isFitting = (text: string) => text.startsWith(word)
-    if (name === undefined) return namesOf(WORDS).filter(isFitting)
+    const matches = (text: string) => text.startsWith(word)
+    if (name === undefined) return namesOf(WORDS).filter(matches)
     const command = WORDS.find((command) => command.name === name.toLowerCase())
     if (!command) return []
-    if (word.startsWith('-'))
-      return command.options.map((option) => `--${option}`).filter(isFitting)
+    if (word.startsWith('-')) return command.options.map((option) => `--${option}`).filter(matches)
     const params = paramsOf(command)
     const param = params[Math.min(before.length, params.length) - 1]
     if (!param || (before.length > params.length && !param.isMany)) return []
-    if (param.name === 'command') return namesOf(WORDS).filter(isFitting)
-    return param.name === 'key' ? [...this.#keys].filter(isFitting).sort() : []
+    if (param.name === 'command') return namesOf(WORDS).filter(matches)
+    return param.name === 'key' ? [...this.#keys].filter(matches).sort() : []
   }
 
   #rememberKeys(command: Command, args: readonly Buffer[]): void {
@@ -112,8 +103,8 @@ function overview(): string {
   return [
     ...rows.map(([usage, help]) => `  ${usage.padEnd(width)}  ${help}`),
     '',
-    'Quote a word that has blanks: "a \\"b\\"\\n" with escapes, or \'as it is\'. Behind # is a',
-    'comment. help <command> has the options of a command.',
+    'Quote words that contain spaces: "a \\"b\\"\\n" with escapes, or \'verbatim\'. A line that starts',
+    'with # is a comment. help <command> lists the options of a command.',
   ].join('\n')
 }
 

@@ -1,8 +1,6 @@
 /**
- * Runs one command that was given on the command line.
- *
- * Results go to standard output, and reasons why there are none to standard error. With `--json`
- * both are objects on standard output, one in each line.
+ * Runs one command from the command line. Results go to standard output and negative answers to
+ * standard error. With `--json`, both go to standard output, one object per line.
  */
 import { printableJson } from '../../src/protocol/printable.ts'
 import type { Command, Context, Options } from './commands.ts'
@@ -16,7 +14,7 @@ export interface SingleFlags extends Options {
   readonly raw?: boolean
 }
 
-/** The word that means that the value is read from standard input. */
+/** The argument that reads the value from standard input. */
 const STDIN = '-'
 
 /** @returns the exit status. */
@@ -45,10 +43,7 @@ function outputOf({ text, bytes, value }: Reply, isRaw: boolean): Buffer {
   return Buffer.concat([line, Buffer.from('\n')])
 }
 
-/**
- * Refuses words with U+FFFD, which Node puts in place of bytes that are not UTF-8: the original is
- * lost.
- */
+/** Rejects U+FFFD, which Node substitutes for invalid UTF-8: the original bytes are lost. */
 function assertIntact(word: string): void {
   if (!word.includes('\ufffd')) return
   const ways = 'use - to read a value from standard input, or \\xHH for a byte in a script'

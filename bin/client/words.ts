@@ -1,18 +1,14 @@
 /**
- * Splits a typed line into words.
+ * Splits a typed line into words, by the rules of redis-cli.
  *
- * Words are separated by spaces or tabs. A word that begins with a quote ends at the next such
- * quote, and may have spaces in it. After the closing quote there must be a space or the end of the
- * line. There are two kinds of quotes:
+ * Words are separated by spaces or tabs. A word that begins with a quote ends at the matching
+ * quote, which must be followed by a space or the end of the line. There are two kinds of quotes:
  *
- * - 'as it is': no escapes, so it can't have a ' in it.
- * - "with escapes": \" \\ \n \r \t and \xHH, which is a byte. What the client prints can be typed
- *   in this form.
+ * - 'verbatim': no escapes, so it cannot contain a '.
+ * - "with escapes": \" \\ \n \r \t and \xHH, which is a byte. The client's output uses this form.
  *
- * Anywhere else quotes and backslashes are ordinary characters, so that {"a":1} is a word. Words
- * are bytes: UTF-8, except for what \xHH adds.
- *
- * Source: the rules are those of redis-cli.
+ * Elsewhere, quotes and backslashes are ordinary characters, so {"a":1} is one word. Words are
+ * bytes: UTF-8, except for what \xHH adds.
  */
 import { UsageError } from './outcome.ts'
 
@@ -55,7 +51,7 @@ function readWord(line: string, start: number): Word {
   if (quote === '"') return readEscaped(line, start)
   if (quote === "'") {
     const end = line.indexOf("'", start + 1)
-    if (end === -1) throw unended(line, start)
+    if (end === -1) throw unterminated(line, start)
     return { bytes: Buffer.from(line.slice(start + 1, end)), isQuoted: true, end: end + 1 }
   }
   let end = start
@@ -64,21 +60,20 @@ function readWord(line: string, start: number): Word {
 }
 
 function readEscaped(line: string, start: number): Word {
-  const pieces: Buffer[] = []
+  const parts: Buffer[] = []
   let at = start + 1
   for (;;) {
-    // Text without escapes is converted in one piece, because one character may take two units of
-    // the string.
+    // Convert each unescaped run whole, because a character may span two UTF-16 code units.
     const next = line.slice(at).search(/["\\]/)
-    if (next === -1) throw unended(line, start)
-    pieces.push(Buffer.from(line.slice(at, at + next)))
+    if (next === -1) throw unterminated(line, start)
+    parts.push(Buffer.from(line.slice(at, at + next)))
     at += next
-    if (line[at] === '"') return { bytes: Buffer.concat(pieces), isQuoted: true, end: at + 1 }
+    if (line[at] === '"') return { bytes: Buffer.concat(parts), isQuoted: true, end: at + 1 }
     const hex = /^\\x([0-9a-f]{2})/i.exec(line.slice(at, at + 4))?.[1]
     const plain = ESCAPES[line[at + 1] ?? '']
-    if (hex !== undefined) pieces.push(Buffer.from(hex, 'hex'))
-    else if (plain !== undefined) pieces.push(Buffer.from(plain))
-    else if (at + 1 >= line.length) throw unended(line, start)
+    if (hex !== undefined) parts.push(Buffer.from(hex, 'hex'))
+    else if (plain !== undefined) parts.push(Buffer.from(plain))
+    else if (at + 1 >= line.length) throw unterminated(line, start)
     else {
       const what = line.slice(at, at + 2)
       throw new UsageError(`no such escape: ${what}; there are \\\\ \\" \\n \\r \\t \\xHH`)
@@ -87,6 +82,6 @@ function readEscaped(line: string, start: number): Word {
   }
 }
 
-function unended(line: string, start: number): UsageError {
+function unterminated(line: string, start: number): UsageError {
   return new UsageError(`the quote that begins ${line.slice(start)} has no end`)
 }

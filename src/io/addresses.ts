@@ -1,7 +1,4 @@
-/**
- * Turns a host into the IP addresses that sockets use. A name may have both an IPv4 and an IPv6
- * address, and stands for both: a process listens on each, and is looked for at each.
- */
+/** Resolves hosts to IP addresses. For a dual-stack name, both families are bound and dialed. */
 import { lookup } from 'node:dns'
 import net from 'node:net'
 import { performance } from 'node:perf_hooks'
@@ -16,19 +13,18 @@ const hostAddresses = new HostAddresses({
     const timer = setTimeout(fn, delayMs)
     return { cancel: () => clearTimeout(timer) }
   },
-  // The system's own look-up knows /etc/hosts, search domains, and whatever else the machine is
-  // configured with.
+  // The system resolver honors /etc/hosts, search domains and other local configuration.
   lookUp: (host, onFound) => lookup(host, { all: true }, (error, found) => onFound(error, found)),
 })
 
-/** Calls `onFound` before it returns if the host is an IP address, or a name that is known. */
+/** Calls `onFound` synchronously if the host is an IP address or a cached name. */
 export function findAddresses(host: string, onFound: OnFound): void {
   const family = net.isIP(host)
   if (family === 0) hostAddresses.find(host, onFound)
   else onFound(null, [{ address: family === 4 ? host : canonical(host), family }])
 }
 
-/** An IPv6 address as the system writes it, so that it can be compared with a sender's. */
+/** The canonical form of an IPv6 address, comparable with a sender's address. */
 function canonical(address: string): string {
   if (address.includes('%')) return address // `SocketAddress` would drop the zone
   return new net.SocketAddress({ address, family: 'ipv6' }).address
@@ -39,16 +35,16 @@ export function firstOfEachFamily(all: readonly HostAddress[]): HostAddress[] {
   return all.filter((one) => one === all.find(({ family }) => family === one.family))
 }
 
-/** The `lookup` of `net.connect` with `autoSelectFamily`, which tries one address after the other. */
+/** The `lookup` for `net.connect` with `autoSelectFamily`, which tries the addresses in turn. */
 export const lookUpAll: net.LookupFunction = (host, _options, callback) => {
   findAddresses(host, (error, found) => callback(error, [...found]))
 }
 
 /**
- * Binds a socket for each family of the host's addresses. One that this machine does not have is
- * skipped, such as `::1` where IPv6 is disabled.
+ * Binds one socket per address family of the host. Skips addresses that this machine does not have,
+ * such as `::1` if IPv6 is disabled.
  * @returns at least one socket.
- * @throws what `bind` throws, after closing the sockets that were bound.
+ * @throws the error of `bind`, after closing the sockets already bound.
  */
 export async function bindEachFamily<T extends { close(): unknown }>(
   host: string,
@@ -82,7 +78,7 @@ export function listenOnEachFamily<T extends net.Server>(
   return bindEachFamily(host, ({ address }) => {
     return new Promise<T>((resolve, reject) => {
       const server = create()
-      // The handler stays: later errors are of clients that left before they were accepted.
+      // Keep the handler: later errors come from clients that disconnected before being accepted.
       server.on('error', reject).listen({ ...options, host: address }, () => resolve(server))
     })
   })

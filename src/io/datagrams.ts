@@ -1,10 +1,10 @@
 /**
- * A UDP endpoint that reaches IPv4 and IPv6 addresses, whichever it is bound to.
+ * A UDP endpoint that reaches IPv4 and IPv6 addresses, whichever family it is bound to.
  *
- * - A name with both kinds of address gets each datagram at both, unless one of them has sent
- *   something lately. Receivers tolerate duplicates, as they must with UDP.
- * - A family that is not bound gets an outbound socket on an ephemeral port. It accepts datagrams
- *   only from addresses that were sent to, so the process is no more exposed than was asked for.
+ * - A datagram for a dual-stack name goes to both addresses, unless one of them sent something
+ *   recently. Receivers tolerate duplicates, as they must with UDP.
+ * - An unbound family gets an outbound socket on an ephemeral port. That socket accepts datagrams
+ *   only from previous destinations, so the process is no more exposed than configured.
  */
 import dgram from 'node:dgram'
 import { performance } from 'node:perf_hooks'
@@ -12,11 +12,11 @@ import { bindEachFamily, findAddresses, firstOfEachFamily } from './addresses.ts
 import type { HostAddress } from './host-addresses.ts'
 import type { Address, DatagramSocket, OnSendError } from './io.ts'
 
-/** Longer than the second between two reports to a load balancer. */
-const HEARD_MS = 1_500
+/** Longer than the one-second interval between reports to a load balancer. */
+const RECENT_MS = 1_500
 /** Far more than a cluster has members. */
 const DESTINATIONS_MAX = 4_096
-/** How a dual-stack socket writes an IPv4 address. */
+/** The prefix of an IPv4-mapped address on a dual-stack socket. */
 const MAPPED = '::ffff:'
 
 type OnDatagram = (bytes: Buffer, from: Address) => void
@@ -28,8 +28,8 @@ export class NodeDatagramSocket implements DatagramSocket {
   /** By family. A socket that is bound to `::` serves both. */
   readonly #bound = new Map<number, dgram.Socket>()
   #outbound: Promise<dgram.Socket> | null = null
-  /** The addresses that were sent to, and when each was last heard from. */
-  readonly #heardMs = new Map<string, number>()
+  /** Per destination, when a datagram was last received from it. */
+  readonly #receivedMs = new Map<string, number>()
   #isClosed = false
 
   private constructor(onDatagram: OnDatagram, onSendError: OnSendError | undefined) {
@@ -79,11 +79,11 @@ export class NodeDatagramSocket implements DatagramSocket {
   #choose(found: readonly HostAddress[], port: number): readonly HostAddress[] {
     if (found.length === 1) return found
     const candidates = firstOfEachFamily(found)
-    const sinceMs = performance.now() - HEARD_MS
-    const heard = candidates.find(({ address }) => {
-      return (this.#heardMs.get(keyOf(address, port)) ?? sinceMs) > sinceMs
+    const sinceMs = performance.now() - RECENT_MS
+    const recent = candidates.find(({ address }) => {
+      return (this.#receivedMs.get(keyOf(address, port)) ?? sinceMs) > sinceMs
     })
-    return heard ? [heard] : candidates
+    return recent ? [recent] : candidates
   }
 
   #sendTo(bytes: Uint8Array, to: HostAddress, port: number, onSent: OnSent): void {
@@ -102,10 +102,10 @@ export class NodeDatagramSocket implements DatagramSocket {
   }
 
   #remember(key: string): void {
-    if (this.#heardMs.has(key)) return
-    const [oldest = ''] = this.#heardMs.keys()
-    if (this.#heardMs.size >= DESTINATIONS_MAX) this.#heardMs.delete(oldest)
-    this.#heardMs.set(key, Number.NEGATIVE_INFINITY)
+    if (this.#receivedMs.has(key)) return
+    const [oldest = ''] = this.#receivedMs.keys()
+    if (this.#receivedMs.size >= DESTINATIONS_MAX) this.#receivedMs.delete(oldest)
+    this.#receivedMs.set(key, Number.NEGATIVE_INFINITY)
   }
 
   #openOutbound(family: number): Promise<dgram.Socket> {
@@ -120,7 +120,7 @@ export class NodeDatagramSocket implements DatagramSocket {
   #open(local: HostAddress, port: number, isOutbound: boolean): Promise<dgram.Socket> {
     const socket = dgram.createSocket({
       type: local.family === 4 ? 'udp4' : 'udp6',
-      // It only gets IP addresses. Node's own function would delay each datagram by a tick.
+      // Destinations are already resolved. Node's own lookup would delay each datagram by a tick.
       lookup: (address, _family, callback) => callback(null, address, local.family),
     })
     socket.on('message', (bytes, sender) => {
@@ -128,7 +128,7 @@ export class NodeDatagramSocket implements DatagramSocket {
       const isMapped = address.startsWith(MAPPED)
       const from = { host: isMapped ? address.slice(MAPPED.length) : address, port: sender.port }
       const key = keyOf(from.host, from.port)
-      if (this.#heardMs.has(key)) this.#heardMs.set(key, performance.now())
+      if (this.#receivedMs.has(key)) this.#receivedMs.set(key, performance.now())
       else if (isOutbound) return
       this.#onDatagram(bytes, from)
     })
@@ -138,7 +138,7 @@ export class NodeDatagramSocket implements DatagramSocket {
         reject(error)
       }
       socket.once('error', onError).bind(port, local.address, () => {
-        // Later errors are of receiving, and mean no more than a lost datagram.
+        // Later errors are receive errors, which only mean a lost datagram.
         resolve(socket.off('error', onError).on('error', () => {}))
       })
     })

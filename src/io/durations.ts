@@ -1,9 +1,6 @@
-/**
- * Counts how long something took, in buckets that are there from the start: to add one allocates
- * nothing.
- */
+/** A latency histogram with preallocated buckets, so that recording allocates nothing. */
 
-/** The longest time that each bucket takes, in microseconds. One more takes the rest. */
+/** The upper bound of each bucket in microseconds. An extra bucket holds the overflow. */
 const BOUNDS_US = [
   ...[100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000],
   ...[250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000],
@@ -11,10 +8,12 @@ const BOUNDS_US = [
 
 export class Durations {
   readonly #counts = new Float64Array(BOUNDS_US.length + 1)
-  /** One number, which V8 would otherwise allocate anew for each change. */
+  /**
+   * A typed array, because V8 would allocate a new heap number for each change of a plain field.
+   */
   readonly #sumUs = new Float64Array(1)
 
-  /** @param count How many things took so long. */
+  /** @param count The number of events with this duration. */
   add(us: number, count = 1): void {
     let bucket = 0
     while (us > (BOUNDS_US[bucket] ?? Number.POSITIVE_INFINITY)) bucket++
@@ -26,7 +25,7 @@ export class Durations {
     return (this.#sumUs[0] ?? 0) / 1_000_000
   }
 
-  /** How many took no longer than each bound; the last bound is Infinity. */
+  /** The cumulative count for each bound; the last bound is Infinity. */
   *upTo(): Generator<{ readonly boundS: number; readonly count: number }> {
     let count = 0
     for (const [bucket, own] of this.#counts.entries()) {

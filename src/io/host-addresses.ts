@@ -1,25 +1,19 @@
 /**
- * Looks up the addresses of hosts, and remembers them, so that nothing waits for slow name servers.
+ * A DNS cache that keeps slow name servers from blocking the process.
  *
- * In: names, and a function that looks one up, which may take long: `getaddrinfo` waits a minute
- * for silent name servers, and occupies one of the few threads that also write and sync files. Out:
- * at once the addresses that a name had last. If they are some seconds old the name is looked up
- * again in the background.
- *
- * Promises: nobody waits for a name that was found once, and a failed look-up does not make it
- * forgotten. A name is looked up only once at a time, and at most two names are. Whoever asks for a
- * name that was never found waits for the result, but only for a limited time.
+ * `getaddrinfo` can wait a minute for an unresponsive name server, and occupies one of the few
+ * threads that also write and sync files. So a name that was resolved once is answered from the
+ * cache immediately and refreshed in the background; a failed refresh keeps the old addresses. At
+ * most two lookups run at a time, and only one per name. Callers wait, with a timeout, only for
+ * names that were never resolved.
  */
 import type { Timer } from './io.ts'
 
-/** An answer counts as new for this long. So a host that moves is found soon after. */
+/** How long a result is fresh. Short, so that a changed address is noticed quickly. */
 const FRESH_MS = 5_000
-const AT_ONCE_MAX = 2
-/**
- * How long to wait for a name that was never found: enough for the system to try several name
- * servers, of which the first are down.
- */
-const PATIENCE_MS = 30_000
+const CONCURRENT_MAX = 2
+/** Timeout of a first lookup: enough for the system to skip several name servers that are down. */
+const TIMEOUT_MS = 30_000
 const NAMES_MAX = 1_000
 const WAITING_MAX = 1_000
 
@@ -39,24 +33,24 @@ export interface HostAddressesOptions {
 }
 
 interface Name {
-  /** The addresses that were found last; none if the name was never found. */
+  /** The last resolved addresses; empty if the name was never resolved. */
   found: readonly HostAddress[]
-  /** After this time the name is looked up again when somebody asks for it. */
+  /** After this time, the next request for the name triggers a refresh. */
   dueMs: number
-  /** Whether it is being looked up, or waits for its turn. */
-  isAsked: boolean
-  /** Those who wait for the first result, and the timer that ends their waiting. */
+  /** Whether a lookup is running or queued. */
+  isPending: boolean
+  /** Callbacks that wait for the first result, and their timeout. */
   waiting: OnFound[]
-  patience: Timer | null
+  timeout: Timer | null
 }
 
 export class HostAddresses {
   readonly #options: HostAddressesOptions
-  /** All names that are remembered; the one that was used longest ago comes first. */
+  /** The cache, least recently used first. */
   readonly #names = new Map<string, Name>()
-  /** Names that wait for their turn to be looked up. */
+  /** Names that wait for a lookup slot. */
   readonly #queue: string[] = []
-  #underWayCount = 0
+  #inFlightCount = 0
   #waitingCount = 0
 
   constructor(options: HostAddressesOptions) {
@@ -70,27 +64,27 @@ export class HostAddresses {
       onFound(failure(host, 'too many names are being looked up'), [])
       return
     }
-    if (!name.isAsked && this.#options.monotonicMs() >= name.dueMs) this.#ask(host, name)
+    if (!name.isPending && this.#options.monotonicMs() >= name.dueMs) this.#enqueue(host, name)
     if (name.found.length > 0) onFound(null, name.found)
     else this.#wait(host, name, onFound)
   }
 
   /**
-   * The entry of a name, which becomes the most recently used one.
-   * @returns null if there is no room for it, because all names are being looked up.
+   * Returns a name's entry and marks it as most recently used.
+   * @returns null if the cache is full and every entry has a lookup pending.
    */
   #use(host: string): Name | null {
     const known = this.#names.get(host)
     if (known) this.#names.delete(host)
-    else if (this.#names.size >= NAMES_MAX && !this.#forgetOne()) return null
-    const name = known ?? { found: [], dueMs: 0, isAsked: false, waiting: [], patience: null }
+    else if (this.#names.size >= NAMES_MAX && !this.#evictOne()) return null
+    const name = known ?? { found: [], dueMs: 0, isPending: false, waiting: [], timeout: null }
     this.#names.set(host, name)
     return name
   }
 
-  #forgetOne(): boolean {
-    for (const [host, { isAsked }] of this.#names) {
-      if (!isAsked) return this.#names.delete(host)
+  #evictOne(): boolean {
+    for (const [host, { isPending }] of this.#names) {
+      if (!isPending) return this.#names.delete(host)
     }
     return false
   }
@@ -98,38 +92,37 @@ export class HostAddresses {
   #wait(host: string, name: Name, onFound: OnFound): void {
     name.waiting.push(onFound)
     this.#waitingCount++
-    name.patience ??= this.#options.after(PATIENCE_MS, () => {
-      this.#answer(name, failure(host, `no answer within ${PATIENCE_MS / 1_000} s`))
+    name.timeout ??= this.#options.after(TIMEOUT_MS, () => {
+      this.#answer(name, failure(host, `no answer within ${TIMEOUT_MS / 1_000} s`))
     })
   }
 
   #answer(name: Name, error: Error | null): void {
     const { waiting } = name
     name.waiting = []
-    name.patience?.cancel()
-    name.patience = null
+    name.timeout?.cancel()
+    name.timeout = null
     this.#waitingCount -= waiting.length
     for (const onFound of waiting) onFound(error, name.found)
   }
 
-  #ask(host: string, name: Name): void {
-    name.isAsked = true
+  #enqueue(host: string, name: Name): void {
+    name.isPending = true
     this.#queue.push(host)
     this.#lookUpNext()
   }
 
   #lookUpNext(): void {
-    if (this.#underWayCount >= AT_ONCE_MAX) return
+    if (this.#inFlightCount >= CONCURRENT_MAX) return
     const host = this.#queue.shift()
     const name = host === undefined ? undefined : this.#names.get(host)
     if (host === undefined || !name) return
-    this.#underWayCount++
+    this.#inFlightCount++
     this.#options.lookUp(host, (error, found) => {
-      this.#underWayCount--
-      name.isAsked = false
+      this.#inFlightCount--
+      name.isPending = false
       name.dueMs = this.#options.monotonicMs() + FRESH_MS
-      // If a known name is not found any more its old addresses stay: name servers may fail for a
-      // while.
+      // Keep the old addresses if a refresh fails: name servers can be down temporarily.
       if (!error && found.length > 0) name.found = found
       if (name.found.length === 0) this.#names.delete(host)
       this.#answer(name, name.found.length > 0 ? null : (error ?? failure(host, 'no address')))

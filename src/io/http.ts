@@ -1,4 +1,4 @@
-/** HTTP/1.1, by `node:http`. */
+/** An HTTP/1.1 listener built on `node:http`. */
 
 import http from 'node:http'
 import { isIP, Server, type Socket } from 'node:net'
@@ -10,47 +10,47 @@ export type HttpRequest = http.IncomingMessage
 export type HttpResponse = http.ServerResponse<HttpRequest>
 export type HttpSocket = Socket
 
-/** Longer than proxies and pools keep a connection that rests, so that they close it first. */
+/** Longer than the idle timeouts of proxies and pools, so that they close the connection first. */
 const KEEP_ALIVE_MS = 75_000
-/** A client that moves no byte for so long, while something is under way, is disconnected. */
+/** A client that transfers nothing for this long during a request is disconnected. */
 export const STALLED_MS = 60_000
 const HEADERS_MS = 20_000
 const SLICE_BYTES = 2 * 1024
-/** After so many bytes of all connections the others have their turn: Node may need 20 ms for them. */
+/** Bytes parsed per event loop turn, over all connections. Node may need 20 ms for this many. */
 const TURN_BYTES = 64 * 1024
-/** So many connections go on in one turn. */
-const GOING_ON_MAX = 16
+/** How many paused connections resume per turn. */
+const RESUMED_MAX = 16
 const HTTPS_WANTED = [
   ...['HTTP/1.1 400 Bad Request', 'Content-Type: application/json', 'Connection: close', ''],
   '{"error":"invalid","message":"this port speaks TLS: use https://"}\n',
 ].join('\r\n')
-/** By the code of Node's error. */
+/** Indexed by Node's error code. */
 const BROKEN: Readonly<Record<string, BrokenHow>> = {
   HPE_HEADER_OVERFLOW: 'longHead',
   ERR_HTTP_REQUEST_TIMEOUT: 'slow',
 }
 
-/** How something that came is no request: it can't be read, its head is too long, or it never ends. */
+/** Why input is not a request: it is malformed, its headers are too long, or it is too slow. */
 export type BrokenHow = 'invalid' | 'longHead' | 'slow'
 
 export interface HttpHandler {
   /**
-   * Gets each request once its headers are here. One that expects `100-continue` is waiting for
-   * `writeContinue` before it sends its body.
+   * Called once a request's headers have arrived. A client that expects `100-continue` waits for
+   * `writeContinue` before it sends the body.
    */
   onRequest(request: HttpRequest, response: HttpResponse): void
-  /** The reply has left, or the client has gone before. */
+  /** The response was sent, or the client disconnected first. */
   onAnswered(request: HttpRequest, response: HttpResponse): void
-  /** Whether so much of a connection waits that nothing more shall be read from it. */
+  /** Backpressure: whether so much is pending on a connection that reading must pause. */
   isFull(socket: HttpSocket): boolean
-  /** Nothing more is read from that connection, which this has to end. It may be called again. */
+  /** Reading has stopped, and the handler must close the connection. May be called repeatedly. */
   onBroken(socket: HttpSocket, how: BrokenHow): void
 }
 
 export interface HttpListener extends Listener {
-  /** Ends connections on which nothing is under way. */
+  /** Closes connections with no request in flight. */
   closeIdle(): void
-  /** Ends all connections at once. */
+  /** Closes all connections immediately. */
   destroy(): void
 }
 
@@ -64,22 +64,22 @@ export async function listenHttp(
   const server = http.createServer({
     keepAliveTimeout: KEEP_ALIVE_MS,
     headersTimeout: HEADERS_MS,
-    requestTimeout: 0, // a large body over a thin link may take long; one that stops does not
+    requestTimeout: 0, // a large body on a slow link may take long; `timeout` catches stalls
     noDelay: true,
-    requireHostHeader: false, // the handler checks it, and says what is wrong
+    requireHostHeader: false, // the handler checks it and explains the error
   })
   server.timeout = STALLED_MS
-  // Node has no type for it: a client that has closed its sending half still gets every reply.
+  // An untyped Node option: a client that has half-closed still gets every response.
   Object.assign(server, { httpAllowHalfOpen: true })
-  /** Open connections, and how many requests of each are not answered completely. */
+  /** The number of unfinished requests on each open connection. */
   const openCounts = new Map<Socket, number>()
-  const turns = new Turns()
+  const budget = new TurnBudget()
   server.on('connection', (socket) => {
     openCounts.set(socket, 0)
-    readInSlices(socket, () => handler.isFull(socket), turns)
+    readInSlices(socket, () => handler.isFull(socket), budget)
     socket.once('close', () => openCounts.delete(socket))
   })
-  const unready = tls ? shakeHandsFirst(server, tls) : []
+  const handshaking = tls ? requireHandshake(server, tls) : []
   const onRequest = (request: HttpRequest, response: HttpResponse) => {
     const { socket } = request
     const count = (change: number) => {
@@ -87,7 +87,7 @@ export async function listenHttp(
       if (before !== undefined) openCounts.set(socket, before + change)
     }
     count(1)
-    // The only listener for all of this: each takes a part of the time of a short request.
+    // One listener does both jobs: each listener adds measurably to the time of a short request.
     response.once('close', () => {
       count(-1)
       handler.onAnswered(request, response)
@@ -114,26 +114,26 @@ export async function listenHttp(
   return {
     close: () => closeAll(listeners),
     closeIdle: () => {
-      for (const socket of unready) socket.destroy()
+      for (const socket of handshaking) socket.destroy()
       for (const [socket, count] of openCounts) if (count === 0) socket.destroySoon()
     },
     destroy: () => server.closeAllConnections(),
   }
 }
 
-/** Lets the server have each connection only after its handshake. @returns those that are not that far. */
-function shakeHandsFirst(server: http.Server, tls: ServerTls): ReadonlySet<Socket> {
+/** Passes connections to the server after their TLS handshake. @returns those still waiting. */
+function requireHandshake(server: http.Server, tls: ServerTls): ReadonlySet<Socket> {
   const acceptor = new TlsAcceptor(tls, HTTPS_WANTED)
-  const unready = new Set<Socket>()
+  const handshaking = new Set<Socket>()
   const listeners = server.listeners('connection')
   server.removeAllListeners('connection')
   server.on('connection', (socket) => {
     const late = setTimeout(() => socket.destroy(), HEADERS_MS).unref()
     const forget = () => {
       clearTimeout(late)
-      unready.delete(socket)
+      handshaking.delete(socket)
     }
-    unready.add(socket)
+    handshaking.add(socket)
     socket.once('close', forget)
     acceptor.accept(socket, (ready) => {
       forget()
@@ -141,60 +141,62 @@ function shakeHandsFirst(server: http.Server, tls: ServerTls): ReadonlySet<Socke
       ready.resume()
     })
   })
-  return unready
+  return handshaking
 }
 
 /**
- * Node takes all apart at once that it has read, and goes on reading at the end of each request. That
- * can be more than a thousand requests, which take hundreds of times the memory of their bytes.
+ * Feeds Node's parser in small slices. It parses all buffered input at once, and resumes reading
+ * after each request: that can yield over a thousand requests, at hundreds of times their size.
  */
-function readInSlices(socket: Socket, isFull: () => boolean, turns: Turns): void {
+function readInSlices(socket: Socket, isFull: () => boolean, budget: TurnBudget): void {
   const { push, resume } = socket
-  let isResting = false
-  const goOn = () => {
-    isResting = false
+  let isThrottled = false
+  const proceed = () => {
+    isThrottled = false
     socket.resume()
   }
-  // Node's own mark that replies wait to be taken: it must get no data then.
-  const isHeld = () => isResting || isFull() || (socket as { _paused?: boolean })._paused === true
+  // `_paused` is Node's own flag for unsent responses; the parser must get no data while it is set.
+  const isHeld = () => isThrottled || isFull() || (socket as { _paused?: boolean })._paused === true
   socket.resume = () => (isHeld() ? socket : resume.call(socket))
-  // This listener also keeps Node's parser from reading the socket past its stream.
+  // This listener also keeps Node's parser from bypassing the stream to read the socket directly.
   socket.on('data', ({ length }: Buffer) => {
-    if (!isResting && turns.isOver(length, goOn)) isResting = true
-    if (isResting || isFull()) socket.pause()
+    if (!isThrottled && budget.isExhausted(length, proceed)) isThrottled = true
+    if (isThrottled || isFull()) socket.pause()
   })
   socket.push = (chunk: Buffer | null) => {
     if (chunk === null || chunk.length <= SLICE_BYTES) return push.call(socket, chunk)
-    let takesMore = true
+    let acceptsMore = true
     for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
-      takesMore = push.call(socket, chunk.subarray(at, at + SLICE_BYTES))
+      acceptsMore = push.call(socket, chunk.subarray(at, at + SLICE_BYTES))
     }
-    return takesMore
+    return acceptsMore
   }
 }
 
-/** Bodies in pieces of a byte, for example, would otherwise keep this process from all else for seconds. */
-class Turns {
+/**
+ * Limits parsing per turn. Bodies in one-byte chunks would otherwise block the loop for seconds.
+ */
+class TurnBudget {
   #bytesLeft = TURN_BYTES
-  readonly #resting: (() => void)[] = []
+  readonly #throttled: (() => void)[] = []
 
-  /** @param goOn Called in a later turn if this one is over with these bytes. */
-  isOver(bytes: number, goOn: () => void): boolean {
+  /** @param proceed Called in a later turn if these bytes exhaust the budget. */
+  isExhausted(bytes: number, proceed: () => void): boolean {
     this.#bytesLeft -= bytes
     if (this.#bytesLeft > 0) return false
-    if (this.#resting.push(goOn) === 1) setImmediate(this.#next)
+    if (this.#throttled.push(proceed) === 1) setImmediate(this.#next)
     return true
   }
 
   readonly #next = (): void => {
     this.#bytesLeft = TURN_BYTES
-    const some = this.#resting.splice(0, GOING_ON_MAX)
-    if (this.#resting.length > 0) setImmediate(this.#next)
-    for (const goOn of some) goOn()
+    const some = this.#throttled.splice(0, RESUMED_MAX)
+    if (this.#throttled.length > 0) setImmediate(this.#next)
+    for (const proceed of some) proceed()
   }
 }
 
-/** Whether a process could listen there now. */
+/** Whether a process could listen on the address now. */
 export function isFreePort(local: Address): Promise<boolean> {
   return listenOnEachFamily(local, () => new Server((socket) => socket.destroy()))
     .then(closeAll)
@@ -209,7 +211,7 @@ async function closeAll(listeners: readonly Server[]): Promise<void> {
   await Promise.all(listeners.map((each) => new Promise((resolve) => each.close(resolve))))
 }
 
-/** A time as HTTP's headers have it; their years have four digits. */
+/** Formats a time for an HTTP header, whose years have four digits. */
 export function httpDate(ms: number): string {
   return new Date(Math.min(ms, Date.UTC(9999, 11, 31, 23, 59, 59))).toUTCString()
 }
@@ -220,7 +222,7 @@ export function closingHead(status: number, fields: readonly string[]): string {
   return `${[...first, ...fields, 'Connection: close'].join('\r\n')}\r\n\r\n`
 }
 
-/** Whether a host is an IPv4 or IPv6 address, and no name. */
+/** Whether a host is an IPv4 or IPv6 address rather than a name. */
 export function isAddress(host: string): boolean {
   return isIP(host) !== 0
 }

@@ -1,12 +1,11 @@
 /**
- * The interface to everything outside the program: clock, random numbers, timers, disk and network.
+ * The interface to everything outside the program: clock, randomness, timers, disk and network.
  *
- * All code that decides or waits gets an `Io` and uses nothing else. So a second implementation can
- * run the same servers under simulated time and faults. The real one is node-js.ts.
+ * All code that decides or waits uses only an `Io`, so the simulator can run the same servers under
+ * simulated time and faults. The real implementation is node-js.ts.
  *
- * Promises: callbacks are never called within the call that registered them. A timer, socket or
- * stream that was cancelled, closed or destroyed makes no more calls, except that `onClose` of a
- * stream is always called once.
+ * Callbacks never run within the call that registered them. A cancelled, closed or destroyed timer,
+ * socket or stream makes no further calls, except that a stream's `onClose` is always called once.
  */
 
 import os from 'node:os'
@@ -23,15 +22,15 @@ export interface Io {
 /** What the operating system knows about this process and its machine. */
 export interface ProcessFacts {
   readonly pid: number
-  /** An id that the machine gets each time it starts; empty if the system has none. */
+  /** The machine's boot ID, which changes at each boot; empty if the system has none. */
   readonly boot: string
-  /** An id of the installed system; empty if it has none, as in many containers. */
+  /** The ID of the installed system; empty if it has none, as in many containers. */
   readonly machine: string
-  /** The processor time that this process has used. */
+  /** The CPU time that this process has used. */
   cpuMs(): { readonly user: number; readonly system: number }
   /**
-   * Frees the memory of buffers that nobody uses any more. Node does that late, and not at all while
-   * little happens. Takes some tens of milliseconds.
+   * Forces a garbage collection, which takes tens of milliseconds. Node frees unused buffers late,
+   * and not at all while it is nearly idle.
    */
   freeMemory?(): void
 }
@@ -40,10 +39,10 @@ export interface Clock {
   /** Milliseconds since an arbitrary moment; never goes back. */
   monotonicMs(): number
   /**
-   * Milliseconds since the machine started, with the time in which it was suspended. Changes of the
-   * wall clock do not matter. Never goes back, and may be sent to other servers.
-   * @param monotonicMs What `monotonicMs()` returns now, and `wallMs` likewise. A caller that has
-   * read them already passes them to save the calls.
+   * Milliseconds since boot, including time spent suspended. Monotonic, unaffected by changes to
+   * the wall clock, and safe to send to other servers.
+   * @param monotonicMs The current `monotonicMs()`, and likewise `wallMs`. Pass them if they were
+   * already read, to save the calls.
    */
   passedMs(monotonicMs?: number, wallMs?: number): number
   /** Unix time in milliseconds; may jump. */
@@ -77,25 +76,19 @@ export function sleep(timers: Timers, delayMs: number): Promise<void> {
 }
 
 /**
- * Files and directories. Paths are strings with `/`. Every failure rejects with an Error that has a
- * `code`. What is made new is for its owner alone; a file that is replaced keeps its permissions.
+ * Files and directories. Paths use `/`. Every failure rejects with an Error that has a `code`. New
+ * files are accessible only to their owner; a replaced file keeps its permissions.
  */
 export interface Disk {
-  /**
-   * Creates the directory, and its parents if they are missing; each is durable in its parent
-   * afterwards.
-   */
+  /** Durably creates the directory and any missing parents. */
   makeDirectory(path: string): Promise<void>
   /** The sorted names in a directory; empty if there is no such directory. */
   list(path: string): Promise<string[]>
   /** The contents of a file, or null if there is none. */
   readFile(path: string): Promise<Buffer | null>
   /**
-   * Opens a file for reading and writing.
-   *
-   * `create` makes the file, or empties it if it exists. `readOnly` opens it only for reading, so
-   * that files without permission to write can be read too. With `isDurable` each write resolves
-   * when its bytes are durable; without it a write may resolve earlier.
+   * Opens a file for reading and writing. `create` creates or truncates it. `readOnly` needs no
+   * write permission. With `isDurable`, each write resolves only once its bytes are durable.
    */
   open(path: string, options: OpenOptions): Promise<DiskFile>
   rename(from: string, to: string): Promise<void>
@@ -106,7 +99,7 @@ export interface Disk {
   freeBytes(path: string): Promise<number>
   /** The size of that disk. */
   sizeBytes(path: string): Promise<number>
-  /** What distinguishes a file from a copy of it; null if there is no such file. */
+  /** Identifies a file, as distinct from its copies; null if it does not exist. */
   fileId(path: string): Promise<FileId | null>
   /**
    * Takes the lock file at `path`, for as long as this process lives.
@@ -116,12 +109,9 @@ export interface Disk {
 }
 
 export interface FileId {
-  /** An id of the file. It stays when the file is renamed; a copy of the file has another one. */
+  /** Stable across renames; a copy of the file has a different ID. */
   readonly file: string
-  /**
-   * The device that has the file. Its number may change when the machine starts; empty if it has
-   * none.
-   */
+  /** The file's device number, which may change at boot; empty if it has no stable device. */
   readonly device: string
 }
 
@@ -129,7 +119,7 @@ export interface Lock {
   release(): Promise<void>
 }
 
-/** Whether a read failed because the device can't read its data any more. */
+/** Whether a read failed with a device I/O error. */
 export function isUnreadable(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'EIO'
 }
@@ -142,10 +132,7 @@ export function isOutOfSpace(error: unknown): boolean {
   return 'errno' in error && error.errno === -os.constants.errno.EDQUOT
 }
 
-/**
- * Runs a function that writes. If there is no space it may make some and run the function again
- * from the beginning.
- */
+/** Runs a write. If the disk is full, may free some space and rerun the write from the start. */
 export type WithRoom = <T>(write: () => Promise<T>) => Promise<T>
 
 export interface OpenOptions {
@@ -180,61 +167,61 @@ export function describeRemote(remote: Address): string {
   return remote.host.startsWith('unix:') ? remote.host : addressText(remote)
 }
 
-/** A Unix socket to listen at. */
+/** A Unix socket to listen on. */
 export interface SocketFile {
   readonly path: string
-  /** Who may connect, as the mode of the file: write permission counts. */
+  /** The file mode. Connecting requires write permission. */
   readonly mode: number
 }
 
-/** A key that both ends of a stream have. */
+/** A pre-shared key that both ends of a stream hold. */
 export interface SharedKey {
-  /** May be seen by everybody. */
+  /** Not secret. */
   readonly id: string
   readonly secret: Buffer
 }
 
 export interface SharedKeys {
   find(id: string): SharedKey | undefined
-  /** Whether streams without TLS are taken too. */
+  /** Whether plaintext streams are accepted too. */
   readonly acceptsPlain: boolean
 }
 
-/** In PEM. */
+/** PEM-encoded. */
 export interface Certificates {
   readonly cert: Buffer
   readonly key: Buffer
-  /** If there is one, each client needs a certificate that it has signed. */
+  /** If present, each client needs a certificate signed by this CA. */
   readonly ca?: Buffer
   /** Wall time at which the first certificate of the chain in `cert` expires. */
   readonly expiresMs?: number
 }
 
 export interface ServerTls {
-  /** Is asked for at each handshake, and may be another object each time. */
+  /** Read at each handshake, so certificates can be replaced at run time. */
   readonly current: Certificates
   readonly acceptsPlain: boolean
-  /** @param cause For people; one of a fixed set of texts. */
+  /** @param cause Human-readable; one of a fixed set of texts. */
   readonly onHandshakeFailed?: (from: Address, cause: string) => void
 }
 
-/** How a client speaks TLS. Certificates and keys are in PEM. */
+/** A client's TLS settings. Certificates and keys are PEM-encoded. */
 export interface ClientTls {
-  /** Who may have signed the certificates of servers. Absent: the authorities that Node trusts. */
+  /** The authorities trusted to sign server certificates. Default: those that Node trusts. */
   readonly ca?: string | Buffer | readonly (string | Buffer)[]
-  /** The client's own certificate and its key, for servers that want one. */
+  /** The client's own certificate and key, for servers that require one. */
   readonly cert?: string | Buffer
   readonly key?: string | Buffer
-  /** The name that certificates of servers have to have. Absent: the host that is connected to. */
+  /** The name that server certificates must contain. Default: the host being connected to. */
   readonly servername?: string
 }
 
 export type ListenTls = SharedKeys | ServerTls
 export type ConnectTls = SharedKey | ClientTls
 
-/** A stream has ended because of TLS. The message is worded to follow the name of the other side. */
+/** A stream was closed by a TLS failure. The message is worded to follow the peer's name. */
 export class TlsError extends Error {
-  /** Whether the other side has not tried TLS at all. */
+  /** Whether the peer did not attempt TLS at all. */
   readonly isPlain: boolean
 
   constructor(message: string, isPlain = false) {
@@ -243,7 +230,7 @@ export class TlsError extends Error {
   }
 }
 
-/** What a client is told that speaks no TLS where that is needed. */
+/** The reply to a plaintext client on a port that requires TLS. */
 export const TLS_WANTED = 'CLIENT_ERROR this port speaks TLS'
 
 /** A datagram could not be sent, for example because its host has no address or no route. */
@@ -258,9 +245,8 @@ export interface Network {
   ): Promise<DatagramSocket>
   /**
    * Accepts streams. Each must be given a handler before `onStream` returns.
-   * @param hasSharedReads Whether the chunks that `onData` gets may be used only until it returns.
-   * That saves memory for each stream.
-   * @param tls With it a stream has data only after its handshake.
+   * @param hasSharedReads Whether chunks are valid only until `onData` returns, which saves memory.
+   * @param tls If given, a stream delivers data only after its handshake.
    */
   listen(
     local: Address,
@@ -269,8 +255,8 @@ export interface Network {
     tls?: ListenTls,
   ): Promise<Listener>
   /**
-   * Accepts streams at a Unix socket, as `listen` does. The file is removed when the listener
-   * closes; one that a dead process left is replaced.
+   * Like `listen`, on a Unix socket. The file is removed when the listener closes; a stale file
+   * left by a dead process is replaced.
    * @throws Error with a message that says what to do.
    */
   listenAtFile(
@@ -283,7 +269,7 @@ export interface Network {
 }
 
 export interface DatagramSocket {
-  /** Sends a datagram. If that fails it is lost, as if on the way. */
+  /** Sends a datagram. A failed send is treated as packet loss. */
   send(bytes: Uint8Array, to: Address): void
   close(): Promise<void>
 }
@@ -295,10 +281,7 @@ export interface Listener {
 
 export interface StreamHandler {
   onOpen?(): void
-  /**
-   * Takes the next bytes. The chunk belongs to the receiver, unless reads are shared
-   * (`hasSharedReads`).
-   */
+  /** Receives the next bytes. The receiver owns the chunk, unless `hasSharedReads` is set. */
   onData(chunk: Buffer): void
   /** The other side sends nothing more. This side may still write. */
   onEnd(): void
@@ -311,13 +294,12 @@ export interface StreamHandler {
 export interface Stream {
   /** Clients of a Unix socket have no address: `host` is `unix:` and its path, and `port` is 0. */
   readonly remote: Address
-  /** Of the shared key with which it was opened; undefined if there is none, or not yet. */
+  /** The ID of the pre-shared key that opened the stream; undefined if there is none (yet). */
   readonly keyId?: string | undefined
   handle(handler: StreamHandler): void
   /**
-   * Writes a chunk. Its bytes may be changed afterwards if everything was sent within the call, so
-   * that `bufferedBytes` is 0.
-   * @returns false if much is waiting to be sent. Then wait for `onDrain` if you can.
+   * Writes a chunk. Its bytes may be reused if `bufferedBytes` is 0 when the call returns.
+   * @returns false to signal backpressure: wait for `onDrain` if possible.
    */
   write(chunk: Uint8Array | string): boolean
   /** Writes several chunks with one system call. */

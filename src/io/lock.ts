@@ -1,33 +1,25 @@
 /**
- * The lock of a data directory: only one process at a time can use the directory.
+ * Locks a data directory against other processes. The system releases the lock however the process
+ * exits, so it is never stale.
  *
- * The system releases the lock however the process ends, so no stale lock is ever left.
+ * Linux has two independent kinds of lock, fcntl(2) and flock(2), and not every process can take
+ * both: the fcntl addon has no musl build, and some machines lack the `flock` program. So every
+ * available kind is taken, and one suffices. For an unavailable kind, /proc/locks shows whether
+ * another process holds it. The two kinds lock different files, the directory and its `lock` file,
+ * because some network file systems conflate them and a process would lock itself out.
  *
- * Linux has two kinds of lock that do not see each other, fcntl(2) and flock(2), and not every
- * process can take both: the addon for fcntl has no build for musl, and some machines lack the
- * program `flock`. So each kind that is available is taken, and one is enough. For a kind that is
- * not available, the system's list of locks shows whether another process has it. The two are on
- * different files, the directory and `lock` in it, because some network file systems treat both
- * kinds as one, and a process would lock itself out.
- *
- * One case remains: a process that can take only fcntl(2) does not notice one that could take only
- * flock(2), if that one is an older version or runs in another container.
+ * Known gap: a process limited to fcntl(2) does not detect one limited to flock(2) if the latter is
+ * an older version or runs in another container.
  */
 import { spawnSync } from 'node:child_process'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { Lock } from './io.ts'
 
-/**
- * The result for one kind of lock: this process holds it, another one does, or why it is not
- * available.
- */
+/** `held` by this process, `taken` by another, or why this kind of lock is unavailable. */
 type Outcome = 'held' | 'taken' | Error
 
-/**
- * How long the program `flock` may take. Local disks answer at once; network file systems may never
- * answer.
- */
+/** Timeout of the `flock` program, which may hang on a network file system. */
 const PROGRAM_MS = 10_000
 
 /**
@@ -43,8 +35,8 @@ export async function lockFile(path: string): Promise<Lock | null> {
     await file.close()
     await directory.close()
   }
-  // The order matters if several processes start at once. Only the one that has the lock of the
-  // directory goes on to `lock`, so none finds `lock` taken by a process that is about to give up.
+  // The order matters if several processes start at once. Only the holder of the directory lock
+  // tries `lock`, so no process finds `lock` held by one that is about to give up.
   const byFlock = runFlock(['-n'], directory)
   const byFcntl = byFlock === 'taken' ? 'taken' : await lockByFcntl(file)
   if (byFlock instanceof Error && byFcntl instanceof Error) {
@@ -67,7 +59,7 @@ export async function lockFile(path: string): Promise<Lock | null> {
 /** Takes the fcntl(2) lock, which every version of this program takes. */
 async function lockByFcntl(file: FileHandle): Promise<Outcome> {
   try {
-    // Loaded only when it is needed: clients take no locks, and should start fast.
+    // Loaded lazily: clients take no locks, and should start fast.
     const { tryLock } = await import('fs-native-extensions')
     return tryLock(file.fd) ? 'held' : 'taken'
   } catch (error) {
@@ -78,8 +70,8 @@ async function lockByFcntl(file: FileHandle): Promise<Outcome> {
 }
 
 /**
- * Takes a lock with the program `flock`. The lock belongs to the open file, which both processes
- * share, so it remains when the program has ended.
+ * Takes a lock with the `flock` program. The lock belongs to the open file description, which both
+ * processes share, so it outlives the program.
  */
 function runFlock(flags: readonly string[], { fd }: FileHandle): Outcome {
   const { status, stderr, error } = spawnSync('flock', [...flags, '3'], {
@@ -95,14 +87,14 @@ function runFlock(flags: readonly string[], { fd }: FileHandle): Outcome {
 }
 
 /**
- * Whether any process has a lock on a file, by the system's list of locks.
- * @param held A file on the same disk that this process has locked. Its own entry shows how the
- * list names the disk, which is not always what stat says.
+ * Whether /proc/locks lists a lock on `file`.
+ * @param held A file on the same disk that this process has locked. Its entry shows how /proc/locks
+ * names the device, which can differ from what stat reports.
  */
 async function isListed(file: FileHandle, held: FileHandle): Promise<boolean> {
   const own = await readFile(`/proc/self/fdinfo/${held.fd}`, 'latin1').catch(() => '')
   const [, disk] = /^lock:.* (\w+:\w+):\d+ /m.exec(own) ?? []
-  if (disk === undefined) return false // another system than Linux
+  if (disk === undefined) return false // not Linux
   const { ino } = await file.stat({ bigint: true })
   return (await readFile('/proc/locks', 'latin1').catch(() => '')).includes(` ${disk}:${ino} `)
 }

@@ -1,9 +1,6 @@
-/**
- * The logger that code in src writes to, for the person who runs the program; pino's loggers fit
- * it.
- */
+/** The operator-facing logger used throughout src. Compatible with pino's loggers. */
 export interface Logger {
-  /** Absent, or silent, unless somebody wants to know more than usual. */
+  /** Absent or a no-op unless debug logging is enabled. */
   debug?(fields: object, message: string): void
   info(fields: object, message: string): void
   warn(fields: object, message: string): void

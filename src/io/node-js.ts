@@ -1,10 +1,9 @@
 /**
- * The real `Io`: Node's own clock, random numbers, timers, files and sockets.
+ * The real `Io`: Node's clock, random numbers, timers, files and sockets.
  *
  * Files are opened without O_APPEND and written at explicit offsets. Contents become durable by
- * fdatasync or O_DSYNC, names by fsync of the directory. Sockets have noDelay, and allowHalfOpen,
- * because with Node's default a client that has closed its half of the connection would lose its
- * replies.
+ * fdatasync or O_DSYNC, names by fsync of the directory. Sockets use noDelay, and allowHalfOpen
+ * because a client that has half-closed would otherwise lose its replies.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -38,12 +37,9 @@ import { NodeStream, SharedReadStream } from './socket-stream.ts'
 import { startTls, TlsAcceptor } from './tls.ts'
 import { TlsStream } from './tls-stream.ts'
 
-/** The longest delay that Node's timers know: with a larger one they fire at once. */
+/** The longest delay that Node's timers support; with a larger one they fire immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1
-/**
- * After this silence the system asks a client's machine whether it is still there, unless the
- * system has a setting for that.
- */
+/** Idle time before TCP keepalive probes, unless the system has its own setting. */
 const KEEPALIVE_S = 7_200
 
 export function createNodeIo(): Io {
@@ -85,7 +81,7 @@ export function createNodeIo(): Io {
 
 let collectGarbage: (() => void) | undefined
 
-/** V8 has it as a function only in contexts that are made after this flag was set. */
+/** V8 exposes `gc` only in contexts created after this flag is set. */
 function garbageCollector(): () => void {
   v8.setFlagsFromString('--expose-gc')
   return vm.runInNewContext('gc')
@@ -95,7 +91,7 @@ const nodeDisk: Disk = {
   async makeDirectory(directory) {
     const first = await mkdir(directory, { recursive: true, mode: 0o700 })
     if (first === undefined) return
-    // Sync the parent of each directory that was made, which has a new name in it.
+    // Sync the parent of each created directory, to make its new entry durable.
     for (let made = path.resolve(directory); ; made = path.dirname(made)) {
       await nodeDisk.syncDirectory(path.dirname(made))
       if (made === path.resolve(first)) return
@@ -159,7 +155,7 @@ const nodeDisk: Disk = {
   async fileId(file) {
     try {
       const { ino, dev, birthtimeNs } = await stat(file, { bigint: true })
-      return { file: `${ino}.${birthtimeNs}`, device: isNumbered(dev) ? String(dev) : '' }
+      return { file: `${ino}.${birthtimeNs}`, device: isStableDevice(dev) ? String(dev) : '' }
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return null
       throw error
@@ -172,19 +168,19 @@ const nodeDisk: Disk = {
 /** Gives a file the mode of the one that it is about to replace, if there is one. */
 async function keepMode(from: string, to: string): Promise<void> {
   const old = await stat(to).catch(() => null)
-  // Not every file system has modes, and the file is whole without.
+  // Not every file system supports modes, and the file is usable without one.
   if (old?.isFile()) await chmod(from, old.mode & 0o777).catch(() => {})
 }
 
 /**
- * Whether the device number stays the same. File systems without a device get a new number, with
- * major 0, each time they are mounted.
+ * Whether the device number is stable. File systems without a device get a new number, with major
+ * 0, at each mount.
  */
-function isNumbered(device: bigint): boolean {
+function isStableDevice(device: bigint): boolean {
   return process.platform !== 'linux' || ((device >> 8n) & 0xfffn) !== 0n || device >> 44n !== 0n
 }
 
-/** Reads a file in which the system describes itself; empty if there is no such file. */
+/** Reads a system information file; empty if it does not exist. */
 function textOf(file: string): string {
   try {
     return fs.readFileSync(file, 'latin1').trim()
@@ -193,10 +189,7 @@ function textOf(file: string): string {
   }
 }
 
-/**
- * Whether writes to files opened with O_DSYNC are durable, as Linux promises. That saves a call to
- * sync.
- */
+/** Whether O_DSYNC writes are durable, as Linux guarantees. That saves a separate sync call. */
 const HAS_DURABLE_WRITES = process.platform === 'linux'
 
 class NodeFile implements DiskFile {
@@ -225,8 +218,7 @@ class NodeFile implements DiskFile {
   }
 
   async write(chunks: readonly Uint8Array[], offset: number): Promise<void> {
-    // The kernel takes at most IOV_MAX (1024) chunks a call, and may write fewer bytes than it is
-    // given.
+    // The kernel accepts at most IOV_MAX (1024) chunks per call, and may write only part of them.
     let position = offset
     for (let from = 0; from < chunks.length; from += 1024) {
       let rest = chunks.slice(from, from + 1024)
@@ -329,8 +321,8 @@ function createListener(
   tls: ListenTls | undefined,
   remoteOf: (socket: net.Socket) => Address,
 ): net.Server {
-  // A client's machine that vanished sends nothing. So the system checks connections, as it does
-  // for memcached, after the time that it is set to.
+  // A client whose machine has vanished sends nothing, so use TCP keepalive with the system's idle
+  // time, as memcached does.
   const keepAliveS = Number(textOf('/proc/sys/net/ipv4/tcp_keepalive_time')) || KEEPALIVE_S
   const options = {
     allowHalfOpen: true,
@@ -362,7 +354,7 @@ function listenerOf(servers: readonly net.Server[]): Listener {
 
 /** The memory of the machine, or of the container that this process runs in. */
 export function machineMemoryBytes(): number {
-  // 0 if unknown; without a limit it is more than the machine has
+  // 0 if unknown; larger than the machine's memory if there is no limit.
   const constrained = process.constrainedMemory() ?? 0
   return constrained > 0 ? Math.min(os.totalmem(), constrained) : os.totalmem()
 }

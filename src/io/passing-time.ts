@@ -1,21 +1,16 @@
 /**
- * A clock that counts all time, also while the machine is suspended, whatever is done to the wall
- * clock.
+ * A monotonic clock that includes time spent suspended, and ignores changes to the wall clock.
  *
- * On Linux Node's monotonic clock stops while the machine is suspended. The system's uptime does
- * not, but reading it costs a system call, and it is only exact to hundredths of a second, on some
- * systems to seconds. So it is read only when the wall clock has moved against the monotonic one:
- * then the machine was suspended, or somebody has set the clock.
+ * On Linux, Node's monotonic clock stops during suspend. The system uptime does not, but reading it
+ * costs a system call and its resolution is 10 ms, or 1 s on some systems. So it is read only when
+ * the wall clock jumps relative to the monotonic clock: after a suspend or a clock change.
  */
 
 import type { Clock } from './io.ts'
 
-/**
- * A smaller difference between the clocks is no sign of a jump: it arises slowly when a clock is
- * adjusted.
- */
-const APART_MS = 200
-/** The uptime may be inexact by this much. */
+/** A smaller difference between the clocks is gradual adjustment, not a jump. */
+const JUMP_MS = 200
+/** The maximum error of the uptime. */
 const UPTIME_STEP_MS = 1_100
 
 export interface Clocks {
@@ -31,7 +26,7 @@ export function createPassingTime(clocks: Clocks): Clock['passedMs'] {
   let aheadMs = clocks.uptimeMs() - clocks.monotonicMs()
   return (monotonicMs = clocks.monotonicMs(), wallMs = clocks.wallMs()) => {
     const nowAheadMs = wallMs - monotonicMs
-    if (Math.abs(nowAheadMs - wallAheadMs) > APART_MS) {
+    if (Math.abs(nowAheadMs - wallAheadMs) > JUMP_MS) {
       wallAheadMs = nowAheadMs
       const suspendedMs = clocks.uptimeMs() - monotonicMs - aheadMs
       if (suspendedMs > UPTIME_STEP_MS) aheadMs += suspendedMs

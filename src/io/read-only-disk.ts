@@ -1,11 +1,9 @@
 /**
- * A disk that can only be read, and that reports how much was read.
+ * A read-only view of a disk, so that inspection tools cannot harm a server's data.
  *
- * In: any disk. Out: one that opens files only for reading and refuses every change, so that
- * programs which inspect a server's data can't harm it. Each read waits for `onRead`, which can
- * count progress. It can also delay the next read while an output is slow, even for readers that do
- * not wait for their output themselves. The error of a failed read names the file, which helps to
- * tell a bad disk from a bad file.
+ * Each read awaits `onRead`, which can count progress, or apply backpressure to readers that do not
+ * wait for a slow output themselves. Read errors name the file, which helps to distinguish a bad
+ * disk from a bad file.
  */
 import type { Disk, DiskFile } from './io.ts'
 

@@ -1,14 +1,13 @@
-/** Replaces a file so that it is never half written. */
+/** Replaces a file atomically. */
 import type { Disk } from './io.ts'
 
 /** The functions of a disk that are needed to replace a file. */
 export type ReplacingDisk = Pick<Disk, 'open' | 'rename' | 'syncDirectory'>
 
 /**
- * Replaces a file so that after a crash it is either the old one or complete. The new contents are
- * written under a temporary name and synced; then the file is renamed, and the directory synced.
- *
- * @param chunks The contents, in pieces; each is written before the next is asked for.
+ * After a crash the file is either the old one or the complete new one. The contents are written
+ * under a temporary name and synced; then the file is renamed and the directory synced.
+ * @param chunks The contents. Each chunk is written before the next is requested.
  * @returns the file's size in bytes.
  */
 export async function replaceFile(

@@ -1,16 +1,16 @@
 /**
- * Gives long writes to TLS a slice at a time.
+ * Splits large TLS writes into slices.
  *
- * Node encrypts a write as a whole, into memory that the socket keeps until it is closed: a thousand resting
- * clients that have each read a megabyte would hold a gigabyte. Also, a socket's timeout sees no progress
- * within such a write, and would take a slow reader for one that has stopped.
+ * Node encrypts each write whole, into memory that the socket keeps until it closes: a thousand
+ * idle clients that have each read a megabyte would hold a gigabyte. A socket's timeout also sees
+ * no progress within such a write, and would mistake a slow reader for a stalled one.
  */
 import type { Socket } from 'node:net'
 
-/** TLS passes on a write of up to this length at once, and longer ones maybe in parts. */
+/** TLS passes on a write of up to this size at once; it may split longer ones. */
 export const SLICE_BYTES = 64 * 1024
 
-interface Piece {
+interface PendingWrite {
   readonly chunk: Buffer | string
   readonly encoding: BufferEncoding
 }
@@ -18,7 +18,7 @@ type Done = (error?: Error | null) => void
 
 const held = new WeakMap<Socket, number>()
 
-/** How much of the write that is under way TLS has not got yet. */
+/** Bytes of the write in flight that have not been passed to TLS yet. */
 export function heldBytes(socket: Socket): number {
   return held.get(socket) ?? 0
 }
@@ -27,11 +27,11 @@ export function writeInSlices(socket: Socket): void {
   const write = socket._write.bind(socket)
   const writev = socket._writev?.bind(socket)
   if (!writev) return
-  const writeAll = (pieces: Piece[], done: Done) => {
-    if (pieces.reduce((sum, { chunk }) => sum + chunk.length, 0) <= SLICE_BYTES) {
-      return writev(pieces, done)
+  const writeAll = (writes: PendingWrite[], done: Done) => {
+    if (writes.reduce((sum, { chunk }) => sum + chunk.length, 0) <= SLICE_BYTES) {
+      return writev(writes, done)
     }
-    const stack = pieces.map(bytesOf).reverse()
+    const stack = writes.map(bytesOf).reverse()
     let leftBytes = stack.reduce((sum, { length }) => sum + length, 0)
     const next: Done = (error) => {
       if (error || leftBytes === 0 || socket.destroyed) return done(error)
@@ -48,19 +48,19 @@ export function writeInSlices(socket: Socket): void {
       : writeAll([{ chunk, encoding }], done)
 }
 
-function bytesOf({ chunk, encoding }: Piece): Buffer {
+function bytesOf({ chunk, encoding }: PendingWrite): Buffer {
   return typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
 }
 
-/** @param stack Has the first bytes at its end. */
-function takeSlice(stack: Buffer[]): Piece[] {
-  const slice: Piece[] = []
-  for (let room = SLICE_BYTES; room > 0; ) {
+/** @param stack The remaining buffers in reverse order. */
+function takeSlice(stack: Buffer[]): PendingWrite[] {
+  const slice: PendingWrite[] = []
+  for (let capacity = SLICE_BYTES; capacity > 0; ) {
     const bytes = stack.pop()
     if (!bytes) break
-    if (bytes.length > room) stack.push(bytes.subarray(room))
-    slice.push({ chunk: bytes.subarray(0, room), encoding: 'latin1' })
-    room -= bytes.length
+    if (bytes.length > capacity) stack.push(bytes.subarray(capacity))
+    slice.push({ chunk: bytes.subarray(0, capacity), encoding: 'latin1' })
+    capacity -= bytes.length
   }
   return slice
 }

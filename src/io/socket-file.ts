@@ -1,16 +1,15 @@
 /**
- * Listens at a Unix socket, which is a file.
+ * Listens on a Unix socket.
  *
- * A process that dies leaves its file behind, and the next one can't listen there until it is gone.
- * So a socket that refuses connections is removed. One that accepts them belongs to a process that
- * lives, and files of any other kind belong to somebody else: both are left alone.
+ * A dead process leaves its socket file behind, which blocks the next listener, so a socket that
+ * refuses connections is removed. A live socket, or a file of any other kind, is left alone.
  */
 import { chmodSync, lstatSync, statSync, unlinkSync } from 'node:fs'
 import net from 'node:net'
 import { dirname } from 'node:path'
 import type { SocketFile } from './io.ts'
 
-/** How long the path of a socket may be. The system has room for one byte more, which ends it. */
+/** The maximum length of a socket path, excluding the terminating NUL. */
 export const SOCKET_PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
 
 const BACKLOG = 1024
@@ -37,7 +36,7 @@ export async function listenAtFile(server: net.Server, { path, mode }: SocketFil
     server.once('error', ({ code }: NodeJS.ErrnoException) =>
       reject(new Error(`the Unix socket ${path} can't be created (${code}): choose another path`)),
     )
-    // Nobody else may connect before the file has its mode.
+    // Keep other users from connecting before the file has its mode.
     const umask = process.umask(0o077)
     try {
       server.listen({ path, backlog: BACKLOG }, resolve)
@@ -49,7 +48,7 @@ export async function listenAtFile(server: net.Server, { path, mode }: SocketFil
   chmodSync(path, mode)
 }
 
-/** Removes the socket of a process that is gone. @throws Error if anything else is there. */
+/** Removes a stale socket. @throws Error if the path is in use or is not a socket. */
 async function removeLeftover(path: string): Promise<void> {
   for (;;) {
     const found = fileAt(path)
@@ -68,7 +67,7 @@ async function removeLeftover(path: string): Promise<void> {
         `the Unix socket ${path} exists and may be in use (${refusal}): remove it if it is not, or choose another path`,
       )
     }
-    // Another process may have put its own there meanwhile.
+    // Another process may have replaced the socket in the meantime.
     const now = fileAt(path)
     if (now?.ino === found.ino && now.ctimeNs === found.ctimeNs) return unlinkSync(path)
   }
@@ -78,7 +77,7 @@ function fileAt(path: string) {
   return lstatSync(path, { bigint: true, throwIfNoEntry: false })
 }
 
-/** @returns null if somebody listens there, or else the code of the error. */
+/** @returns null if a process listens on the socket; otherwise the error code. */
 function connectTo(path: string): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = net.connect({ path })

@@ -6,13 +6,12 @@ import type { Address, Stream, StreamHandler } from './io.ts'
 const READ_BYTES = 64 * 1024
 
 /**
- * How many bytes of the write that is under way the system has taken already.
+ * Bytes of the write in flight that the kernel has already accepted.
  *
- * Node counts all of that write as waiting until all of it is taken, which may take minutes if it
- * is large and the reader is slow. For a socket that is still connecting the number would be wrong,
- * as it would include writes that wait for the connection.
+ * Node counts the whole write as buffered until it completes, which can take minutes with a slow
+ * reader. Not valid for a connecting socket, where it would include writes queued for the connect.
  */
-function takenBytes(socket: net.Socket): number {
+function acceptedBytes(socket: net.Socket): number {
   const { _writableState: state, _handle: handle } = socket as unknown as {
     readonly _writableState?: { readonly writelen?: number }
     readonly _handle?: { readonly writeQueueSize?: number } | null
@@ -60,16 +59,16 @@ export class NodeStream implements Stream {
   writeAll(chunks: readonly Uint8Array[]): boolean {
     if (!this.#socket.writable) return true
     this.#socket.cork()
-    let roomy = true
-    for (const chunk of chunks) roomy = this.#socket.write(chunk)
+    let acceptsMore = true
+    for (const chunk of chunks) acceptsMore = this.#socket.write(chunk)
     this.#socket.uncork()
-    return roomy
+    return acceptsMore
   }
 
   get bufferedBytes(): number {
     const { writableLength } = this.#socket
     if (writableLength === 0 || !this.#isAccepted) return writableLength
-    return writableLength - takenBytes(this.#socket)
+    return writableLength - acceptedBytes(this.#socket)
   }
 
   pause(): void {
@@ -90,17 +89,15 @@ export class NodeStream implements Stream {
 }
 
 /**
- * A stream that reads into one buffer, which all such streams share. Node would allocate one for
- * each read.
- *
- * Node has the option for this, `onread`, only for sockets that connect. So an accepted socket that
- * has read nothing yet hands its handle to a new socket with that option.
+ * A stream that reads into a buffer shared by all such streams, to avoid an allocation per read.
+ * Node offers `onread` only for outgoing sockets, so an accepted socket passes its handle to a new
+ * socket with that option before it reads anything.
  */
 export class SharedReadStream extends NodeStream {
   protected override listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
     const accepted = socket as unknown as { _handle?: object | null }
     const handle = accepted._handle
-    // closed already, or this version of Node differs
+    // Already closed, or this version of Node has different internals.
     if (!handle) return super.listenTo(socket, handler).resume()
     accepted._handle = null
     const onread: net.OnReadOpts = {
@@ -118,10 +115,7 @@ export class SharedReadStream extends NodeStream {
 const readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
 let lastRead = readBuffer.subarray(0, 0)
 
-/**
- * Returns the first bytes of the shared buffer. Requests are often as long as the one before, so
- * the last view is used again if it fits.
- */
+/** Consecutive requests often have the same length, so the last view is reused if it fits. */
 function startOfReadBuffer(length: number): Buffer {
   if (lastRead.length !== length) lastRead = readBuffer.subarray(0, length)
   return lastRead

@@ -1,6 +1,6 @@
 /**
- * A stream that begins with a handshake. Its user has it from the first moment, so that limits on connections
- * count it too; what is written meanwhile waits, and never leaves if the handshake fails.
+ * A stream that starts with a TLS handshake. It exists before the handshake, so that connection
+ * limits count it. Early writes are queued, and are never sent if the handshake fails.
  */
 import type { Socket } from 'node:net'
 import type { Address, Stream, StreamHandler, TlsError } from './io.ts'
@@ -16,7 +16,7 @@ export class TlsStream implements Stream {
   #secure: Socket | null = null
   #stream: Stream | null = null
   #handler: StreamHandler | null = null
-  /** What is to be done once the handshake is over. */
+  /** Operations deferred until the handshake completes. */
   #early: ((stream: Stream) => void)[] = []
   #earlyBytes = 0
   #failure: Error | null = null
@@ -29,7 +29,7 @@ export class TlsStream implements Stream {
       this.#failure ??= error
     })
     socket.once('close', () => {
-      // Why a handshake failed may be told just after this.
+      // The reason for a failed handshake may be reported just after this event.
       if (!this.#stream) setImmediate(() => this.#handler?.onClose(this.#failure))
     })
   }
@@ -50,14 +50,14 @@ export class TlsStream implements Stream {
     this.#stream = stream
     this.#secure = socket === this.#socket ? null : socket
     stream.handle({
-      // TLS may still have some that it has decrypted.
+      // TLS may still hold decrypted data after the socket is destroyed.
       onData: (chunk) => socket.destroyed || handler.onData(chunk),
       onEnd: () => socket.destroyed || handler.onEnd(),
       onDrain: () => handler.onDrain?.(),
       onClose: (error) => handler.onClose(this.#failure ?? error),
     })
     stream.resume()
-    socket.cork() // so it counts them as `write` has, and drains if that has returned false
+    socket.cork() // count the bytes as `write` did, so `drain` fires if it returned false
     for (const early of this.#early.splice(0)) early(stream)
     socket.uncork()
     if (!this.#isAccepted) handler.onOpen?.()
@@ -75,18 +75,18 @@ export class TlsStream implements Stream {
   }
 
   /**
-   * Node counts a write as waiting until the next turn at least, though it was encrypted at once. What is
-   * really left of it is in the queue of the socket below, or waits for its slice.
+   * Node counts a write as buffered until the next turn at least, although it is encrypted at once.
+   * The real remainder is in the underlying socket's queue, or not yet sliced.
    */
   get bufferedBytes(): number {
     if (!this.#secure) return this.#stream?.bufferedBytes ?? this.#earlyBytes
     const { writableLength, _writableState: state } = this.#secure as Inner
     if (writableLength === 0) return 0
-    const underWay = state?.writelen ?? 0
-    const queued = (this.#socket as Inner)._handle?.writeQueueSize ?? underWay
+    const inFlight = state?.writelen ?? 0
+    const queued = (this.#socket as Inner)._handle?.writeQueueSize ?? inFlight
     const left = queued + heldBytes(this.#secure)
-    const least = underWay > SLICE_BYTES ? 1 : 0
-    return writableLength - underWay + Math.min(underWay, Math.max(least, left))
+    const least = inFlight > SLICE_BYTES ? 1 : 0
+    return writableLength - inFlight + Math.min(inFlight, Math.max(least, left))
   }
 
   pause(): void {

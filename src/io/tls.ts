@@ -1,7 +1,7 @@
 /**
- * TLS over a socket that is open, by `node:tls`: with certificates for clients, and with a shared key between
- * members. A socket is handed on only once the other side has proved what it has to. Otherwise it is
- * destroyed, with a `TlsError`.
+ * TLS over an open socket: with certificates for clients, and with a pre-shared key between
+ * members. A socket is handed over only once the peer has authenticated as required; otherwise it
+ * is destroyed with a `TlsError`.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import net from 'node:net'
@@ -17,8 +17,8 @@ import {
 } from './io.ts'
 import { writeInSlices } from './sliced-writes.ts'
 
-/** With this suite alone no certificate can stand in for the key, and a key that leaks opens no recording. */
-const WITH_KEY = {
+/** The only suite: no certificate can substitute for the key, and it has forward secrecy. */
+const PSK_OPTIONS = {
   ciphers: 'ECDHE-PSK-CHACHA20-POLY1305',
   minVersion: 'TLSv1.2',
   maxVersion: 'TLSv1.2',
@@ -26,11 +26,11 @@ const WITH_KEY = {
 const HANDSHAKE_MS = 10_000
 /** The first byte of a handshake. */
 const HANDSHAKE = 0x16
-/** So long a client that speaks no TLS has to read why it is refused. */
+/** How long a plaintext client has to read why it was rejected. */
 const LINGER_MS = 1_000
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
-/** @param socket To be used from now on: the same one if it stays plain. */
+/** @param socket The socket to use from now on; the original one for a plaintext connection. */
 export type OnReady = (socket: net.Socket, keyId?: string) => void
 
 interface Handshake {
@@ -40,23 +40,23 @@ interface Handshake {
 
 /** Parts of Node's objects that its types omit. */
 interface Internals {
-  /** Of a TLS socket: the socket below it. */
+  /** On a TLS socket: the underlying socket. */
   readonly _parent?: net.Socket
-  /** Of a TLS server: its context. */
+  /** On a TLS server: its context. */
   readonly _sharedCreds?: tls.SecureContext
 }
 
-/** Takes the sockets that one port has accepted. */
+/** Performs the TLS handshake for the sockets accepted on one port. */
 export class TlsAcceptor {
   readonly #tls: ListenTls
   readonly #refusal: string
-  /** It listens nowhere. */
+  /** Used only for handshakes; it never listens. */
   readonly #server: tls.Server
   #certificates: Certificates | null = null
-  /** By the addresses of their sockets. */
+  /** Handshakes in progress, by socket address. */
   readonly #handshakes = new Map<string, Handshake>()
 
-  /** @param refusal What a client is told that speaks no TLS. Strangers at a port for members get nothing. */
+  /** @param refusal The reply to a plaintext client. Peer ports send no reply. */
   constructor(options: ListenTls, refusal: string) {
     this.#tls = options
     this.#refusal = 'find' in options ? '' : refusal
@@ -71,7 +71,7 @@ export class TlsAcceptor {
     })
     this.#server.on('secureConnection', (secure) => {
       const handshake = this.#handshakes.get(nameOf(secure))
-      // A session that is resumed has shown no key, and its own may have been taken away.
+      // A resumed session has not proved a key, and its original key may have been revoked.
       if (!handshake || ('find' in options && handshake.keyId === undefined)) secure.destroy()
       else {
         secure.allowHalfOpen = true
@@ -83,7 +83,7 @@ export class TlsAcceptor {
     })
   }
 
-  /** Failures at a port for members are counted by the gate instead. */
+  /** Failures on a peer port are counted by PeerTransport instead. */
   #reportFailure(from: Address, cause: string): void {
     if ('current' in this.#tls) this.#tls.onHandshakeFailed?.(from, cause)
   }
@@ -94,10 +94,10 @@ export class TlsAcceptor {
       if (handshake) handshake.keyId = keyId
       return keys.find(keyId)?.secret ?? null
     }
-    return tls.createServer({ ...WITH_KEY, pskCallback })
+    return tls.createServer({ ...PSK_OPTIONS, pskCallback })
   }
 
-  /** @param onRefused Called before the socket is closed for what the other side has sent. */
+  /** @param onRefused Called before the socket is closed because of what the peer sent. */
   accept(socket: net.Socket, onReady: OnReady, onRefused = (_: TlsError) => {}): void {
     const { acceptsPlain } = this.#tls
     const name = nameOf(socket)
@@ -128,7 +128,7 @@ export class TlsAcceptor {
       if (first[0] === HANDSHAKE) {
         destroyAfter(HANDSHAKE_MS)
         this.#handshakes.set(name, handshake)
-        this.#shakeHands(socket)
+        this.#startHandshake(socket)
       } else if (acceptsPlain) setImmediate(() => socket.destroyed || onReady(socket))
       else {
         const { remoteAddress: host = '', remotePort: port = 0 } = socket
@@ -140,15 +140,15 @@ export class TlsAcceptor {
     })
   }
 
-  #shakeHands(socket: net.Socket): void {
+  #startHandshake(socket: net.Socket): void {
     if ('current' in this.#tls && this.#tls.current !== this.#certificates) {
       this.#certificates = this.#tls.current
       this.#server.setSecureContext(this.#certificates)
-      // An intermediate CA is a trust anchor too. Unlike clients, Node's servers have no option for that.
+      // Trust intermediate CAs as anchors too. Node has an option for that only on clients.
       const { _sharedCreds: shared } = this.#server as Internals
       shared?.context.setAllowPartialTrustChain?.()
     }
-    socket.allowHalfOpen = false // who ends before the handshake does will never finish it
+    socket.allowHalfOpen = false // a peer that half-closes now can never finish the handshake
     this.#server.emit('connection', socket)
   }
 }
@@ -171,11 +171,11 @@ function nameOf({ remoteAddress, remotePort, localAddress }: net.Socket): string
   return `${remoteAddress} ${remotePort} ${localAddress}`
 }
 
-/** To make one takes milliseconds. */
+/** Cached, because creating a context takes milliseconds. */
 const contexts = new WeakMap<object, tls.SecureContext>()
 
 /** @throws Error if a certificate or key can't be used. */
-export function contextFor(options: ClientTls | typeof WITH_KEY): tls.SecureContext {
+export function contextFor(options: ClientTls | typeof PSK_OPTIONS): tls.SecureContext {
   const given = options as tls.SecureContextOptions
   const context =
     contexts.get(options) ??
@@ -184,7 +184,7 @@ export function contextFor(options: ClientTls | typeof WITH_KEY): tls.SecureCont
   return context
 }
 
-/** @param host Which the server's certificate has to name. */
+/** @param host The name that the server's certificate must contain. */
 export function startTls(
   socket: net.Socket,
   host: string,
@@ -195,7 +195,7 @@ export function startTls(
   const isKey = 'secret' in options
   const name = isKey ? host : (options.servername ?? host)
   const secure = tls.connect({
-    ...{ socket, host: name, secureContext: contextFor(isKey ? WITH_KEY : options) },
+    ...{ socket, host: name, secureContext: contextFor(isKey ? PSK_OPTIONS : options) },
     ...(isKey && { pskCallback: () => ({ psk: options.secret, identity: options.id }) }),
     ...(!isKey && net.isIP(name) === 0 && { servername: name }),
     rejectUnauthorized: false, // decided below, before anything is written
@@ -207,7 +207,7 @@ export function startTls(
   secure.once('secureConnect', () => {
     if (isKey) return onReady(secure, options.id)
     if (secure.authorized || hasSameCertificate(secure, options)) {
-      if (options.cert) explainSilence(secure, onRefused)
+      if (options.cert) explainEarlyClose(secure, onRefused)
       return onReady(secure)
     }
     const code = String(secure.authorizationError)
@@ -219,13 +219,13 @@ export function startTls(
   })
 }
 
-/** A server that does not trust a client's certificate finishes the handshake, and closes without a word. */
-function explainSilence(secure: tls.TLSSocket, onRefused: (error: TlsError) => void): void {
+/** A server that rejects the client's certificate completes the handshake, then just closes. */
+function explainEarlyClose(secure: tls.TLSSocket, onRefused: (error: TlsError) => void): void {
   const onGone = (error?: NodeJS.ErrnoException) => {
     if (secure.bytesRead > 0 || error?.code?.startsWith('ERR_SSL')) return
-    const question =
+    const advice =
       'check that the client certificate is signed by its --tls-ca and is valid for client use'
-    onRefused(new TlsError(`closed the connection after the handshake: ${question}`))
+    onRefused(new TlsError(`closed the connection after the handshake: ${advice}`))
     secure.destroy()
   }
   secure.once('end', onGone).once('error', onGone)
@@ -237,33 +237,33 @@ function whyRefused(reason: string): string {
   return `refused TLS (${reason}): check --tls-cert and --tls-key (library options: tls.cert, tls.key)`
 }
 
-/** The options by which servers ask each other, and themselves. */
-const ofServers = new WeakSet<ClientTls>()
+/** The options with which servers connect to each other and to themselves. */
+const serverOptions = new WeakSet<ClientTls>()
 
-/** A server reaches itself by a name that its certificate need not have. */
+/** A server connects to itself by a name that its certificate need not contain. */
 function hasSameCertificate(secure: tls.TLSSocket, options: ClientTls): boolean {
-  if (!ofServers.has(options) || !options.cert) return false
+  if (!serverOptions.has(options) || !options.cert) return false
   return secure.getPeerX509Certificate()?.raw.equals(new X509Certificate(options.cert).raw) ?? false
 }
 
 /**
- * How a server connects to the clients' ports of its cluster. It shows its own certificate, and trusts the
- * authorities that its files have; if they have none, those of the system.
+ * The settings with which a server connects to its cluster's client ports. It presents its own
+ * certificate, and trusts the CAs in its files, or the system's if the files contain none.
  */
 export function asClient({ cert, key, ca }: Certificates): ClientTls {
   const roots = certificatesIn(cert).filter((each) => each.issuer === each.subject)
   const trusted = [...roots.map(String), ...(ca ? [ca] : [])]
   const options = { cert, key, ...(trusted.length > 0 && { ca: trusted }) }
-  ofServers.add(options)
+  serverOptions.add(options)
   return options
 }
 
-/** @throws Error if one of them is damaged. */
+/** @throws Error if a certificate is corrupt. */
 export function certificatesIn(pem: string | Buffer): X509Certificate[] {
   return (String(pem).match(CERTIFICATE) ?? []).map((text) => new X509Certificate(text))
 }
 
-/** Whether a private key is that of the first certificate; null if it is no key. */
+/** Whether a private key matches the first certificate; null if either cannot be parsed. */
 export function fitsKey(cert: Buffer, key: Buffer): boolean | null {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))

@@ -1,9 +1,7 @@
 /**
- * The checkpoint of an import: how far it has come, in a file beside the imported one.
- *
- * The file is always replaced as a whole, so it is never half written. It names the cluster and has
- * a checksum of what was imported, so that an import does not go on in another cluster, or with a
- * file that was changed.
+ * An import's checkpoint, stored next to the imported file and replaced atomically. It holds the
+ * cluster ID and a checksum of the imported bytes, so an import never resumes in another cluster or
+ * with a modified file.
  */
 import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -13,20 +11,17 @@ import { cantWrite, FileError } from '../outcome.ts'
 
 export interface Checkpoint {
   readonly cluster: string | null
-  /** How many lines from the beginning are stored for good, and how many bytes they have. */
+  /** The number of leading lines that are durably stored, and their size in bytes. */
   readonly lines: number
   readonly bytes: number
   readonly crc: number
-  /** How many of these lines were left out because their item had expired. */
+  /** How many of these lines were skipped because their item had expired. */
   readonly expired: number
-  /**
-   * Only if the file is read by objects and not by lines: how many line ends these bytes have. `lines` then counts the
-   * objects.
-   */
+  /** Only for multi-line objects: the newlines in these bytes. `lines` then counts objects. */
   readonly lineEnds?: number
 }
 
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 
 export class CheckpointFile {
   readonly #disk: Disk
@@ -85,10 +80,10 @@ export class CheckpointFile {
 async function crcOf(file: Pick<DiskFile, 'read'>, length: number): Promise<number | null> {
   let crc = 0
   for (let offset = 0; offset < length; ) {
-    const piece = await file.read(offset, Math.min(PIECE_BYTES, length - offset))
-    if (piece.length === 0) return null
-    crc = crc32(piece, crc)
-    offset += piece.length
+    const chunk = await file.read(offset, Math.min(CHUNK_BYTES, length - offset))
+    if (chunk.length === 0) return null
+    crc = crc32(chunk, crc)
+    offset += chunk.length
   }
   return crc
 }

@@ -21,7 +21,7 @@ export async function runImport(
 ): Promise<number> {
   const { cluster } = await status()
   const controller = new AbortController()
-  // The first signal ends the import in order, a second one ends the process at once.
+  // The first signal stops the import gracefully; a second one kills the process.
   const interrupt = () => controller.abort()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, interrupt)
   const progress = new Progress(io.clock)
@@ -55,7 +55,7 @@ export async function runImport(
   return EXIT.done
 }
 
-/** The word that means standard output. */
+/** The path that means standard output. */
 const STDOUT = '-'
 
 /** @returns the exit status. */

@@ -1,15 +1,11 @@
 /**
- * `client export`: writes all items of a cluster, as of one entry of its log, as lines of JSON.
+ * `client export`: writes all items of a cluster, as of one log index, as JSON Lines.
  *
- * First it takes a backup from a server, then it converts that into lines. The backup stays beside
- * the file until all lines are written. So a command that was interrupted then, and is given again,
- * goes on with the same items. If it was interrupted before the backup was complete it starts from
- * the beginning.
+ * It takes a backup from a server and converts it. The backup stays next to the output until all
+ * lines are written, so an interrupted export resumes with the same items; if the backup was
+ * incomplete, it starts over. For standard output, the backup is temporary and always removed.
  *
- * To standard output, the backup is in a folder for temporary files, and is removed in any case.
- *
- * Items that had expired by then are left out. Items that a delayed `flush_all` will remove get its
- * time as their expiry.
+ * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -38,13 +34,13 @@ export interface ExportTask {
   readonly clusterId: string | null
   readonly path: string
   readonly isForced: boolean
-  /** Called when the backup of an earlier command is used, with the entry that it is as of. */
+  /** Called when an earlier run's backup is reused, with the backup's log index. */
   readonly onResume: (backupPath: string, index: number) => void
 }
 
 export interface Exported {
   readonly items: number
-  /** How many of them have keys that are not text, which `client import` can't store. */
+  /** Items whose keys are not text, which `client import` can't store. A `--json` field. */
   readonly odd: number
   /** The last log entry that the items include. */
   readonly index: number
@@ -71,11 +67,11 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
   return exported
 }
 
-/** Writes the lines to standard output, as fast as they are read there. */
+/** Writes the lines to standard output, respecting backpressure. */
 export async function exportToOutput(cluster: Cluster): Promise<Exported> {
   const directory = mkdtempSync(join(tmpdir(), 'raftcached-export-'))
   const remove = () => rmSync(directory, { recursive: true, force: true })
-  // The process also exits when nobody reads its output any more.
+  // The process also exits when its output is closed.
   process.once('exit', remove)
   const signals = onStopSignal((signal) => process.exit(SIGNAL_EXIT[signal]))
   try {
@@ -122,7 +118,7 @@ async function writeLines(io: Io, backupPath: string, path: string): Promise<Exp
   }
 }
 
-/** Converts a backup into lines. Each read waits until the lines from the one before are written. */
+/** Converts a backup into lines. Each read waits until the previous read's lines are written. */
 async function convert(
   io: Io,
   backupPath: string,
@@ -152,10 +148,7 @@ async function convert(
   return { items, odd, index: header.index }
 }
 
-/**
- * Explains errors of the backup file.
- * @throws FileError if it is damaged or can't be read; else the error that it was given.
- */
+/** Rethrows errors of a corrupt or unreadable backup as FileError, and others unchanged. */
 function badBackup(path: string): (error: unknown) => never {
   return (error) => {
     if (error instanceof Error && 'code' in error) {

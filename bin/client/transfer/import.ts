@@ -1,18 +1,15 @@
 /**
- * `client import`: stores the items of a file, one for each line, many at a time.
+ * `client import`: stores the items of a file concurrently. The file has one item per line
+ * (item-line.ts), or multi-line objects, or one array; "line" below then means an object.
  *
- * In: a file of lines as item-line.ts describes them, or such objects on several lines or in one
- * array; then what is said here of lines is true of its objects.
- * Out: how many were stored. Two lines with the same key
- * take effect in their order. While the cluster has no leader a set is repeated for
- * RETRY_MS, which does no harm by itself: setting an item twice has the same result. But if the
- * outcome of the first attempt is not known, it may still take effect at any later time. So a later
- * line with that key is not stored by the same command.
+ * Lines with the same key take effect in file order. While the cluster has no leader, a `set` is
+ * retried for RETRY_MS, which is safe because it is idempotent. But an attempt with an unknown
+ * outcome may still take effect at any later time, so the same run stores no later line with that
+ * key.
  *
- * The import may end at any line, by a signal, an error or a kill. A checkpoint says up to which
- * line everything is stored. It is written at the beginning, every CHECKPOINT_MS and at the end,
- * and the same command goes on from there. Lines after it may have been stored too; they are stored
- * again.
+ * A signal, error or kill may stop the import at any line. A checkpoint, written at the start,
+ * every CHECKPOINT_MS and at the end, records the last line up to which everything is stored. The
+ * same command resumes from there, and stores any later lines again.
  */
 import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
@@ -40,15 +37,12 @@ const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 const CHECKPOINT_MS = 250
 const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 200
-/** Once interrupted, an import waits this long for the answers to what was sent. */
-const ANSWERS_MS = 1_000
-/**
- * At most this many lines may have been sent again while the outcome of an earlier attempt was not
- * known.
- */
-const DOUBTFUL_MAX = 100_000
-/** Errors that may not happen again a moment later. */
-const PASSING: readonly ErrorCode[] = ['unknown', 'timeout', 'notStored', 'unreachable']
+/** How long an interrupted import waits for outstanding replies. */
+const DRAIN_MS = 1_000
+/** The maximum number of lines resent after an attempt with an unknown outcome. */
+const IN_DOUBT_MAX = 100_000
+/** Errors that a retry may resolve. */
+const TRANSIENT: readonly ErrorCode[] = ['unknown', 'timeout', 'notStored', 'unreachable']
 
 export interface ImportTask {
   readonly client: Client
@@ -57,7 +51,7 @@ export interface ImportTask {
   /** The cluster's id. */
   readonly cluster: string | null
   readonly timeoutMs?: number | undefined
-  /** Ends the import; it still waits a moment for the answers to what was sent. */
+  /** Stops the import, after a short wait for outstanding replies. */
   readonly signal: AbortSignal
   readonly onBegin: (from: Checkpoint, totalBytes: number) => void
   readonly onBytes: (byteCount: number) => void
@@ -70,8 +64,8 @@ export interface Imported extends Checkpoint {
 }
 
 /**
- * @throws Error that names the line of the file, after the checkpoint was written; InterruptedError
- * if the import was interrupted before it had begun.
+ * @throws Error that names the failed line, after the checkpoint is written; InterruptedError if
+ * the import was interrupted before it started.
  */
 export async function importFile(task: ImportTask): Promise<Imported> {
   const { io, path, signal } = task
@@ -82,7 +76,7 @@ export async function importFile(task: ImportTask): Promise<Imported> {
   const opened = await io.disk.open(path, { create: false, readOnly: true }).catch(cantRead)
   const readable: ReadFile = {
     async read(offset, length) {
-      // Each piece asks anew, so that a signal does not wait for the end of a long line.
+      // Check on every read, so that a signal need not wait for the end of a long line.
       if (signal.aborted) throw new InterruptedError(`interrupted: ${path} was not read to its end`)
       return opened.read(offset, length).catch(cantRead)
     },
@@ -96,10 +90,10 @@ export async function importFile(task: ImportTask): Promise<Imported> {
     const hasObjects = layout !== 'lines'
     const checkpointFile = new CheckpointFile(io.disk, path)
     const found = await checkpointFile.read(task.cluster, file)
-    // Earlier versions read such files as lines, and left a checkpoint when they refused them.
-    const isFitting = found !== null && hasObjects === (found.lineEnds !== undefined)
+    // Earlier versions read such files as lines, and left a checkpoint when they rejected them.
+    const isResumable = found !== null && hasObjects === (found.lineEnds !== undefined)
     const begin = { cluster: task.cluster, lines: 0, bytes: 0, crc: 0, expired: 0 }
-    const from = isFitting ? found : { ...begin, ...(hasObjects ? { lineEnds: 0 } : {}) }
+    const from = isResumable ? found : { ...begin, ...(hasObjects ? { lineEnds: 0 } : {}) }
     await checkpointFile.write(from) // if this fails, nothing is stored yet
     task.onBegin(from, await file.size())
     return await new Import(task, checkpointFile, from).run(file, layout)
@@ -108,9 +102,9 @@ export async function importFile(task: ImportTask): Promise<Imported> {
   }
 }
 
-/** A line of the file that was read, until it and all lines before it are done. */
-interface Begun {
-  /** Where it is, for messages. */
+/** A line that was read, tracked until it and all earlier lines are done. */
+interface PendingLine {
+  /** The line's position, for messages. */
   readonly where: string
   readonly endOffset: number
   readonly endLines: number
@@ -125,24 +119,18 @@ class Import {
   readonly #task: ImportTask
   readonly #file: CheckpointFile
   #durable: Checkpoint
-  /**
-   * Lines in the order of the file. The first one is not done: lines are removed once all before
-   * them are done.
-   */
-  readonly #begun: Begun[] = []
+  /** Pending lines in file order. The first is never done: completed leading lines are removed. */
+  readonly #pending: PendingLine[] = []
   readonly #keysInFlight = new Set<string>()
-  /**
-   * Keys that were sent again while the outcome of an earlier attempt was not known, with their
-   * lines.
-   */
-  readonly #doubtful = new Map<string, string>()
+  /** Keys resent after an attempt with an unknown outcome, with the positions of their lines. */
+  readonly #inDoubt = new Map<string, string>()
   #bytesInFlight = 0
   #hasWarnedOfZone = false
   #failure: Error | null = null
-  /** Aborted when the import waits for no more answers. */
-  readonly #patience = new AbortController()
+  /** Aborted when the import stops waiting for replies. */
+  readonly #abandon = new AbortController()
   #savedMs: number
-  /** Resolves the promise of `#change`, when an answer, a failure or a signal has come. */
+  /** Resolves the promise of `#change` when a reply, a failure or a signal arrives. */
   #wake: () => void = () => {}
 
   constructor(task: ImportTask, file: CheckpointFile, from: Checkpoint) {
@@ -156,7 +144,7 @@ class Import {
     const { signal, io } = this.#task
     const timers: Timer[] = []
     const interrupt = () => {
-      timers.push(io.timers.after(ANSWERS_MS, () => this.#patience.abort()))
+      timers.push(io.timers.after(DRAIN_MS, () => this.#abandon.abort()))
       this.#wake()
     }
     signal.addEventListener('abort', interrupt)
@@ -165,7 +153,7 @@ class Import {
     } catch (error) {
       if (!(error instanceof InterruptedError)) this.#fail(error)
     }
-    // The checkpoint is written only after all answers have come.
+    // Write the checkpoint only after all replies have arrived.
     while (this.#keysInFlight.size > 0) await this.#change()
     signal.removeEventListener('abort', interrupt)
     for (const timer of timers) timer.cancel()
@@ -188,12 +176,12 @@ class Import {
       number++
       crc = crc32(line.raw, crc)
       const where = `line ${line.number}${lineEnds === undefined ? '' : `, item ${number}`}`
-      const begun = this.#read(line, where, crc)
-      while (!this.#hasRoomFor(begun) && !this.#isEnding) await this.#change()
+      const pending = this.#read(line, where, crc)
+      while (!this.#hasRoomFor(pending) && !this.#isEnding) await this.#change()
       if (this.#isEnding) return
-      this.#begun.push(begun)
-      if (begun.item) void this.#send(begun.item, begun)
-      else this.#finish(begun)
+      this.#pending.push(pending)
+      if (pending.item) void this.#send(pending.item, pending)
+      else this.#finish(pending)
       await this.#maybeSave()
     }
   }
@@ -208,7 +196,7 @@ class Import {
     }
   }
 
-  #read(line: FileLine, where: string, crc: number): Begun {
+  #read(line: FileLine, where: string, crc: number): PendingLine {
     const { io, path } = this.#task
     let item: TransferItem | null
     try {
@@ -236,29 +224,26 @@ class Import {
     this.#task.onWarning(`${this.#task.path}: ${where}: expiresAt has no time zone: ${rule}`)
   }
 
-  #hasRoomFor({ item }: Begun): boolean {
-    if (this.#begun.length >= IN_FLIGHT_MAX) return false
+  #hasRoomFor({ item }: PendingLine): boolean {
+    if (this.#pending.length >= IN_FLIGHT_MAX) return false
     if (!item) return true
     if (this.#keysInFlight.has(item.key)) return false // the earlier line with this key comes first
     const isAlone = this.#bytesInFlight === 0
     return isAlone || this.#bytesInFlight + item.value.length <= IN_FLIGHT_BYTES_MAX
   }
 
-  /**
-   * Stores an item. It resolves when the item is stored, which marks the line as done, or when this
-   * command gives it up.
-   */
-  async #send(item: TransferItem, begun: Begun): Promise<void> {
+  /** Stores an item and marks its line as done. Also resolves if the item fails or is abandoned. */
+  async #send(item: TransferItem, pending: PendingLine): Promise<void> {
     this.#keysInFlight.add(item.key)
     this.#bytesInFlight += item.value.length
     try {
       this.#assertInOrder(item)
-      await this.#store(item, begun.where)
-      this.#finish(begun)
+      await this.#store(item, pending.where)
+      this.#finish(pending)
     } catch (error) {
-      // What was given up is no failure: the same command sets this line again.
-      if (!this.#patience.signal.aborted) {
-        this.#fail(atLine(this.#task.path, begun.where, error))
+      // An abandoned write is not a failure: the resumed import stores this line again.
+      if (!this.#abandon.signal.aborted) {
+        this.#fail(atLine(this.#task.path, pending.where, error))
       }
     }
     this.#keysInFlight.delete(item.key)
@@ -268,12 +253,12 @@ class Import {
 
   /** @throws StoreError if an earlier line with this key may still take effect after this one. */
   #assertInOrder({ key }: TransferItem): void {
-    const where = this.#doubtful.get(key)
-    const isFull = this.#doubtful.size >= DOUBTFUL_MAX
+    const where = this.#inDoubt.get(key)
+    const isFull = this.#inDoubt.size >= IN_DOUBT_MAX
     if (where === undefined && !isFull) return
     const what =
       where === undefined
-        ? `${DOUBTFUL_MAX} lines were sent again`
+        ? `${IN_DOUBT_MAX} lines were sent again`
         : `${where} has the same key and was sent again`
     const why = 'after an attempt with an unknown outcome, which may still take effect'
     const advice = 'when store status shows no unresponsive server, run the same command to resume'
@@ -288,25 +273,25 @@ class Import {
       try {
         await client.set(key, value, {
           flags,
-          signal: this.#patience.signal,
+          signal: this.#abandon.signal,
           ...(expiresAtMs === 0 ? {} : { expiresAt: new Date(expiresAtMs) }),
           ...(timeoutMs === undefined ? {} : { timeoutMs }),
         })
         return
       } catch (error) {
-        const isPassing = error instanceof StoreError && PASSING.includes(error.code)
-        const isOver = !isPassing || this.#isEnding || io.clock.monotonicMs() > untilMs
-        if (isOver) throw this.#doubtful.has(key) ? asUnknown(error) : error
-        if (!error.definite) this.#doubtful.set(key, where)
+        const isTransient = error instanceof StoreError && TRANSIENT.includes(error.code)
+        const isOver = !isTransient || this.#isEnding || io.clock.monotonicMs() > untilMs
+        if (isOver) throw this.#inDoubt.has(key) ? asUnknown(error) : error
+        if (!error.definite) this.#inDoubt.set(key, where)
         await sleep(io.timers, RETRY_PAUSE_MS)
       }
     }
   }
 
-  #finish(begun: Begun): void {
-    begun.isDone = true
-    for (let first = this.#begun[0]; first?.isDone; first = this.#begun[0]) {
-      this.#begun.shift()
+  #finish(pending: PendingLine): void {
+    pending.isDone = true
+    for (let first = this.#pending[0]; first?.isDone; first = this.#pending[0]) {
+      this.#pending.shift()
       const { lines, bytes, expired, cluster, lineEnds } = this.#durable
       this.#task.onBytes(first.endOffset - bytes)
       this.#durable = {
@@ -344,10 +329,7 @@ class Import {
   }
 }
 
-/**
- * Turns an error that says "certainly no effect" into `unknown`: an earlier attempt may have had an
- * effect.
- */
+/** Turns a definite error into `unknown`, because an earlier attempt may have taken effect. */
 function asUnknown(error: unknown): unknown {
   if (!(error instanceof StoreError && error.definite)) return error
   return new StoreError('unknown', `${error.message}; an earlier attempt may have taken effect`)

@@ -8,12 +8,12 @@
  * is 0, and `expiresAt` if the item does not expire. On import a field that is null counts as
  * missing, a key may be an integer, and a time without a zone is UTC.
  *
- * What a line says is stored exactly, or the line is refused.
+ * A line is either stored exactly or rejected.
  */
 import { valueJson } from '../reply.ts'
 
 export interface TransferItem {
-  /** On export the key's bytes as latin1 text, one character for each; on import plain text. */
+  /** On export, the key's bytes as latin1 text; on import, ordinary text. */
   readonly key: string
   readonly value: Buffer
   readonly flags: number
@@ -21,7 +21,7 @@ export interface TransferItem {
   readonly expiresAtMs: number
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it is about
+// biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the purpose
 const CONTROL = /[\x00-\x1f\x7f]/
 const FLAGS_MAX = 2 ** 32 - 1
 /** The latest time that a Date can have. */
@@ -116,7 +116,7 @@ function parseValue(value: unknown, base64: unknown): Buffer {
   return bytes
 }
 
-/** Refuses half of a surrogate pair, which JSON can have as `\ud800`, and UTF-8 can't. */
+/** Rejects a lone surrogate, which JSON can express (`\ud800`) but UTF-8 cannot. */
 function assertText(what: string, text: string): void {
   const [half] = /\p{Surrogate}/u.exec(text) ?? []
   if (half === undefined) return
@@ -124,7 +124,7 @@ function assertText(what: string, text: string): void {
   throw new Error(`its ${what} has ${escaped}, which is half of a character`)
 }
 
-/** Counts the names in an object of JSON whose fields are no objects themselves. */
+/** Counts the field names in a flat JSON object. */
 function nameCount(line: string): number {
   let count = 0
   for (let start = line.indexOf('"'); start !== -1; ) {
@@ -160,9 +160,9 @@ function parseTime(text: unknown, onNoZone: () => void): number {
 }
 
 /**
- * Accepts ISO 8601 as databases write it, and what a Date itself prints. Date.parse alone finds a
- * time in almost any text with a number, and takes February 30 for March 2.
- * @returns NaN if the text is not such a time.
+ * Accepts ISO 8601 as databases write it, and the formats that a Date prints. Date.parse alone
+ * accepts almost any text with a number, and reads February 30 as March 2.
+ * @returns NaN for any other text.
  */
 function timeOf(text: string, onNoZone: () => void): number {
   const [, year, month, day, time = '00:00', zone] = ISO_TIME.exec(text) ?? []

@@ -1,22 +1,21 @@
 /**
- * Splits a file in UTF-8 into the texts of its items, with no more than one of them in memory at a
- * time. The file has an item a line, or JSON objects of several lines each, or one array of objects.
- *
- * Pieces of a long item are joined only once, so the time grows with the file's length alone.
+ * Splits a UTF-8 file into items, holding one in memory at a time. The file has one item per line,
+ * multi-line JSON objects, or one array of objects. The chunks of a long item are joined only once,
+ * so the time is linear in the file size.
  */
 import type { DiskFile } from '../../../src/io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../../../src/protocol/bounds.ts'
 
 type ReadFile = Pick<DiskFile, 'read'>
 
-const PIECE_BYTES = 256 * 1024
-/** The longest value with each of its bytes escaped as \u0001, and room for the other fields. */
+const CHUNK_BYTES = 256 * 1024
+/** The longest value with every byte escaped as \u0001, plus space for the other fields. */
 export const LINE_BYTES_MAX = 6 * ITEM_SIZE_BOUNDS.max + 64 * 1024
-const MARK = Buffer.from('\ufeff')
+const BOM = Buffer.from('\ufeff')
 
 const [LF, QUOTE, BACKSLASH, COMMA] = [10, 34, 92, 44]
 const [ARRAY, ARRAY_END, OBJECT, OBJECT_END] = [91, 93, 123, 125]
-const BLANKS: readonly (number | undefined)[] = [32, 9, 13, LF]
+const WHITESPACE: readonly (number | undefined)[] = [32, 9, 13, LF]
 
 export interface FileLine {
   /** The line without its line end, or an object. */
@@ -25,19 +24,19 @@ export interface FileLine {
   readonly number: number
   /** The offset in the file at which the next one begins. */
   readonly endOffset: number
-  /** How many lines end before that. */
+  /** The number of lines that end before `endOffset`. */
   readonly endLines: number
-  /** All bytes up to there since the one before. */
+  /** All bytes from the end of the previous item to `endOffset`. */
   readonly raw: Buffer
 }
 
-/** The end of an item that was read before; the file is read from there on. */
+/** The end of a previously read item, where reading resumes. */
 export interface Place {
   readonly offset: number
   readonly lines: number
 }
 
-/** The file is wrong at this line. */
+/** A syntax error at this line of the file. */
 export class LineError extends Error {
   readonly number: number
 
@@ -49,18 +48,18 @@ export class LineError extends Error {
 
 export type Layout = 'lines' | 'objects' | 'array'
 
-/** Decides by the first line that is not blank. */
+/** Detects the layout from the first non-blank line. */
 export async function layoutOf(file: ReadFile): Promise<Layout> {
-  const start = await file.read(0, PIECE_BYTES)
-  let at = markLength(start)
-  while (BLANKS.includes(start[at])) at++
+  const start = await file.read(0, CHUNK_BYTES)
+  let at = bomLength(start)
+  while (WHITESPACE.includes(start[at])) at++
   if (start[at] === ARRAY) return 'array'
   const firstLine = start.toString('latin1', at, Math.max(at, start.indexOf(LF, at))).trimEnd()
   return firstLine.startsWith('{') && !firstLine.endsWith('}') ? 'objects' : 'lines'
 }
 
-function markLength(start: Buffer): number {
-  return start.subarray(0, MARK.length).equals(MARK) ? MARK.length : 0
+function bomLength(start: Buffer): number {
+  return start.subarray(0, BOM.length).equals(BOM) ? BOM.length : 0
 }
 
 function tooLong(number: number): LineError {
@@ -71,40 +70,40 @@ function tooLong(number: number): LineError {
 /** @throws LineError if a line is too long. */
 export async function* readLines(file: ReadFile, place: Place): AsyncGenerator<FileLine> {
   let { offset: at, lines } = place
-  /** The beginning of a line, whose end was not read yet. */
-  let begun: Buffer[] = []
-  let begunBytes = 0
+  /** The chunks of a line whose end has not been read yet. */
+  let partial: Buffer[] = []
+  let partialBytes = 0
   const end = (last: Buffer, lineEndBytes: number): FileLine => {
-    const raw = begun.length === 0 ? last : Buffer.concat([...begun, last])
-    begun = []
-    begunBytes = 0
+    const raw = partial.length === 0 ? last : Buffer.concat([...partial, last])
+    partial = []
+    partialBytes = 0
     at += raw.length
     lines++
     const bytes = raw.subarray(0, raw.length - lineEndBytes)
     return { bytes, number: lines, endOffset: at, endLines: lines, raw }
   }
   for (let readTo = at; ; ) {
-    const piece = await file.read(readTo, PIECE_BYTES)
-    if (piece.length === 0) break
-    readTo += piece.length
+    const chunk = await file.read(readTo, CHUNK_BYTES)
+    if (chunk.length === 0) break
+    readTo += chunk.length
     let start = 0
-    for (let lf = piece.indexOf(LF); lf !== -1; lf = piece.indexOf(LF, start)) {
-      const last = piece.subarray(start, lf + 1)
+    for (let lf = chunk.indexOf(LF); lf !== -1; lf = chunk.indexOf(LF, start)) {
+      const last = chunk.subarray(start, lf + 1)
       start = lf + 1
       yield end(last, 1)
     }
-    if (start === piece.length) continue
-    begun.push(piece.subarray(start))
-    begunBytes += piece.length - start
-    if (begunBytes > LINE_BYTES_MAX) throw tooLong(lines + 1)
+    if (start === chunk.length) continue
+    partial.push(chunk.subarray(start))
+    partialBytes += chunk.length - start
+    if (partialBytes > LINE_BYTES_MAX) throw tooLong(lines + 1)
   }
-  if (begunBytes > 0) yield end(Buffer.alloc(0), 0)
+  if (partialBytes > 0) yield end(Buffer.alloc(0), 0)
 }
 
 /**
- * Reads the objects of an array. Each ends with the comma after it, and the last one with the file.
- * Without an array, each ends where the next begins. What is in them is not checked here.
- * @throws LineError if something else is between them, or the end is missing.
+ * Reads JSON objects without validating their contents. In an array, each ends with the comma after
+ * it, and the last with the file. Otherwise, each ends where the next begins.
+ * @throws LineError if anything else is between the objects, or the file is truncated.
  */
 export async function* readObjects(
   file: ReadFile,
@@ -112,9 +111,9 @@ export async function* readObjects(
   layout: Exclude<Layout, 'lines'>,
 ): AsyncGenerator<FileLine> {
   let { offset: at, lines } = place
-  let begun: Buffer[] = []
-  let begunBytes = 0
-  /** Where the object is in the bytes since the one before, and the line at which it begins. */
+  let partial: Buffer[] = []
+  let partialBytes = 0
+  /** The object's range within the bytes since the previous item, and its first line. */
   let [from, to, number] = [0, 0, 0]
   let depth = 0
   let isInString = false
@@ -127,18 +126,18 @@ export async function* readObjects(
     next = isLast ? 'nothing' : 'an object'
   }
   const end = (last: Buffer): FileLine => {
-    const raw = Buffer.concat([...begun, last])
-    begun = []
-    begunBytes = 0
+    const raw = Buffer.concat([...partial, last])
+    partial = []
+    partialBytes = 0
     at += raw.length
     return { bytes: raw.subarray(from, to), number, endOffset: at, endLines: lines, raw }
   }
   for (let readTo = at; ; ) {
-    const piece = await file.read(readTo, PIECE_BYTES)
-    if (piece.length === 0) break
+    const chunk = await file.read(readTo, CHUNK_BYTES)
+    if (chunk.length === 0) break
     let start = 0
-    for (let k = readTo === 0 ? markLength(piece) : 0; k < piece.length; k++) {
-      const byte = piece[k]
+    for (let k = readTo === 0 ? bomLength(chunk) : 0; k < chunk.length; k++) {
+      const byte = chunk[k]
       if (byte === LF) lines++
       if (isInString) {
         if (isEscaped) isEscaped = false
@@ -148,22 +147,22 @@ export async function* readObjects(
         if (byte === QUOTE) isInString = true
         else if (byte === OBJECT || byte === ARRAY) depth++
         else if ((byte === OBJECT_END || byte === ARRAY_END) && --depth === 0) {
-          to = begunBytes + k + 1 - start
+          to = partialBytes + k + 1 - start
           if (layout === 'array') next = 'a comma or the end'
         }
-      } else if (BLANKS.includes(byte)) {
-        // Between objects blanks and line ends mean nothing.
+      } else if (WHITESPACE.includes(byte)) {
+        // Whitespace between objects is ignored.
       } else if (byte === OBJECT && next.startsWith('an object')) {
         if (layout === 'objects' && to > 0) {
-          const last = piece.subarray(start, k)
+          const last = chunk.subarray(start, k)
           start = k
           yield end(last)
         }
-        from = begunBytes + k - start
+        from = partialBytes + k - start
         number = lines + 1
         depth = 1
       } else if (byte === COMMA && next === 'a comma or the end') {
-        const last = piece.subarray(start, k + 1)
+        const last = chunk.subarray(start, k + 1)
         start = k + 1
         next = 'an object'
         yield end(last)
@@ -175,14 +174,14 @@ export async function* readObjects(
           `${layout === 'array' ? 'in the array ' : ''}there should be ${next} here`,
         )
     }
-    readTo += piece.length
-    begun.push(piece.subarray(start))
-    begunBytes += piece.length - start
-    if (begunBytes > LINE_BYTES_MAX) throw tooLong(depth > 0 ? number : lines + 1)
+    readTo += chunk.length
+    partial.push(chunk.subarray(start))
+    partialBytes += chunk.length - start
+    if (partialBytes > LINE_BYTES_MAX) throw tooLong(depth > 0 ? number : lines + 1)
   }
   if (layout === 'objects' && depth > 0)
     throw new LineError(number, 'the object that begins here has no end')
   if (layout === 'array' && next !== 'nothing')
     throw new LineError(lines + 1, 'the file ends before its array does')
-  if (to > 0 && begunBytes > 0) yield end(Buffer.alloc(0))
+  if (to > 0 && partialBytes > 0) yield end(Buffer.alloc(0))
 }

@@ -1,39 +1,37 @@
 /**
- * Reads a file or a stream in UTF-16 as if it were in UTF-8. Windows writes such files, and marks them by their
- * first two bytes.
+ * Presents a UTF-16 file or stream, as Windows writes them with a byte order mark (BOM), as UTF-8.
  *
- * Offsets are those of the text in UTF-8, so reading is fast only from the beginning to the end.
- * What is not valid becomes the byte FF, which is in no UTF-8; so whoever reads it can say in which
- * line it is.
+ * Offsets refer to the UTF-8 text, so only sequential reads are fast. Invalid input becomes the
+ * byte FF, which never occurs in UTF-8, so the reader can report the line that contains it.
  */
 import { StringDecoder } from 'node:string_decoder'
 import type { DiskFile } from '../../../src/io/io.ts'
 
 type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
 
-const PIECE_BYTES = 256 * 1024
-const MARK_BYTES = 2
+const CHUNK_BYTES = 256 * 1024
+const BOM_BYTES = 2
 const INVALID = Buffer.from([0xff])
 
-/** @returns the same file if it does not begin with a mark of UTF-16. */
+/** @returns the same file if it has no UTF-16 BOM. */
 export async function asUtf8(file: ReadFile): Promise<ReadFile> {
-  const mark = await file.read(0, MARK_BYTES)
-  return isMark(mark) ? new Utf16File(file, mark) : file
+  const mark = await file.read(0, BOM_BYTES)
+  return isBom(mark) ? new Utf16File(file, mark) : file
 }
 
-/** Passes the chunks on unchanged if they do not begin with a mark of UTF-16. */
+/** Passes the chunks on unchanged if they have no UTF-16 BOM. */
 export async function* streamAsUtf8(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  /** The first bytes, until it is known whether they are a mark. */
+  /** The first bytes, until it is known whether they are a BOM. */
   let start: Buffer | null = Buffer.alloc(0)
   let decoder: Utf16Decoder | null = null
   for await (let chunk of input) {
     if (start) {
       chunk = Buffer.concat([start, chunk])
-      start = chunk.length < MARK_BYTES ? chunk : null
+      start = chunk.length < BOM_BYTES ? chunk : null
       if (start) continue
-      if (isMark(chunk)) {
+      if (isBom(chunk)) {
         decoder = new Utf16Decoder(chunk)
-        chunk = chunk.subarray(MARK_BYTES)
+        chunk = chunk.subarray(BOM_BYTES)
       }
     }
     yield decoder ? decoder.decode(chunk, false) : chunk
@@ -42,8 +40,8 @@ export async function* streamAsUtf8(input: AsyncIterable<Buffer>): AsyncGenerato
   else if (start) yield start
 }
 
-function isMark(start: Buffer): boolean {
-  return ['fffe', 'feff'].includes(start.toString('hex', 0, MARK_BYTES))
+function isBom(start: Buffer): boolean {
+  return ['fffe', 'feff'].includes(start.toString('hex', 0, BOM_BYTES))
 }
 
 class Utf16Decoder {
@@ -57,8 +55,8 @@ class Utf16Decoder {
   }
 
   /** @returns the text in UTF-8. */
-  decode(piece: Buffer, isLast: boolean): Buffer {
-    const bytes = Buffer.concat([this.#odd, piece])
+  decode(chunk: Buffer, isLast: boolean): Buffer {
+    const bytes = Buffer.concat([this.#odd, chunk])
     const units = bytes.subarray(0, bytes.length - (bytes.length % 2))
     this.#odd = bytes.subarray(units.length)
     const text = this.#decoder.write(this.#isBigEndian ? units.swap16() : units)
@@ -72,9 +70,9 @@ class Utf16Decoder {
 
 class Utf16File implements ReadFile {
   readonly #file: ReadFile
-  readonly #mark: Buffer
+  readonly #bom: Buffer
   #decoder: Utf16Decoder
-  #readTo = MARK_BYTES
+  #readTo = BOM_BYTES
   /** Text in UTF-8 that was decoded, and its offset. */
   #text: Buffer = Buffer.alloc(0)
   #offset = 0
@@ -82,7 +80,7 @@ class Utf16File implements ReadFile {
 
   constructor(file: ReadFile, mark: Buffer) {
     this.#file = file
-    this.#mark = mark
+    this.#bom = mark
     this.#decoder = new Utf16Decoder(mark)
   }
 
@@ -97,9 +95,9 @@ class Utf16File implements ReadFile {
     return this.#text.subarray(start, start + length)
   }
 
-  /** The size if all of it is ASCII: it is only for showing progress. */
+  /** The size assuming ASCII text; used only to show progress. */
   async size(): Promise<number> {
-    return Math.floor(((await this.#file.size()) - MARK_BYTES) / 2)
+    return Math.floor(((await this.#file.size()) - BOM_BYTES) / 2)
   }
 
   close(): Promise<void> {
@@ -107,18 +105,18 @@ class Utf16File implements ReadFile {
   }
 
   #rewind(): void {
-    this.#decoder = new Utf16Decoder(this.#mark)
-    this.#readTo = MARK_BYTES
+    this.#decoder = new Utf16Decoder(this.#bom)
+    this.#readTo = BOM_BYTES
     this.#text = Buffer.alloc(0)
     this.#offset = 0
     this.#isAtEnd = false
   }
 
   async #decodeMore(): Promise<Buffer> {
-    const piece = await this.#file.read(this.#readTo, PIECE_BYTES)
-    this.#readTo += piece.length
-    this.#isAtEnd = piece.length < PIECE_BYTES
-    return this.#decoder.decode(piece, this.#isAtEnd)
+    const chunk = await this.#file.read(this.#readTo, CHUNK_BYTES)
+    this.#readTo += chunk.length
+    this.#isAtEnd = chunk.length < CHUNK_BYTES
+    return this.#decoder.decode(chunk, this.#isAtEnd)
   }
 }
 
