@@ -1,4 +1,4 @@
-/** Reads who a server is from its data directory, and makes a new one of it where that is needed. */
+/** Loads a server's identity from its data directory, and replaces it when necessary. */
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
@@ -12,9 +12,8 @@ interface Place {
 }
 
 /**
- * Finds out who this server is. It becomes a new server if its vote can't be read, because it may
- * have voted already. It also does if its directory was copied before it had joined a cluster, as
- * with a machine that was made from a template.
+ * The server gets a new ID if its vote file is unreadable, because it may have voted already; or if
+ * its directory was copied before it joined a cluster, as in a machine image.
  */
 export async function identify(
   options: Place,
@@ -24,7 +23,7 @@ export async function identify(
   const arrival = await arrive(io, directory)
   const renewed = async (why: string) => {
     const identity = await renew(options)
-    logger.warn({}, `${why}; it comes back as ${identity.serverId}`)
+    logger.warn({}, `${why}; starting as new server ${identity.serverId}`)
     return { identity, arrival: { why: null, settlement: UNSETTLED } }
   }
   if (identity.clusterId === null) {
@@ -38,12 +37,12 @@ export async function identify(
   } catch (error) {
     if (!(error instanceof VoteDamagedError)) throw error
     return renewed(
-      `${error.message}: server ${identity.serverId} may have voted and can't know for whom`,
+      `${error.message}: server ${identity.serverId} may have cast a vote that is now lost`,
     )
   }
 }
 
-/** Makes the directory that of a new server. The old data stays, under another name. */
+/** Gives the directory a new server ID. The old data is kept under another name. */
 export async function renew(place: Place): Promise<Identity> {
   const { directory, io } = place
   const { disk, random } = io
@@ -55,7 +54,7 @@ export async function renew(place: Place): Promise<Identity> {
   return forget(place, serverId)
 }
 
-/** Makes the directory that of a new server. The old data is removed once it joins a cluster. */
+/** Gives the directory a new server ID. The old data is deleted when it joins a cluster. */
 export async function forget(
   { io, directory }: Place,
   serverId = io.random.hex(4),

@@ -1,8 +1,6 @@
 /**
- * One server's part in a cluster, under one id: its sockets for other servers, and the node behind them.
- *
- * It belongs to a cluster once a load balancer has named it one, or has asked it to form one. Until then
- * requests wait, up to the request timeout, and are refused with the reason.
+ * One cluster identity of a process: its server ID, its peer sockets and its replica. It joins or
+ * bootstraps a cluster when a load balancer tells it to. Until then, requests wait and time out.
  */
 
 import type { Gate } from '../auth/peer-transport.ts'
@@ -47,75 +45,75 @@ import { type KnownShards, writeShardFile } from './shards/topology/shard-file.t
 
 /** The only group so far. */
 const GROUP = 0
-/** The part of clients' memory that writes for a shard without a leader may take. */
+/** The fraction of client memory available to writes that wait for a leaderless shard. */
 const HELD_PART = 1 / 8
-/** How often a server tells others where it is, as long as they may not know. */
+/** How often a server announces its address while peers may not know it. */
 const ANNOUNCE_MS = 1_000
-/** A server that is a copy ends after this time, even if it could not write that down. */
+/** A duplicate process exits after this time, even if it could not record that on disk. */
 const DOUBT_MS = 1_000
-/** So long new requests wait for a server that is to go to another shard, at most. */
+/** The longest that new requests are held while the server drains for reassignment. */
 const HOLD_MS = 1_000
-const IDLE_LOOK_MS = 5
+const DRAIN_POLL_MS = 5
 const LOADING = 'is starting: it is loading its data'
 
-/** What it was found to be when its directory was read. */
+/** The state read from the data directory. */
 export interface Found {
   readonly identity: Identity
   readonly arrival: Arrival
   readonly known: KnownShards | null
 }
 
-export interface SeatOptions extends ServerOptions {
+export interface MemberOptions extends ServerOptions {
   readonly gate: Gate
   readonly gateway: ClientGateway
   readonly clients: Clients
   readonly admission: Admission
-  /** Where this process answers HTTP, for others to know; 0 if it does not. */
+  /** The HTTP port to advertise; 0 if there is none. */
   readonly httpPort: () => number
-  /** The shard needs this server no more, and another one may. */
+  /** Called when the server has been released from its shard and should join another. */
   readonly onReleased: (shard?: number) => void
-  /** The server that this process was before, and what that knew of all shards; null if it was none. */
+  /** This process's previous server ID and its last shard views; null if it had none. */
   readonly before: { readonly id: string; readonly views: readonly ShardView[] } | null
-  /** The shard that it is to join, if somebody has said so. */
+  /** The shard to join, if an operator chose one. */
   readonly joins?: number | undefined
 }
 
-export class Seat {
-  readonly #options: SeatOptions
+export class Member {
+  readonly #options: MemberOptions
   readonly #self: ServerAddress
   readonly #peers: Peers
   readonly #link: BalancerLink
   readonly #presence: Presence
-  readonly #twins: Twins
-  #sense = new Sense()
+  readonly #duplicates: Twins
+  #validator = new Sense()
   /** null until this server belongs to a cluster. */
   #confirmedMoves: ConfirmedMoves | null = null
   #identity: Identity
-  /** Whether the directory is still where it was, or may be a copy. */
+  /** Whether the directory may have been moved or copied. */
   #arrival: Arrival
-  /** The other servers' confirmation that this directory counts, until it is written down. */
+  /** The peers' confirmation of a relocated directory, until it is persisted. */
   #confirmed: Confirmed | null = null
-  /** The servers that load balancers know, and when they told. */
+  /** The servers registered with load balancers, and when that list arrived. */
   #registered: readonly Registration[] = []
   #registeredMs = 0
   #announceTimer: Timer | null = null
-  #node: Replica | null = null
-  /** null if the cluster has one shard. */
+  #replica: Replica | null = null
+  /** null in an unsharded cluster. */
   #shards: ShardRouter | null = null
-  /** What the disk says of shards, or what this server was told when it joined. */
+  /** The shard information read from disk, or received on joining. */
   #known: KnownShards | null
   readonly #gateway: ClientGateway
   readonly #clients: Clients
   #joining: Promise<void> | null = null
-  /** New requests wait until then, as this server may be about to leave; `done` is to be called once. */
+  /** Set while new requests are held because the server may leave. `done` is called once. */
   #holding: { untilMs: number; done: (() => void) | null; mustGo: boolean } | null = null
-  /** From the start of a server that has data until that data is in memory. */
+  /** Whether a server that started with data is still loading it into memory. */
   #isLoading: boolean
   #isStopped = false
   #isCopy = false
   #lastState = ''
 
-  constructor(options: SeatOptions, { identity, arrival, known }: Found) {
+  constructor(options: MemberOptions, { identity, arrival, known }: Found) {
     this.#options = options
     this.#known = known
     this.#identity = identity
@@ -131,28 +129,28 @@ export class Seat {
     this.#gateway = options.gateway
     this.#clients = options.clients
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
-    const twins = new Twins(electionTimeoutMs)
-    this.#twins = twins
+    const duplicates = new Twins(electionTimeoutMs)
+    this.#duplicates = duplicates
     const speaker = { ...this.#self, protocol, admits: () => options.admission.admits }
-    this.#peers = new Peers(options, options.peer, speaker, twins, {
+    this.#peers = new Peers(options, options.peer, speaker, duplicates, {
       onHello: ({ from, admits }) => options.admission.hear(from, admits),
       refusalOf: (message, spoken) =>
-        this.#node && this.#sense.refusalOf(message, this.#node.raft, spoken),
+        this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
       onMessage: (message) => {
-        if (!this.#shards && message.type === 'shards') this.#hearOfShards(message)
-        if (!this.#shards?.receive(message)) this.#node?.receive(message)
+        if (!this.#shards && message.type === 'shards') this.#learnOfShards(message)
+        if (!this.#shards?.receive(message)) this.#replica?.receive(message)
       },
       onBalancer: (message, from) => this.#link.receive(message, from),
       onNotice: (notice, from) => this.#presence.receive(notice, from),
       onOutgoingLost: (id) => {
-        if (!this.#shards?.outgoingLost(id)) this.#node?.outgoingLost(id)
+        if (!this.#shards?.outgoingLost(id)) this.#replica?.outgoingLost(id)
       },
       onReceiving: (id) => {
-        if (!this.#shards?.receiving(id)) this.#node?.receiving(id)
+        if (!this.#shards?.receiving(id)) this.#replica?.receiving(id)
       },
-      onOutgoingNeverOpened: (id, stream) => this.#node?.outgoingNeverOpened(id, stream),
+      onOutgoingNeverOpened: (id, stream) => this.#replica?.outgoingNeverOpened(id, stream),
       onIncomingClosed: (id) => {
-        if (!this.#shards?.incomingClosed(id)) this.#node?.incomingClosed(id)
+        if (!this.#shards?.incomingClosed(id)) this.#replica?.incomingClosed(id)
       },
     })
     this.#presence = new Presence({
@@ -164,11 +162,11 @@ export class Seat {
       life: this.#peers.life,
       protocol,
       electionTimeoutMs,
-      twins,
+      twins: duplicates,
       send: (notice, to) => this.#peers.sendNotice(notice, to),
       position: () => {
-        if (!this.#node) return null
-        const { term, log, config } = this.#node.raft
+        if (!this.#replica) return null
+        const { term, log, config } = this.#replica.raft
         return { term, last: log.last, members: config.members }
       },
       registered: () => this.#registeredNow,
@@ -176,8 +174,8 @@ export class Seat {
       onReplaced: (id, address) => this.#peers.replaced(id, address),
       onTwin: (id, life, address) => this.#peers.stopTwin(id, life, address),
       remember: async () => this.#confirmedMoves?.save(),
-      onTold: () => this.#tellNode(),
-      onSuperseded: (why) => this.#endAsCopy(why),
+      onTold: () => this.#updateReplica(),
+      onSuperseded: (why) => this.#exitAsCopy(why),
     })
     this.#link = new BalancerLink({
       io: options.io,
@@ -187,16 +185,16 @@ export class Seat {
       directory: options.directory,
       report: () => this.report(),
       send: (message, to) => this.#peers.sendToBalancer(message, to),
-      onForm: (cluster, founding) => this.#join(cluster, founding, founding.shard),
+      onForm: (cluster, bootstrap) => this.#join(cluster, bootstrap, bootstrap.shard),
       onCluster: (cluster, servers, { shard, neighbours = [] }: KnownNeighbours) => {
         this.#join(cluster, null, shard)
         if (cluster !== this.#identity.clusterId) return
         this.#setRegistered(servers)
         this.#shards?.gossip.setNeighbours(neighbours)
       },
-      onCampaign: () => this.#node?.admin.campaign(),
+      onCampaign: () => this.#replica?.admin.campaign(),
       onSuperseded: (why) => options.onFailure(new Error(why)),
-      onCopy: (why) => this.#endAsCopy(why),
+      onCopy: (why) => this.#exitAsCopy(why),
     })
   }
 
@@ -204,28 +202,28 @@ export class Seat {
     return this.#self.id
   }
 
-  /** The id of its shard's group; null until it belongs to a cluster. */
+  /** The ID of its shard's group; null until it belongs to a cluster. */
   get group(): string | null {
     return this.#identity.clusterId
   }
 
   get node(): Replica | null {
-    return this.#node
+    return this.#replica
   }
 
-  /** null if the cluster has one shard. */
+  /** null in an unsharded cluster. */
   get shards(): ShardRouter | null {
     return this.#shards
   }
 
-  /** Tells load balancers how this server is. */
+  /** Reports this server's state to the load balancers. */
   register(): void {
     this.#link.register()
   }
 
-  /** The hosts under which clients know servers of the cluster; also without any load balancer. */
+  /** The client-facing hosts of the cluster's servers. Works without a load balancer. */
   get clientHosts(): string[] {
-    const members = this.#node?.raft.config.members ?? []
+    const members = this.#replica?.raft.config.members ?? []
     return [this.#self, ...members, ...this.#registered].map(({ cip }) => cip)
   }
 
@@ -246,7 +244,7 @@ export class Seat {
     const { access } = this.#gateway
     const was = this.#options.before?.id
     const shared = { life, requestCount, protocol, hport, zone, shards, was, access }
-    if (this.#node) return { ...this.#node.info.report(), ...shared }
+    if (this.#replica) return { ...this.#replica.info.report(), ...shared }
     return {
       ...shared,
       isLoading: this.#isLoading || undefined,
@@ -277,18 +275,14 @@ export class Seat {
 
   // ---------------------------------------------------------------- cluster
 
-  /**
-   * Becomes a member of `cluster`, or its first one. Does nothing if it is one already.
-   * @param founding null to join one that there is.
-   */
-  #join(cluster: string, founding: Founding | null, place?: ShardPlace): void {
-    // A server that stopped after it had joined a cluster, and before it had formed it, begins
-    // anew. One without data may follow its cluster into a recovery that happened before it had
-    // any.
+  /** Joins `cluster`, or bootstraps it if `bootstrap` is set. Does nothing if already a member. */
+  #join(cluster: string, bootstrap: Founding | null, place?: ShardPlace): void {
+    // A server that stopped between joining and bootstrapping a cluster starts over. A server
+    // without data may follow its cluster into a recovery that happened before it had any.
     const isOther = this.#identity.clusterId !== cluster
-    const isBegun = this.#node && !(this.#isEmpty && (founding || isOther))
+    const isBegun = this.#replica && !(this.#isEmpty && (bootstrap || isOther))
     if (isBegun || this.#joining || this.#isStopped) return
-    this.#joining = this.#open(cluster, founding, place)
+    this.#joining = this.#open(cluster, bootstrap, place)
       .catch((error) => this.#options.onFailure(asError(error)))
       .finally(() => {
         this.#joining = null
@@ -296,11 +290,11 @@ export class Seat {
   }
 
   get #isEmpty(): boolean {
-    const log = this.#node?.raft.log
+    const log = this.#replica?.raft.log
     return log?.lastIndex === 0 && !log.isOwing
   }
 
-  async #open(cluster: string, founding: Founding | null, told?: ShardPlace): Promise<void> {
+  async #open(cluster: string, bootstrap: Founding | null, told?: ShardPlace): Promise<void> {
     const { io, directory, logger, requestTimeoutMs, onLeave, onFailure } = this.#options
     const { timing, membership, segmentBytes, snapshotPieceBytes, scrubIntervalMs } = this.#options
     const { limits, slowness, protocol } = this.#options
@@ -309,36 +303,34 @@ export class Seat {
     if (clusterId !== null && !isMember) {
       if (!this.#isEmpty || !isSuccessor(cluster, clusterId)) return
     }
-    if (this.#node) {
-      const node = this.#node
-      this.#node = null
+    if (this.#replica) {
+      const replica = this.#replica
+      this.#replica = null
       this.#gateway.node = null
       this.#setShards(null)
-      await node.stop()
+      await replica.stop()
     }
     if (!isMember) {
       await VoteFile.create(io.disk, directory, serverId)
-      // The log is created before the identity is written. A server with an identity and no log has
-      // lost its log, and must not begin anew.
+      // Create the log first: a server with an identity but no log has lost data and cannot start.
       await createLog(io, directory, GROUP, cluster)
       const { before } = this.#options
-      // Where one shard is left, load balancers name none; its other members answer for this server at first.
+      // Load balancers name no shard if one remains. Its members serve until this one catches up.
       const place = told ?? (before ? { index: 0, count: 1 } : null)
       this.#known = place && { place, views: before?.views ?? [] }
       if (this.#known) await writeShardFile(io, directory, cluster, this.#known)
       const joined = { serverId, clusterId: cluster }
       await saveIdentity(io.disk, directory, joined)
-      // Load balancers are told only now. Otherwise, after a power cut, they would wait for data
-      // that was never written.
+      // Report the cluster only now, or after a power cut load balancers would await lost data.
       this.#identity = joined
       const what = told ? `shard ${told.index} of cluster` : 'cluster'
-      const how = founding ? 'forming' : 'joining'
+      const how = bootstrap ? 'forming' : 'joining'
       logger.info({}, `${how} ${what} ${clusterOfGroup(cluster)} as server ${serverId}`)
     }
-    this.#confirmedMoves = await ConfirmedMoves.open(io, directory, cluster, this.#twins)
-    // It takes no part until it is certain that no other process is this server.
+    this.#confirmedMoves = await ConfirmedMoves.open(io, directory, cluster, this.#duplicates)
+    // Stay out of the cluster until it is certain that no other process has this server ID.
     if (this.#arrival.why !== null) this.#peers.standApart(cluster, GROUP)
-    const node = await Replica.open(
+    const replica = await Replica.open(
       {
         io,
         logger,
@@ -364,12 +356,12 @@ export class Seat {
         onRelease: (message) => this.#onRelease(message),
         onAnswered: () => this.#clients.flushes.runIfMany(),
         onSettled: () => this.#clients.flushes.run(),
-        onChange: () => this.#onNodeChange(),
+        onChange: () => this.#onReplicaChange(),
         onFailure,
       },
-      founding,
+      bootstrap,
     )
-    if (this.#isStopped) return node.stop()
+    if (this.#isStopped) return replica.stop()
     if (this.#confirmed) {
       await settle(io, directory, this.#confirmed)
       this.#arrival = { why: null, settlement: this.#confirmed }
@@ -377,18 +369,18 @@ export class Seat {
     }
     const { settledMs } = this.#arrival.settlement
     this.#presence.settledMs = settledMs
-    this.#node = node
+    this.#replica = replica
     this.#isLoading = false
-    this.#sense = new Sense()
-    this.#findShards(node)
-    this.#gateway.node = node
-    node.proposer.memoryLimitBytes = this.#gateway.memoryLimitBytes
+    this.#validator = new Sense()
+    this.#findShards(replica)
+    this.#gateway.node = replica
+    replica.proposer.memoryLimitBytes = this.#gateway.memoryLimitBytes
     this.#peers.join(cluster, GROUP, settledMs)
-    this.#tellNode()
-    node.start()
+    this.#updateReplica()
+    replica.start()
     this.#announce()
     this.#options.admission.join({
-      node,
+      node: replica,
       shards: () => this.#shards,
       greet: (id) => this.#peers.greet(id),
     })
@@ -396,29 +388,26 @@ export class Seat {
     this.#link.register()
   }
 
-  /** Begins to pass on requests for other shards, once it is known that there are any. */
-  #findShards(node: Replica): void {
-    const place = node.machine.config.shard ?? this.#known?.place
+  /** Starts the shard router once the cluster is known to be sharded. */
+  #findShards(replica: Replica): void {
+    const place = replica.machine.config.shard ?? this.#known?.place
     const { clusterId } = this.#identity
     if (this.#shards || !place || clusterId === null) return
-    this.#setShards(this.#createShards(node, clusterId, place, this.#known?.views ?? []))
+    this.#setShards(this.#createShards(replica, clusterId, place, this.#known?.views ?? []))
   }
 
-  /**
-   * Another shard says that there are several. This server may lag behind, or was recovered from data that is
-   * older than that.
-   */
-  #hearOfShards({ views }: ShardNews): void {
+  /** Learns of sharding from gossip: this server may lag, or be recovered from older data. */
+  #learnOfShards({ views }: ShardNews): void {
     const group = this.#identity.clusterId
     const count = newestPlan(views.map(({ state }) => state))?.groups.length ?? 1
     const isOurs = views[0] && clusterOfGroup(views[0].group) === clusterOfGroup(group ?? '')
-    if (!this.#node || group === null || !isOurs || count === 1) return
+    if (!this.#replica || group === null || !isOurs || count === 1) return
     this.#known = { place: { index: shardOfGroup(group), count }, views: [] }
-    this.#findShards(this.#node)
+    this.#findShards(this.#replica)
   }
 
   #createShards(
-    node: Replica,
+    replica: Replica,
     group: string,
     place: ShardPlace,
     views: readonly ShardView[],
@@ -426,30 +415,30 @@ export class Seat {
     const { io, directory, requestTimeoutMs } = this.#options
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES } = this.#options
     return new ShardRouter({
-      ...{ io, node, group, place, views, requestTimeoutMs, self: this.#self },
+      ...{ io, replica, group, place, views, requestTimeoutMs, self: this.#self },
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       heldBytesMax: clientMemoryBytes * HELD_PART,
       send: (message) => this.#peers.send(message),
       flush: () => this.#peers.flush(),
       onAddresses: (views) => {
-        this.#tellNode()
-        // Nothing is lost without it: it is written again with the next news.
+        this.#updateReplica()
+        // A failure is harmless: the file is rewritten on the next change.
         void writeShardFile(io, directory, group, { place, views }).catch(() => {})
       },
       onAnswered: () => this.#clients.flushes.runIfMany(),
       onSettled: () => this.#clients.flushes.run(),
-      onEnded: () => this.#whenAnswered(() => this.#options.onReleased(), true),
+      onEnded: () => this.#drain(() => this.#options.onReleased(), true),
     })
   }
 
-  // ---------------------------------------------------------------- another shard
+  // ---------------------------------------------------------------- reassignment
 
   #onRelease(message: Release): void {
-    if (message.step === 'ready') this.#shards?.releases.receive(message)
+    if (message.step === 'ready') this.#shards?.rebalancer.receive(message)
     else if (message.step === 'done') {
-      this.#whenAnswered(() => this.#options.onReleased(message.shard), true)
+      this.#drain(() => this.#options.onReleased(message.shard), true)
     } else {
-      this.#whenAnswered(() => {
+      this.#drain(() => {
         this.#peers.send({ type: 'release', from: this.id, to: message.from, step: 'ready' })
         this.#peers.flush()
       })
@@ -457,34 +446,33 @@ export class Seat {
   }
 
   /**
-   * Lets new requests wait, and calls back once all others have their answers. If this server is not let go
-   * after that, and not asked again, it takes requests again.
-   * @param mustGo Whether it leaves in any case after some time: of a shard that has ended there may be
-   * nobody left to answer.
+   * Holds new requests, and calls `done` once those in flight are answered. The server resumes
+   * serving unless it is then released or asked again.
+   * @param mustGo Call `done` after the timeout too: a retired shard may have no quorum to answer.
    */
-  #whenAnswered(done: () => void, mustGo = false): void {
+  #drain(done: () => void, mustGo = false): void {
     const { io, gateway } = this.#options
     if (this.#isStopped) return
     const isBegun = this.#holding !== null
-    // Who must go is told so again and again: that puts off nothing.
+    // The order to leave is repeated, which must not extend the deadline.
     const untilMs = this.#holding?.mustGo ? this.#holding.untilMs : io.clock.monotonicMs() + HOLD_MS
     this.#holding = { untilMs, done, mustGo: mustGo || this.#holding?.mustGo === true }
     gateway.isHolding = true
-    if (!isBegun) this.#lookWhetherAnswered()
+    if (!isBegun) this.#pollDrained()
   }
 
-  #lookWhetherAnswered(): void {
+  #pollDrained(): void {
     const { io, gateway } = this.#options
     if (this.#isStopped || !this.#holding) return
     const { untilMs, done, mustGo } = this.#holding
-    const isIdle = (this.#node?.isIdle ?? true) && (this.#shards?.isIdle ?? true)
+    const isIdle = (this.#replica?.isIdle ?? true) && (this.#shards?.isIdle ?? true)
     const isLate = io.clock.monotonicMs() >= untilMs
     if (done && (isLate ? mustGo : isIdle)) {
       this.#holding.done = null
       done()
     }
     if (this.#isStopped) return
-    if (!isLate) io.timers.after(IDLE_LOOK_MS, () => this.#lookWhetherAnswered())
+    if (!isLate) io.timers.after(DRAIN_POLL_MS, () => this.#pollDrained())
     else {
       this.#holding = null
       gateway.isHolding = false
@@ -495,20 +483,19 @@ export class Seat {
   #setShards(shards: ShardRouter | null): void {
     const before = this.#shards
     this.#shards = shards
-    this.#gateway.shards = shards // first, so that no request is given to one that has stopped
+    this.#gateway.shards = shards // first, so that no request reaches a stopped router
     before?.stop()
   }
 
-  #setAddresses(node: Replica): void {
-    this.#peers.setAddresses(node.members.addresses(), this.#shards?.addresses())
+  #setAddresses(replica: Replica): void {
+    this.#peers.setAddresses(replica.members.addresses(), this.#shards?.addresses())
   }
 
   /**
-   * Ends this process, as another one is this server. It is written down first, unless the
-   * directory tells it already: whoever said so may have forgotten it when this server starts
-   * again, for example after a power cut.
+   * Exits because another process has this server ID. First marks the directory as a possible copy,
+   * because the peer that reported the duplicate may have forgotten it by the next start.
    */
-  #endAsCopy(why: string): void {
+  #exitAsCopy(why: string): void {
     if (this.#isCopy) return
     this.#isCopy = true
     const { io, directory, onFailure } = this.#options
@@ -521,64 +508,60 @@ export class Seat {
     void doubt(io, directory, this.#arrival.settlement).then(end, end)
   }
 
-  /**
-   * If the data may be a copy, waits until the other servers have confirmed that this process is
-   * the one that counts.
-   */
+  /** If the data may be a copy, waits until peers confirm this process as the real server. */
   async #confirm({ hardState, raftLog }: Beginning): Promise<Beginning> {
     const { why, settlement } = this.#arrival
     const { base = NO_ENTRY, termRuns, lastIndex, configs } = raftLog
-    const owing = (owed: EntryId) => {
+    const withRepairTarget = (owed: EntryId) => {
       return { ...raftLog, owed: furthest(raftLog.owed ?? NO_ENTRY, owed) }
     }
-    if (why === null) return { hardState, raftLog: owing(settlement.owed) }
+    if (why === null) return { hardState, raftLog: withRepairTarget(settlement.owed) }
     if (this.#isStopped) return { hardState, raftLog } // nothing would end the wait
     const last = { term: termRuns.at(-1)?.term ?? base.term, index: lastIndex }
     const members = configs.at(-1)?.config.members ?? []
     if (members.length === 0) {
       const { serverId } = await renew(this.#options)
       throw new Error(
-        `${this.#options.directory} has no data of its cluster yet, and ${why}: started again, it is a new server, ${serverId}`,
+        `${this.#options.directory} has no cluster data yet, and ${why}: start it again to join as a new server, ${serverId}`,
       )
     }
     const position = { term: Math.max(hardState.term, last.term), last, members }
     this.#isLoading = false
     this.#confirmed = await this.#presence.confirm(why, position, settlement.settledMs)
-    if (!this.#confirmed) return { hardState, raftLog } // this server stops
-    // The original may have voted in that term. A vote for itself stands for that unknown one.
+    if (!this.#confirmed) return { hardState, raftLog } // the server is stopping
+    // The original may have voted in that term. A vote for itself prevents a second vote.
     const { term, owed } = this.#confirmed
-    return { hardState: { term, vote: this.id }, raftLog: owing(owed) }
+    return { hardState: { term, vote: this.id }, raftLog: withRepairTarget(owed) }
   }
 
   #setRegistered(servers: readonly Registration[]): void {
     this.#registered = servers
     this.#registeredMs = this.#options.io.clock.monotonicMs()
-    this.#tellNode()
+    this.#updateReplica()
   }
 
-  /** The servers that load balancers know, with times as of now. */
+  /** The registered servers, with `silentMs` updated to the present. */
   get #registeredNow(): Registration[] {
     const ageMs = Math.floor(this.#options.io.clock.monotonicMs() - this.#registeredMs)
     return this.#registered.map((server) => ({ ...server, silentMs: server.silentMs + ageMs }))
   }
 
-  #tellNode(): void {
-    if (!this.#node) return
-    this.#node.members.setRegistered(this.#presence.withTold(this.#registeredNow))
-    this.#setAddresses(this.#node)
+  #updateReplica(): void {
+    if (!this.#replica) return
+    this.#replica.members.setRegistered(this.#presence.withTold(this.#registeredNow))
+    this.#setAddresses(this.#replica)
   }
 
   /**
-   * Tells the other servers where this one is, now and for as long as nobody leads it or the log
-   * has another address for it. All load balancers may be dead, and then the others know only the
-   * address in their log.
+   * Announces this server's address, and repeats that while it has no leader or the log has another
+   * address for it. If all load balancers are down, peers know only the address in their log.
    */
   #announce(): void {
     const { timers } = this.#options.io
-    if (this.#node) this.#presence.announce(this.#node.raft.config.members)
+    if (this.#replica) this.#presence.announce(this.#replica.raft.config.members)
     const isKnown = () => {
-      if (!this.#node) return true
-      const { config, leaderId } = this.#node.raft
+      if (!this.#replica) return true
+      const { config, leaderId } = this.#replica.raft
       const known = memberOf(config, this.id)
       return leaderId !== null && (!known || isSameAddress(known, this.#self))
     }
@@ -591,12 +574,12 @@ export class Seat {
     if (!this.#isStopped) watch()
   }
 
-  #onNodeChange(): void {
-    const node = this.#node
-    if (!node) return
-    const { role, term, leaderId } = node.raft
-    this.#findShards(node)
-    this.#setAddresses(node)
+  #onReplicaChange(): void {
+    const replica = this.#replica
+    if (!replica) return
+    const { role, term, leaderId } = replica.raft
+    this.#findShards(replica)
+    this.#setAddresses(replica)
     this.#shards?.gossip.changed()
     this.#shards?.changed()
     this.#options.admission.update()
@@ -610,15 +593,15 @@ export class Seat {
 
   // ---------------------------------------------------------------- sockets
 
-  /** Takes its place in the cluster that its data is of, or waits for one. */
+  /** Rejoins the cluster named in the data directory, or waits to be assigned to one. */
   async begin(): Promise<void> {
     await this.#peers.start()
-    // Loading may take minutes. A load balancer that knew nothing of this server's cluster would let
-    // empty servers form a new one meanwhile.
+    // Loading may take minutes. Register first, or a load balancer that does not know this cluster
+    // could let empty servers bootstrap a new one.
     this.#link.register()
     const { clusterId } = this.#identity
     if (clusterId === null) return
-    // A directory that may be a copy needs the confirmation of others, which may never come.
+    // A directory that may be a copy needs confirmation from peers, which may never arrive.
     if (this.#arrival.why !== null) return this.#join(clusterId, null)
     this.#joining = this.#open(clusterId, null).finally(() => {
       this.#joining = null
@@ -626,7 +609,7 @@ export class Seat {
     await this.#joining
   }
 
-  /** Takes no new part in anything. Requests under way still get their answers. */
+  /** Stops background activity. In-flight requests are still answered. */
   async retire(): Promise<void> {
     this.#isStopped = true
     this.#link.stop()
@@ -636,15 +619,15 @@ export class Seat {
     await this.#options.admission.leave()
   }
 
-  /** Finishes what is being written to the disk, and leaves complete files there. */
+  /** Completes pending disk writes and closes the files. */
   async stop(): Promise<void> {
     this.#shards?.stop()
-    await this.#node?.stop()
+    await this.#replica?.stop()
   }
 
-  /** To be called when nobody is to be answered any more. */
+  /** Closes the peer sockets. Call it last. */
   async close(): Promise<void> {
-    this.#node = null
+    this.#replica = null
     await this.#peers.stop()
     await this.#confirmedMoves?.save().catch(() => {})
   }

@@ -1,4 +1,3 @@
-/** What a server is started with. */
 import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
@@ -10,24 +9,21 @@ import type { RaftTiming } from './raft/raft.ts'
 export interface ServerOptions {
   readonly io: Io
   readonly logger: Logger
-  /** This program's version, for people; without a space. */
+  /** The program version for display. It must not contain a space. */
   readonly version?: string
   readonly directory: string
   /** Where clients connect. */
   readonly client: Address
-  /** A Unix socket at which they can connect as well. */
+  /** An additional Unix socket for clients. */
   readonly socket?: SocketFile
-  /** Where other servers and load balancers send to. */
+  /** The address for other servers and load balancers. */
   readonly peer: Address
-  /**
-   * The hosts under which clients (`advertiseCip`) and servers (`advertiseSip`) reach it, if they
-   * differ from those above.
-   */
+  /** The hosts advertised to clients (`advertiseCip`) and to servers (`advertiseSip`). */
   readonly advertiseCip: string
   readonly advertiseSip: string
-  /** The machine, rack or site whose failure would take this server along; absent: its host. */
+  /** The failure domain, such as a machine, rack or site. Defaults to the host. */
   readonly zone?: string
-  /** Load balancers; the first forms the cluster. */
+  /** Load balancers; the first one bootstraps the cluster. */
   readonly balancers: readonly Address[]
   readonly requestTimeoutMs: number
   readonly timing?: RaftTiming
@@ -35,30 +31,30 @@ export interface ServerOptions {
   readonly segmentBytes?: number
   readonly snapshotPieceBytes?: number
   readonly scrubIntervalMs?: number
-  /** The version of the peers' protocol. An older one can be given to try an upgrade. */
+  /** The peer protocol version. Set an older one to test an upgrade. */
   readonly protocol?: number
   readonly limits?: Limits
   readonly slowness?: SlownessRules
-  /** How many clients may be connected at the same time. */
+  /** Maximum number of concurrent client connections. */
   readonly connectionsMax?: number
-  /** A connection on which nothing is asked for this long is closed; 0 for never. */
+  /** Idle connections are closed after this time; 0 disables the timeout. */
   readonly idleTimeoutMs?: number
-  /** How much memory unfinished requests and replies of all clients may take together. */
+  /** Memory limit for the in-flight requests and replies of all clients. */
   readonly clientMemoryBytes?: number
-  /** The users of this server. Absent: everybody may use it. */
+  /** If absent, clients need no login. */
   readonly users?: Users | undefined
   /** Serve without users even if all other members require a login. */
   readonly allowAnonymous?: boolean | undefined
-  /** Absent: clients speak no TLS. */
+  /** If absent, client connections are not encrypted. */
   readonly tls?: ServerTls | undefined
-  /** Absent: members talk in the clear, and everybody can pass for one. */
+  /** If absent, peer traffic is neither encrypted nor authenticated. */
   readonly keys?: ClusterKeys | undefined
-  /** How a person confirms that the directory was moved. Absent: `store moved DIR`. */
+  /** The command with which an operator confirms a relocation. Defaults to `store moved DIR`. */
   readonly moveCommand?: string
-  /** Called when a client asks this process to end. Absent: no client may. */
+  /** Called when a client requests a shutdown. If absent, such requests are refused. */
   readonly onShutdown?: () => void
-  /** This server was removed from the cluster, so the process has to stop it. */
+  /** Called when this server was removed from the cluster; the process must stop it. */
   readonly onLeave: () => void
-  /** The disk failed; the process must end. */
+  /** Called on a fatal error, such as a disk failure; the process must exit. */
   readonly onFailure: (error: Error) => void
 }

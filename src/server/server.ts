@@ -1,15 +1,13 @@
 /**
- * A server: its data directory, the port for its clients, and its part in a cluster (seat.ts).
- *
- * It opens its client port at once. Clients stay connected when it moves to another shard, where it is a new
- * server under another id.
+ * A server: its data directory, its client port, and its cluster identity (member.ts). The port
+ * opens at once. Clients stay connected when the server moves to another shard under a new ID.
  */
 import { Gate } from '../auth/peer-transport.ts'
 import { asError, type Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
-import { type Found, Seat, type SeatOptions } from './member.ts'
+import { type Found, Member, type MemberOptions } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
@@ -28,15 +26,15 @@ export class Server {
   readonly #options: ServerOptions
   readonly #lock: Lock
   readonly #gateway: ClientGateway
-  readonly #gate: Gate
+  readonly #transport: Gate
   readonly #clients: Clients
   readonly #admission: Admission
-  #seat: Seat
+  #member: Member
   #httpPort = 0
   #isStopped = false
-  /** While it becomes another server. */
+  /** Set while the server is moving to another shard. */
   #moving: Promise<void> | null = null
-  /** A stop waits for it: until those that use the `gateway` besides memcached clients have their answers. */
+  /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
   drainOthers: () => Promise<void> = async () => {}
 
   private constructor(options: ServerOptions, lock: Lock, found: Found, admission: Admission) {
@@ -45,9 +43,9 @@ export class Server {
     this.#lock = lock
     const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
-    this.#gate = new Gate(io, options.logger, options.keys)
+    this.#transport = new Gate(io, options.logger, options.keys)
     this.#gateway = new ClientGateway({
-      gate: this.#gate,
+      gate: this.#transport,
       io,
       logger: options.logger,
       version: options.version ?? null,
@@ -63,11 +61,11 @@ export class Server {
       tls: options.tls,
       admission,
       onShutdown: options.onShutdown,
-      clusterId: () => this.#seat.group,
+      clusterId: () => this.#member.group,
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
-      balancersNow: () => this.#seat.balancersNow,
-      whyNoNode: () => this.#seat.whyNoNode,
+      balancersNow: () => this.#member.balancersNow,
+      whyNoNode: () => this.#member.whyNoNode,
       connectionCount: () => this.#clients.count,
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
@@ -79,14 +77,14 @@ export class Server {
     )
     admission.onChange = () =>
       admission.isServing ? this.#gateway.answerEarly() : this.#clients.destroy()
-    this.#seat = this.#seatFor(found)
+    this.#member = this.#createMember(found)
   }
 
-  /** @throws Error if the directory is in use or damaged, or if a port is taken. */
+  /** @throws Error if the directory is in use or corrupt, or if a port is taken. */
   static async start(options: ServerOptions): Promise<Server> {
     const { io, directory } = options
     await io.disk.makeDirectory(directory)
-    // Names that can be read may not be durable yet, if the process before this one crashed.
+    // If the previous process crashed, visible directory entries may not be durable yet.
     await io.disk.syncDirectory(directory)
     const lock = await io.disk.lock(`${directory}/lock`)
     if (!lock) throw new Error(`${directory} is in use by another process`)
@@ -107,13 +105,13 @@ export class Server {
 
   async #listen(): Promise<void> {
     await this.#clients.listen()
-    await this.#seat.begin()
+    await this.#member.begin()
   }
 
-  #seatFor(found: Found, joins?: number, before: SeatOptions['before'] = null): Seat {
+  #createMember(found: Found, joins?: number, before: MemberOptions['before'] = null): Member {
     const options = {
       ...this.#options,
-      gate: this.#gate,
+      gate: this.#transport,
       gateway: this.#gateway,
       clients: this.#clients,
       admission: this.#admission,
@@ -121,71 +119,71 @@ export class Server {
       onReleased: (shard?: number) => this.#move(shard),
       ...{ joins, before },
     }
-    return new Seat(options, found)
+    return new Member(options, found)
   }
 
   get id(): string {
-    return this.#seat.id
+    return this.#member.id
   }
 
-  /** The id of its shard's group; null until it belongs to a cluster. */
+  /** The ID of its shard's group; null until it belongs to a cluster. */
   get group(): string | null {
-    return this.#seat.group
+    return this.#member.group
   }
 
-  /** Answers what clients ask. A program may use it as well. */
+  /** Serves client requests. An embedding program may use it too. */
   get gateway(): ClientGateway {
     return this.#gateway
   }
 
   get node(): Replica | null {
-    return this.#seat.node
+    return this.#member.node
   }
 
-  /** null if the cluster has one shard. */
+  /** null in an unsharded cluster. */
   get shards(): ShardRouter | null {
-    return this.#seat.shards
+    return this.#member.shards
   }
 
-  /** Where this process answers HTTP, for others to know; 0 if it does not. */
+  /** The HTTP port to advertise; 0 if there is none. */
   set httpPort(port: number) {
     this.#httpPort = port
-    this.#seat.register()
+    this.#member.register()
   }
 
-  /** The hosts under which clients know servers of the cluster; also without any load balancer. */
+  /** The client-facing hosts of the cluster's servers. Works without a load balancer. */
   get clientHosts(): string[] {
-    return this.#seat.clientHosts
+    return this.#member.clientHosts
   }
 
   get isStopped(): boolean {
     return this.#isStopped
   }
 
-  /** Its load balancers, and what they have said of others. */
+  /** The server's load balancers, and the other load balancers that they have reported. */
   get balancers(): readonly HeardBalancer[] {
-    return this.#seat.balancers
+    return this.#member.balancers
   }
 
   report(): Report {
-    return this.#seat.report()
+    return this.#member.report()
   }
 
-  // ---------------------------------------------------------------- another shard
+  // ---------------------------------------------------------------- reassignment
 
-  /** Its shard goes on without this server: it becomes a new one, and joins where it is needed. */
+  /** The server was released from its shard: it takes a new ID and joins another shard. */
   #move(shard?: number): void {
     if (this.#moving || this.#isStopped) return
-    this.#moving = this.#becomeNew(shard)
+    this.#moving = this.#rejoin(shard)
       .catch((error) => this.#options.onFailure(asError(error)))
       .finally(() => {
         this.#moving = null
       })
   }
 
-  async #becomeNew(shard?: number): Promise<void> {
+  async #rejoin(shard?: number): Promise<void> {
     const { logger } = this.#options
-    const before = this.#seat
+    const before = this.#member
     logger.info({}, `server ${before.id} has left its shard, and joins another one as a new server`)
     const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
@@ -196,26 +194,26 @@ export class Server {
     if (this.#isStopped) return
     const identity = await forget(this.#options)
     const arrival = { why: null, settlement: UNSETTLED }
-    this.#seat = this.#seatFor({ identity, arrival, known: null }, shard, { id: before.id, views })
-    await this.#seat.begin()
+    this.#member = this.#createMember({ identity, arrival, known: null }, shard, {
+      id: before.id,
+      views,
+    })
+    await this.#member.begin()
   }
 
-  /**
-   * Passes on its vote and leadership, answers the requests that have come, finishes what is being
-   * written to the disk, and leaves complete files there.
-   */
+  /** Stops gracefully: transfers its vote and leadership, drains requests, and closes its files. */
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
     await this.#clients.close()
     await this.#moving
-    await this.#seat.node?.admin.transferVote()
-    await this.#seat.retire()
-    await this.#seat.node?.admin.handOver()
+    await this.#member.node?.admin.transferVote()
+    await this.#member.retire()
+    await this.#member.node?.admin.handOver()
     await Promise.all([this.#clients.drain(), this.drainOthers()])
-    await this.#seat.stop()
+    await this.#member.stop()
     this.#clients.destroy()
-    await this.#seat.close()
+    await this.#member.close()
     await this.#lock.release()
   }
 }

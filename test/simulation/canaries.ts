@@ -23,7 +23,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
-        'if (this.#waitingCount === 0 && node.canReadNow())',
+        'if (this.#waitingCount === 0 && replica.canReadNow())',
         'if (true)',
       ],
     ],
@@ -64,7 +64,9 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-forgotten',
     what: 'a server that starts again takes all keys for its own',
-    edits: [['server/member.js', 'node.machine.config.shard ?? this.#known?.place', 'undefined']],
+    edits: [
+      ['server/member.js', 'replica.machine.config.shard ?? this.#known?.place', 'undefined'],
+    ],
   },
   {
     name: 'silent-loading',
@@ -117,7 +119,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/migration/planner.js',
-        'return taken?.id === gift.id ? taken : null;',
+        'return taken?.id === outgoing.id ? taken : null;',
         'return taken ?? null;',
       ],
     ],
@@ -133,8 +135,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/migration/planner.js',
-        'gift && outcomeOf(gift, group, others)',
-        'gift && (outcomeOf(gift, group, others) ?? { isTaken: true })',
+        'outgoing && outcomeOf(outgoing, group, others)',
+        'outgoing && (outcomeOf(outgoing, group, others) ?? { isTaken: true })',
       ],
     ],
   },
@@ -166,7 +168,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/migration/planner.js',
-        'if (gift.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+        'if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
         'if (false)',
       ],
     ],
@@ -175,11 +177,15 @@ export const CANARIES: readonly Canary[] = [
     name: 'move-late-taken',
     what: 'news that a piece was taken comes late, and deletes the items that have come back',
     edits: [
-      ['server/shards/migration/planner.js', 'given && overlap(given.range, gift.range)', 'false'],
       [
         'server/shards/migration/planner.js',
-        'if (gift && outcome) {',
-        'if (gift && outcome && !first) {',
+        'leaving && overlap(leaving.range, outgoing.range)',
+        'false',
+      ],
+      [
+        'server/shards/migration/planner.js',
+        'if (outgoing && outcome) {',
+        'if (outgoing && outcome && !first) {',
       ],
     ],
   },
@@ -189,8 +195,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/migration/migrator.js',
-        'nowMs >= taking.askAgainMs',
-        'taking.asked === null',
+        'nowMs >= incoming.askAgainMs',
+        'incoming.asked === null',
       ],
     ],
   },
@@ -207,7 +213,9 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-still-read',
     what: 'a shard reads keys that have left it',
-    edits: [['server/shards/routing/reads-for-others.js', '!node.hasHash(hashOf(key))', 'false']],
+    edits: [
+      ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
+    ],
   },
   {
     name: 'move-counts-as-stored',
@@ -228,7 +236,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-leftovers',
     what: 'a recovered shard keeps the items of keys that have left it',
-    edits: [['server/shards/migration/planner.js', 'strangeRanges(sure)', '[]']],
+    edits: [['server/shards/migration/planner.js', 'foreignRanges(recovered)', '[]']],
   },
   {
     name: 'move-past-flush',

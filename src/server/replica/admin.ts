@@ -29,7 +29,7 @@ export class Admin {
     this.#parts = parts
   }
 
-  /** Returns the Raft core with its clock updated, and schedules a turn to carry out what it decides. */
+  /** Updates the Raft core's clock, and schedules a turn of the loop to process its output. */
   #begin(): Raft<LogEntry> {
     this.#parts.tick()
     this.#parts.wake()
@@ -47,10 +47,10 @@ export class Admin {
     const why = this.#parts.members.remove(id, isInsisted)
     if (why !== null) return { isOut: false, why }
     this.#parts.options.send({ type: 'leave', from: raft.id, to: id, term: raft.term })
-    return { isOut: true, why: `server ${id} is no member` }
+    return { isOut: true, why: `server ${id} is not a member` }
   }
 
-  /** As the leader: removes a server that is reassigned to another shard. Returns whether it is out. */
+  /** As the leader: removes a server for reassignment. Returns whether the removal is complete. */
   letGo(id: ServerId): boolean {
     this.#begin()
     return this.#parts.members.remove(id, true) === null
@@ -67,7 +67,7 @@ export class Admin {
       isCurrent: (config.itemSizeMax ?? ITEM_SIZE_MAX) === bytes,
       value: `${bytes} bytes`,
       next: { ...config, itemSizeMax: bytes },
-      logMessage: `values may have ${bytes} bytes from now on`,
+      logMessage: `item size limit set to ${bytes} bytes`,
     })
   }
 
@@ -77,7 +77,7 @@ export class Admin {
       isCurrent: reads === mode,
       value: mode,
       next: mode === 'lease' ? { ...rest, reads: mode } : rest,
-      logMessage: `the read mode is ${mode} from now on`,
+      logMessage: `read mode set to ${mode}`,
     })
   }
 
@@ -93,7 +93,7 @@ export class Admin {
     return { isDone: false, why: 'not committed yet' }
   }
 
-  /** Passes this server's vote to a standby before it stops. Resolves when that is done or impossible. */
+  /** Passes this server's vote to a standby before a stop. Resolves when done or impossible. */
   async transferVote(): Promise<void> {
     if (!this.#parts.isStopped) await this.#parts.voteTransfer.run()
   }
@@ -109,7 +109,7 @@ export class Admin {
     })
   }
 
-  /** Called by the loop when this server does not lead or has failed. */
+  /** Called by the loop when this server is not the leader, or has failed. */
   deposed(): void {
     this.#onDeposed()
   }
@@ -121,10 +121,14 @@ export class Admin {
     if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
     if (!raft.isHandingOver) {
       if (!this.#parts.conditions.handOverToBest()) {
-        return { isDone: false, isRefused: true, why: 'no other voter answers that could lead' }
+        return {
+          isDone: false,
+          isRefused: true,
+          why: 'no other reachable voter can become the leader',
+        }
       }
       this.#parts.options.logger.info({ term: raft.term }, `handing over leadership: ${reason}`)
     }
-    return { isDone: false, why: `server ${id} hands over` }
+    return { isDone: false, why: `server ${id} is transferring leadership` }
   }
 }

@@ -7,14 +7,14 @@ const TIME_ENTRY_MS = 1_000
 /** How often log time is compared with the wall clocks. */
 const CLOCKS_MS = 250
 /** How often a leader sends its followers a `condition` message. */
-const TELL_MS = 1_000
+const CONDITION_MS = 1_000
 
 export class Maintenance {
   readonly #parts: Parts
   #membershipAtMs = 0
   #timeEntryAtMs = 0
   #clocksAtMs = 0
-  #tellAtMs = 0
+  #conditionAtMs = 0
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -35,7 +35,7 @@ export class Maintenance {
       logDistance.mark(writtenIndex)
       members.change()
     }
-    if (nowMs >= this.#tellAtMs) this.#tellFollowers(nowMs)
+    if (nowMs >= this.#conditionAtMs) this.#sendConditions(nowMs)
     const isStuck = disk.room === 'none' || conditions.isQuorumFull
     if (machine.hasExpiring && nowMs >= this.#timeEntryAtMs && !isStuck) {
       this.#timeEntryAtMs = nowMs + TIME_ENTRY_MS
@@ -69,11 +69,11 @@ export class Maintenance {
   }
 
   /**
-   * Tells followers what time it is, because backups that they make state the time and their own
-   * clocks may be wrong. Followers short of disk space also learn which entries a majority holds.
+   * Sends followers the time, because their backups record it and their own clocks may be wrong.
+   * Followers that are low on disk space also learn which entries a quorum has stored.
    */
-  #tellFollowers(nowMs: number): void {
-    this.#tellAtMs = nowMs + TELL_MS
+  #sendConditions(nowMs: number): void {
+    this.#conditionAtMs = nowMs + CONDITION_MS
     const { raft, clocks, conditions, options } = this.#parts
     const { config, id: from } = raft
     const { wallMs } = clocks
@@ -84,7 +84,7 @@ export class Maintenance {
     }
   }
 
-  /** Writes a keystore file when space is short and many items are gone: it frees the old file and the log. */
+  /** If space is low and many items were deleted, a new snapshot frees the old one and the log. */
   #reclaimSpace(): void {
     const { disk, keystore, machine } = this.#parts
     const { bytes, grownBytes } = keystore
@@ -97,10 +97,10 @@ export class Maintenance {
   diskSpaceChanged(): void {
     const { disk, keystore, conditions, options, wake } = this.#parts
     const { room, freeBytes, keptBytes } = disk
-    const what = room === 'enough' ? 'there is disk space again' : 'running out of disk space'
+    const what = room === 'enough' ? 'disk space is available again' : 'running out of disk space'
     options.logger.warn({ room, freeBytes, keptBytes }, what)
     conditions.refresh()
-    // A new keystore file lets the log be compacted, which frees space.
+    // A new snapshot lets the log be compacted, which frees space.
     if (room === 'low' && keystore.grownBytes > 0) keystore.begin()
     wake()
   }

@@ -32,23 +32,23 @@ export interface ReplicaOptions {
   readonly requestTimeoutMs: number
   readonly timing?: RaftTiming
   readonly membership?: MembershipRules
-  /** The size at which a segment of the log ends. Keystore files are not written more often than that. */
+  /** Maximum size of a log segment, and the minimum log growth between snapshots. */
   readonly segmentBytes?: number
   readonly snapshotPieceBytes?: number
   readonly scrubIntervalMs?: number
   readonly limits?: Limits
   readonly slowness?: SlownessRules
   readonly returning?: ReturningRules
-  /** The version of the protocol between servers; tests set an older one. */
+  /** The peer protocol version; tests set an older one. */
   readonly protocol?: number
-  /** Returns the version that a peer speaks, or null if it has not said so. */
+  /** Returns a peer's protocol version; null if unknown. */
   readonly protocolOf?: (id: ServerId) => number | null
   /**
    * Called after recovery, before the group starts. It may wait until other servers have confirmed
    * that the data directory is not a copy, and returns the state to start with.
    */
   readonly onFound?: (found: Beginning) => Promise<Beginning>
-  /** Returns the number of the stream that takes the message, or null if it certainly is not sent. */
+  /** Returns the number of the stream used, or null if the message certainly was not sent. */
   readonly send: (message: PeerMessage) => number | null
   /** Called when an operator has removed this server from the cluster. */
   readonly onLeave: () => void
@@ -56,9 +56,9 @@ export interface ReplicaOptions {
   readonly onRelease: (message: Release) => void
   /** Called when the role, the leader or the members have changed. */
   readonly onChange: () => void
-  /** Writes all messages to the network that were sent since the last call. */
+  /** Writes all buffered messages to the network. */
   readonly flush?: () => void
-  /** Returns whether all messages have left, so that the memory they were read from can be used again. */
+  /** Returns whether all messages have been written, so that their buffers can be reused. */
   readonly hasAllLeft?: () => boolean
   /** Called after each request that is answered; more may follow in this turn. */
   readonly onAnswered?: () => void
@@ -81,10 +81,7 @@ export interface Recovered extends Restored {
   readonly disk: DiskWatch
 }
 
-/**
- * Durably creates an empty log. It deletes the files left by an interrupted attempt to join a group,
- * or by a shard that this server has left.
- */
+/** Durably creates an empty log, deleting files left by an interrupted join or a former shard. */
 export async function createLog(
   io: Io,
   directory: string,
@@ -104,12 +101,12 @@ export async function createLog(
 
 /**
  * Reads the group's files and applies the entries that are known to be committed.
- * @param founding How to bootstrap a new group if the log is empty; null to leave it empty.
+ * @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty.
  * @param dataBytes Returns the current size of the data; null until the replica exists.
  */
 export async function recover(
   options: ReplicaOptions,
-  founding: Founding | null,
+  bootstrap: Founding | null,
   dataBytes: () => number | null,
 ): Promise<Recovered> {
   const { io, logger, directory, self } = options
@@ -117,14 +114,14 @@ export async function recover(
   await new ReserveFile(io.disk, directory, 0).giveUp()
   if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
     throw new Error(
-      `${directoryOf(options)}/log is missing, though ${directory} is a member's: restore it, or move ${directory} away and start again as a new server`,
+      `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or move ${directory} away and start again as a new server`,
     )
   }
   const { file: voteFile, hardState } = await VoteFile.open(io.disk, directory, self.id)
   const open = () => restore(options)
   let restored = await open()
-  if (founding && restored.summary.lastIndex === 0 && !restored.summary.damage) {
-    await bootstrap(options, founding, restored.store)
+  if (bootstrap && restored.summary.lastIndex === 0 && !restored.summary.damage) {
+    await writeFirstEntry(options, bootstrap, restored.store)
     await restored.store.close()
     restored = await open()
   }
@@ -132,7 +129,7 @@ export async function recover(
   if (Math.max(...spoken, 0) > PROTOCOL) {
     await restored.store.close()
     throw new Error(
-      `${directory} was written by a later version, which all members spoke: start that version again`,
+      `${directory} was written by a later version, after all members were upgraded: start that version again`,
     )
   }
   const found = { hardState, raftLog: restored.raftLog }
@@ -155,7 +152,7 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 }
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
-async function bootstrap(
+async function writeFirstEntry(
   { self, io, clusterId }: ReplicaOptions,
   { shard, isSingle }: Founding,
   store: LogStore,

@@ -66,7 +66,7 @@ export class Parts {
     this.voteFile = voteFile
     this.machine = machine
     const { segmentBytes = SEGMENT_BYTES } = options
-    // Tests have short segments: smaller pieces let them see memory being used again.
+    // Tests use short segments; smaller buffers let them exercise memory reuse.
     this.logMemory = new LogMemory(Math.min(PIECE_BYTES, 16 * segmentBytes))
     const writer = new RecordWriter(clusterId, this.logMemory)
     this.raft = new Raft<LogEntry>({
@@ -163,7 +163,7 @@ export class Parts {
       send: (message) => void send(message),
       isUrgent: () => this.catchingUp.isUrgent,
       isStopped: () => this.isStopped,
-      onDamaged: () => void this.repair('the keystore file that a peer was to have is damaged'),
+      onDamaged: () => void this.repair('the keystore file being sent to a peer is corrupt'),
       onFailure,
       wake,
     })
@@ -178,7 +178,7 @@ export class Parts {
     })
   }
 
-  /** Gives the Raft core the current time. A leader that was paused steps down here, before it decides anything. */
+  /** Advances the Raft clock. A leader that was paused steps down here, before any decision. */
   tick(): void {
     const { clock } = this.options.io
     const monotonicMs = clock.monotonicMs()

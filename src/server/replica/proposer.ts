@@ -108,17 +108,17 @@ export class Proposer {
       const isFlush = hash === null
       if (spoken < SINCE.shards && (hasMoved || isFlush))
         return { kind: 'notStored', why: WHY_OLDER }
-      // While shard 0 recovers, a flush could reuse a sequence number, and other shards would skip it.
+      // While shard 0 recovers, a flush could reuse a sequence number that other shards would skip.
       if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
         return { kind: 'notStored', why: WHY_UNSURE }
       // The sender may mistake this shard for the whole cluster, and would answer OK for all keys.
       if (isFlush && shard.index === 0 && epoch === 0 && shard.moves?.epoch)
         return { kind: 'notStored', why: WHY_UNAWARE }
-      // The sender learns this from the log, because it may also have sent the write to another leader.
+      // The sender must learn this from the log: it may also have sent the write to another leader.
       if (hasMoved) return MOVED
     }
     const timed = this.#parts.clocks.byLogTime(command)
-    // While this leader hands over, a lack of space is no reason: the next leader may have some.
+    // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
     const lacks = this.#raft.isHandingOver ? null : this.#lackFor(timed)
     return lacks ? lackOutcome(lacks) : timed
   }
@@ -156,13 +156,13 @@ export class Proposer {
     return disk.room !== 'enough' || conditions.isQuorumShort
   }
 
-  /** Whether commands that make room, such as deletes, may use the reserve. */
+  /** Whether commands that free space, such as deletes, may use the reserve. */
   get #mayMakeRoom(): boolean {
     const { disk, conditions } = this.#parts
     return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
   }
 
-  /** The memory that is left besides the items held and what is proposed. */
+  /** The memory left after stored items and in-flight proposals. */
   get #freeBytes(): number {
     const { bytes, smallBytes } = this.#parts.machine.items
     const freeBytes = Math.min(this.memoryLimitBytes - bytes, SMALL_BYTES_MAX - smallBytes)
@@ -172,8 +172,7 @@ export class Proposer {
   /** The most memory that proposed commands can take once they are applied. */
   get #inFlightBytes(): number {
     const { raft, machine } = this.#parts
-    // The records' bytes include keys and values. Each command might also create an item, which has
-    // a fixed cost.
+    // The records include keys and values. Each command may also create an item, at a fixed cost.
     const commandCount = this.#proposedCount() + raft.log.lastIndex - machine.appliedIndex
     return raft.unappliedBytes + commandCount * itemBytes(0, 0)
   }

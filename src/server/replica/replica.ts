@@ -27,12 +27,12 @@ import { directoryOf, type Recovered, type ReplicaOptions, recover } from './ope
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
 
-/** The cross-shard router: it holds the requests of this server's clients for other groups. */
-export interface Companion {
-  /** Whether some would leave if they did not wait for more. */
+/** Holds the requests of this server's clients for other shards. */
+export interface CrossShardRouter {
+  /** Whether any request is held back only by the batching delay. */
   readonly isAnyWaiting: boolean
   send(nowMs: number): void
-  /** A write reached this group after its key had moved to another shard; see `ForwarderOptions.onMoved`. */
+  /** Takes back a write whose key has migrated; see `ForwarderOptions.onMoved`. */
   moved(command: Buffer, waiter: Waiter, number: number): void
 }
 
@@ -56,7 +56,7 @@ export class Replica {
   readonly batching: Batching
   readonly tally = new Tally()
   /** Its requests are sent together with those for this group. */
-  companion: Companion | null = null
+  router: CrossShardRouter | null = null
 
   readonly #options: ReplicaOptions
   readonly #io: Io
@@ -122,7 +122,7 @@ export class Replica {
       requestTimeoutMs: options.requestTimeoutMs,
       epoch: () => this.machine.config.shard?.moves?.epoch ?? 0,
       onMoved: (command, waiter, number) => {
-        if (this.companion) this.companion.moved(command, waiter, number)
+        if (this.router) this.router.moved(command, waiter, number)
         else waiter.done(MOVED_OUTCOME) // this server is stopping
       },
       send,
@@ -156,10 +156,10 @@ export class Replica {
     this.#highestIndex = this.#writtenIndex
   }
 
-  /** @param founding How to bootstrap a new group if the log is empty; null to leave it empty. */
-  static async open(options: ReplicaOptions, founding: Founding | null): Promise<Replica> {
+  /** @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty. */
+  static async open(options: ReplicaOptions, bootstrap: Founding | null): Promise<Replica> {
     let replica: Replica | null = null
-    const recovered = await recover(options, founding, () => {
+    const recovered = await recover(options, bootstrap, () => {
       if (!replica) return null
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
@@ -193,7 +193,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    this.#forwarder.write(command, waiter, this.batching.clientCame(waiter.client), deadlineMs)
+    this.#forwarder.write(command, waiter, this.batching.requestArrived(waiter.client), deadlineMs)
   }
 
   /**
@@ -206,13 +206,13 @@ export class Replica {
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
     const id = this.proposer.proposeSets(commands, count)
     if (id === null) return false
-    this.#forwarder.accept(waiter, this.batching.clientCame(client))
+    this.#forwarder.accept(waiter, this.batching.requestArrived(client))
     this.#proposals.trackOwn(id, waiter)
     return true
   }
 
-  /** As the leader: proposes migration commands. Returns false, with no effect, if Raft refuses them. */
-  logMoving(lines: Buffer, count: number): boolean {
+  /** As the leader: proposes migration commands. Returns false, with no effect, if refused. */
+  proposeMigration(lines: Buffer, count: number): boolean {
     const id = this.raft.propose({ kind: 'command', command: lines, count })
     if ('refused' in id) return false
     this.#proposals.track(id, { count })
@@ -226,16 +226,13 @@ export class Replica {
   }
 
   barrier(reader: Reader): void {
-    const nowMs = this.batching.clientCame(reader.pace)
+    const nowMs = this.batching.requestArrived(reader.pace)
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     this.#reads.add(reader)
   }
 
-  /**
-   * Whether reads that have arrived may be answered from memory at once: the lease of this leader
-   * holds by clocks that are read now, and everything committed is applied.
-   */
+  /** Whether reads need no barrier: the lease is valid, and all committed entries are applied. */
   canReadNow(): boolean {
     if (this.raft.config.reads !== 'lease' || this.machine.appliedIndex < this.raft.log.commitIndex)
       return false
@@ -248,7 +245,7 @@ export class Replica {
   /** @param message Its bytes are valid only during the call. */
   receive(message: PeerMessage): void {
     if (message.type === 'append' && this.isLoadingSnapshot) return // it is sent again
-    // A lack of disk space: the append is dropped as if lost on the way. Heartbeats are still answered.
+    // Without disk space, drop the append as if it were lost. Heartbeats are still answered.
     if (message.type === 'append' && !this.#parts.disk.takes(message.entries)) {
       return this.#parts.snapshots.makeRoom() // a leader that sends entries sends no snapshot
     }
@@ -279,7 +276,10 @@ export class Replica {
         this.#options.onRelease(message)
         break
       case 'forward':
-        this.batching.followerCame(message.from, this.#forwardServer.hasAnyOf(message.from))
+        this.batching.followerRequestArrived(
+          message.from,
+          this.#forwardServer.hasAnyOf(message.from),
+        )
         this.#forwardServer.receive(message)
         break
       case 'forwardResp':
@@ -300,18 +300,18 @@ export class Replica {
         break
       }
       default:
-        if (message.type === 'readIndex') this.batching.followerCame(message.from, true)
+        if (message.type === 'readIndex') this.batching.followerRequestArrived(message.from, true)
         this.#parts.tick()
         this.raft.step(message)
         if (message.type === 'voteResp' && message.clockMs !== undefined) {
           this.clocks.heard(message.from, message.clockMs)
-          this.#maintenance.checkClocks(this.#nowMs) // it may lead by now
+          this.#maintenance.checkClocks(this.#nowMs) // this server may now be the leader
         }
     }
     this.#wake()
   }
 
-  /** A long message of this peer is still arriving. */
+  /** A long message from this peer is still arriving. */
   receiving(from: ServerId): void {
     this.#parts.tick()
     this.raft.receiving(from)
@@ -338,7 +338,7 @@ export class Replica {
     this.#wake()
   }
 
-  /** Fails all requests that wait, and writes the keystore file and the log's last seal. */
+  /** Fails all pending requests, and writes a snapshot and the log's last durability marker. */
   async stop(): Promise<void> {
     if (this.#parts.isStopped) return
     this.#parts.isStopped = true
@@ -399,14 +399,13 @@ export class Replica {
       const asked = mayReadsLeave ? this.#reads.ask(nowMs) : []
       if (!mayWait) {
         this.#forwarder.sendForwards()
-        this.companion?.send(nowMs)
+        this.router?.send(nowMs)
       }
       for (let ready = this.raft.takeReady(mayWait); ready; ready = this.raft.takeReady(mayWait)) {
         if (ready.install) await this.#install(ready.install)
         if (this.#parts.isStopped) return
-        // Messages leave first, as followers need longer than this server's log, unless there is a vote,
-        // which has to be durable. The log has its entries before that: it then reports none as durable
-        // that these replace.
+        // Send first, because followers take longer than the local log, unless a vote must become
+        // durable. Append before saving the vote, so the log reports no replaced entry as durable.
         if (!ready.hardState) this.#sendAll(ready.messages)
         if (ready.entries.length > 0) this.#append(ready.entries)
         if (ready.hardState) {
@@ -431,7 +430,7 @@ export class Replica {
       this.#options.onSettled?.()
       this.batching.endTurn()
       if (this.#reads.isAsking) {
-        // While the leader is being asked there is time to load the items into the processor's cache.
+        // Use the wait for the read index to prefetch the items into the CPU cache.
         for (const { key } of asked) if (key !== undefined) this.machine.items.prefetchKey(key)
       }
       if (this.#isAnyWaiting) {
@@ -450,9 +449,8 @@ export class Replica {
   }
 
   /**
-   * Frees the memory of entries that the core has dropped, because they are durable and applied. While
-   * a snapshot waits to be installed that can't be told: the log may still be writing entries that the
-   * core has dropped for another reason.
+   * Frees the memory of entries that the core has dropped as durable and applied. Skipped while a
+   * snapshot awaits installation: the log may still be writing entries that were dropped for it.
    */
   #releaseMemory(): void {
     if (this.#parts.snapshots.received || !this.#options.hasAllLeft?.()) return
@@ -460,10 +458,10 @@ export class Replica {
     this.#parts.logMemory.release(tailFirst, Math.max(lastIndex, this.#highestIndex))
   }
 
-  /** Whether something is held back only because more requests are expected. */
+  /** Whether any request is held back only by the batching delay. */
   get #isAnyWaiting(): boolean {
     if (this.raft.isWaiting || this.#forwarder.isAnyToForward || this.#reads.mayAsk) return true
-    return this.companion?.isAnyWaiting ?? false
+    return this.router?.isAnyWaiting ?? false
   }
 
   #apply(entries: readonly LogEntry[]): void {
@@ -474,7 +472,7 @@ export class Replica {
       this.#proposals.apply(this.machine, entry)
     }
     if (entries.length === 0) return
-    // The log's seals name this index: unlike the core's, it never points at entries not durable here.
+    // Durability markers record this index. Unlike the core's, it covers only entries durable here.
     this.#parts.store.commitIndex = this.machine.appliedIndex
     this.#forwarder.addValues()
     this.keystore.beginIfDue()
@@ -483,7 +481,7 @@ export class Replica {
   /** Times out requests while the loop itself waits for the disk. */
   #keepDeadlines(): void {
     this.#expireRequests(this.#nowMs)
-    this.companion?.send(this.#nowMs)
+    this.router?.send(this.#nowMs)
     this.#options.flush?.()
     this.#options.onSettled?.()
     this.#armFor(this.#requestsDueMs)
@@ -502,7 +500,7 @@ export class Replica {
     this.tally.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(nowMs, why))
   }
 
-  /** Sets the timer for the next thing that is due. */
+  /** Sets the timer for the next deadline. */
   #arm(): void {
     if (this.#parts.isStopped) return
     const sendAtMs = Math.min(this.#forwarder.retryAtMs, this.#forwarder.sendAtMs)
@@ -580,7 +578,7 @@ export class Replica {
     this.#parts.store.append(entries)
   }
 
-  /** Reads entries for a peer that lags so far that memory no longer has them. */
+  /** Reads entries from disk for a peer that needs some that are no longer in memory. */
   async #readLog(read: LogRead): Promise<void> {
     const { firstIndex, bytesMax } = read
     try {
@@ -610,6 +608,6 @@ export class Replica {
     this.#forwarder.snapshotInstalled(this.machine)
     this.#proposals.giveUpTo(last.index)
     this.#options.logger.info({}, `installed a snapshot as of entry ${last.index}`)
-    this.#parts.snapshots.installed() // no keystore file may be started before this
+    this.#parts.snapshots.installed() // no local snapshot may start before this
   }
 }

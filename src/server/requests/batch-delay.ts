@@ -1,50 +1,37 @@
 /**
- * Decides whether requests should wait a moment for more of them. Pure.
+ * Decides at each turn of the loop whether requests are sent now or wait for a larger batch. Pure.
  *
- * In: which connection sends a request or is answered, and when, and the turns of the loop. Out:
- * for each turn, whether the requests at hand leave now or wait.
+ * Closed-loop clients send the next request right after a reply. Serving the first of them alone
+ * would split them into two groups for good, each with its own messages and syncs. So after a reply
+ * to a usually prompt client, the batch waits for that client, and is sent once all have returned.
+ * Otherwise it is sent in the first turn without new activity. A leader treats followers as clients
+ * too, because they forward writes; local reads do not wait for followers.
  *
- * Clients that wait for a reply before they send the next request come back right after they are
- * answered. If the first of them were served alone, they would from then on be two groups, each
- * with messages and syncs of its own. So a client that mostly comes back promptly is waited for
- * after it was answered. Once all of them are back, nothing waits any longer. If nobody is waited
- * for, or not all came back, requests leave in the first turn that brings nothing new. To a leader,
- * followers are clients as well, because of the writes that they forward; reads of its own clients
- * don't wait for them.
- *
- * Promises: no request waits for longer than `CLIENT_MS`, or `FOLLOWER_MS` if a follower is waited
- * for. Nothing waits for clients that were answered longer ago than that, or that usually take
- * their time.
+ * No request waits longer than `CLIENT_MS`, or `FOLLOWER_MS` if a follower is awaited. Clients that
+ * were answered longer ago than that, or that are usually slow, are not awaited.
  */
 
-/** How long the first request waits at most, and how soon a prompt client is back. */
+/** The maximum delay, and the time within which a client's next request counts as prompt. */
 const CLIENT_MS = 2
-/**
- * The same for followers. They get longer, as each brings the requests of many clients, which
- * passed through it first.
- */
+/** The same for followers. It is longer because each one relays the requests of many clients. */
 const FOLLOWER_MS = 4
 /**
- * A client is waited for once its count of prompt returns has reached the first of these. A prompt
- * return adds one, up to the second, and a late one halves the count. The first is that high
- * because among clients that pause between requests some always happen to be back soon.
+ * The score at which a client is awaited. A prompt request adds one, and a late one halves it. The
+ * threshold is high because, among clients that pause, some are always prompt by chance.
  */
 const PROMPT_COUNT = 8
 const PROMPT_COUNT_MAX = 16
 
-/**
- * What to wait for. `turn`: the next turn of the loop. `clients`: until all are back, or their time
- * is over. null: nothing.
- */
+/** What to wait for: the next turn of the loop, the awaited clients, or nothing (null). */
 export type Wait = 'turn' | 'clients' | null
 
-/** How promptly a client comes back. There is one for each connection, and for each follower. */
+/** How promptly a connection or a follower sends its next request. */
 export class ClientPace {
   readonly isFollower: boolean
   answeredMs = Number.NEGATIVE_INFINITY
-  /** How promptly it came back lately: see `PROMPT_COUNT`. */
+  /** See `PROMPT_COUNT`. */
   promptCount = 0
-  /** The batch that waits for it; 0 for none. */
+  /** The batch that awaits this client; 0 for none. */
   awaitedFor = 0
 
   constructor(isFollower = false) {
@@ -53,17 +40,17 @@ export class ClientPace {
 }
 
 export class Gathering {
-  /** Requests that came or were answered since the last turn. */
+  /** How many requests arrived or were answered since the last turn. */
   #activity = 0
-  /** The number of the batch that is gathering now. */
+  /** The number of the current batch. */
   #batch = 1
-  /** Whether this batch waits for any clients, and how many of them are not back yet. */
+  /** Whether this batch awaits any clients, and how many of them have not returned. */
   #isAnyAwaited = false
   #absentCount = 0
   /** How many of those are followers. */
   #absentFollowerCount = 0
   #answeredMs = Number.NEGATIVE_INFINITY
-  /** Since when a request has been waiting. */
+  /** When the oldest request started waiting. */
   #sinceMs = Number.POSITIVE_INFINITY
 
   came(pace: ClientPace, nowMs: number): void {
@@ -89,10 +76,7 @@ export class Gathering {
     if (pace.isFollower) this.#absentFollowerCount++
   }
 
-  /**
-   * Decides at each turn of the loop whether requests leave.
-   * @param isAnyWaiting Whether any request would leave if it did not wait.
-   */
+  /** Call at each turn of the loop. @param isAnyWaiting Whether any request is ready to be sent. */
   turn(nowMs: number, isAnyWaiting: boolean): Wait {
     const isBusy = this.#activity > 0
     this.#activity = 0
@@ -108,19 +92,19 @@ export class Gathering {
     return null
   }
 
-  /** Whether requests that come now have to wait for clients that are not back. */
+  /** Whether new requests must wait for awaited clients. */
   isAwaitingAt(nowMs: number): boolean {
     return this.#absentCount > 0 && nowMs < this.untilMs
   }
 
-  /** Whether reads may leave although writes wait, because only followers are not back. */
+  /** Whether reads may be sent ahead of writes, because only followers are still awaited. */
   mayReadsLeave(): boolean {
     return this.#isAnyAwaited && this.#absentCount === this.#absentFollowerCount
   }
 
-  /** Until when clients are waited for. */
+  /** The deadline for awaited clients. */
   get untilMs(): number {
-    const patienceMs = this.#absentFollowerCount > 0 ? FOLLOWER_MS : CLIENT_MS
-    return patienceMs + Math.min(this.#sinceMs, this.#answeredMs)
+    const timeoutMs = this.#absentFollowerCount > 0 ? FOLLOWER_MS : CLIENT_MS
+    return timeoutMs + Math.min(this.#sinceMs, this.#answeredMs)
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Makes requests leave together: tells `Gathering` who sends something and who is answered, and
- * wakes the node's loop when the clients that are waited for are back, or their time is over.
- */
+/** Reports requests and replies to `BatchDelay`, and wakes the replica's loop to send a batch. */
 import type { Timers } from '../../io/io.ts'
 import type { ServerId } from '../raft/types.ts'
 import { ClientPace, Gathering, type Wait } from './batch-delay.ts'
@@ -9,14 +6,14 @@ import { ClientPace, Gathering, type Wait } from './batch-delay.ts'
 export interface BatchingOptions {
   readonly timers: Timers
   readonly nowMs: () => number
-  /** Runs the loop once all input that is already here has been taken in. */
+  /** Schedules a turn of the loop, after all pending input has been processed. */
   readonly wake: () => void
 }
 
 export class Batching {
   readonly #options: BatchingOptions
-  readonly #gathering = new Gathering()
-  /** Followers count as clients here: they forward what their own clients want written. */
+  readonly #delay = new Gathering()
+  /** Followers count as clients, because they forward their clients' writes. */
   readonly #followers = new Map<ServerId, ClientPace>()
   /** Clients and followers that were answered in this turn of the loop. */
   #answered: ClientPace[] = []
@@ -26,24 +23,22 @@ export class Batching {
     this.#options = options
   }
 
-  /** A client sent something. @returns the time. */
-  clientCame(pace: ClientPace): number {
+  /** Records a client's request. Returns the current time. */
+  requestArrived(pace: ClientPace): number {
     const nowMs = this.#options.nowMs()
-    this.#gathering.came(pace, nowMs)
+    this.#delay.came(pace, nowMs)
     this.#wakeUnlessMoreComes(nowMs)
     return nowMs
   }
 
   /**
-   * A follower forwarded something. What is proposed here leaves together with what busy followers
-   * forward next.
-   * @param hasMore Whether it has clients that are answered before this is: only they may send
-   * something sooner.
+   * Records a follower's request, so that local proposals are batched with what it forwards next.
+   * @param hasMore Whether it has earlier requests pending; only then can it send more soon.
    */
-  followerCame(id: ServerId, hasMore: boolean): void {
+  followerRequestArrived(id: ServerId, hasMore: boolean): void {
     const pace = this.#followers.get(id) ?? new ClientPace(true)
     this.#followers.set(id, pace)
-    this.#gathering.came(pace, this.#options.nowMs())
+    this.#delay.came(pace, this.#options.nowMs())
     if (hasMore) this.#answered.push(pace)
   }
 
@@ -55,41 +50,36 @@ export class Batching {
     this.#answered.push(pace)
   }
 
-  /** See `Gathering.turn`. */
   turn(nowMs: number, isAnyWaiting: boolean): Wait {
-    return this.#gathering.turn(nowMs, isAnyWaiting)
+    return this.#delay.turn(nowMs, isAnyWaiting)
   }
 
-  /** See `Gathering.mayReadsLeave`. */
   mayReadsLeave(): boolean {
-    return this.#gathering.mayReadsLeave()
+    return this.#delay.mayReadsLeave()
   }
 
-  /** To be called when a turn's replies have left: from now on clients may come back. */
+  /** Call once a turn's replies have been sent: clients can return from now on. */
   endTurn(): void {
     if (this.#answered.length === 0) return
     const nowMs = this.#options.nowMs()
-    for (const pace of this.#answered) this.#gathering.answered(pace, nowMs)
+    for (const pace of this.#answered) this.#delay.answered(pace, nowMs)
     this.#answered = []
   }
 
-  /**
-   * Wakes the loop when the time of the clients that are waited for is over. All waits share one
-   * timer: most end before it fires, and it then serves the next one.
-   */
+  /** Wakes the loop at the batch's deadline. Batches share a timer: most end before it fires. */
   waitForClients(): void {
     if (this.#isTimerSet) return
     this.#isTimerSet = true
     const { timers, nowMs } = this.#options
-    timers.after(Math.max(1, this.#gathering.untilMs - nowMs()), () => {
+    timers.after(Math.max(1, this.#delay.untilMs - nowMs()), () => {
       this.#isTimerSet = false
       this.#wakeUnlessMoreComes(nowMs())
     })
   }
 
-  /** Wakes the loop, unless clients are waited for: then the last of them does, or the timer. */
+  /** Wakes the loop, unless clients are awaited: then the last of them or the timer wakes it. */
   #wakeUnlessMoreComes(nowMs: number): void {
-    const mayLeave = !this.#gathering.isAwaitingAt(nowMs) || this.#gathering.mayReadsLeave()
+    const mayLeave = !this.#delay.isAwaitingAt(nowMs) || this.#delay.mayReadsLeave()
     if (mayLeave) this.#options.wake()
     else this.waitForClients()
   }

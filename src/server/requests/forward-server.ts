@@ -12,9 +12,9 @@ import type { Forwarder } from './forwarder.ts'
 import { inFrames, RUN_COMMANDS_MAX } from './outbox.ts'
 import type { Proposals, RemoteWrite } from './proposals.ts'
 
-const NOT_LEADER = 'the leader asked does not lead any more'
+const NOT_LEADER = 'the server asked is no longer the leader'
 
-/** The commands of a run, as one entry of the log is to have them. */
+/** The result of proposing a forwarded batch (`Run`) as one log entry. */
 export interface ProposedRun {
   readonly id: EntryId | Refusal
   /** For each command: null, or why it was left out. */
@@ -38,12 +38,12 @@ export interface ForwardServerOptions {
 
 export class ForwardServer {
   readonly #options: ForwardServerOptions
-  /** How many writes of other servers are proposed here and not answered. */
+  /** By server, how many forwarded writes are proposed here and unanswered. */
   readonly #remoteCounts = new Map<ServerId, number>()
-  /** Of each session, the newest run that was proposed here in this term. */
+  /** By session, the newest batch that was proposed here in this term. */
   readonly #lastRuns = new Map<number, number>()
   #lastRunsTerm = 0
-  /** Answers for other servers, by the session that they are about; 0 for none. */
+  /** Unsent outcomes, by server and session (0 for none). */
   readonly #results = new Map<ServerId, Map<number, { id: number; outcome: WriteOutcome }[]>>()
 
   constructor(options: ForwardServerOptions) {
@@ -52,7 +52,7 @@ export class ForwardServer {
 
   receive(message: Forward): void {
     const { from, term, session, requests } = message
-    // Within one term all writes are taken in order or, from some point on, none.
+    // Within a term, writes are accepted in order; after one refusal, all later ones are refused.
     const { raft } = this.#options
     const isLeader = raft.role === 'leader' && raft.term === term
     if (session) return this.#receiveRuns(message, session, isLeader)
@@ -80,7 +80,7 @@ export class ForwardServer {
     this.#remoteCounts.set(write.from, (this.#remoteCounts.get(write.from) ?? 0) + 1)
   }
 
-  /** Proposes batches unchanged. After a refusal, later batches are refused too: they would leave a gap. */
+  /** Proposes batches unchanged. After a refusal, later ones are refused too, to avoid a gap. */
   #receiveRuns({ from, requests }: Forward, session: SenderSession, isLeader: boolean): void {
     const { id: sessionId, heard, isAgain, needsValues, epoch } = session
     const refuse = (why: string, refused: Forward['requests']) => {
@@ -101,7 +101,7 @@ export class ForwardServer {
       while (end < requests.length && runOf(requests[end]?.id ?? 0) === run) end++
       const lastRun = this.#lastRunOf(sessionId)
       if (lastRun !== null && run > lastRun + 1) {
-        return refuse('a write before it was refused', requests.slice(start))
+        return refuse('an earlier write was refused', requests.slice(start))
       }
       const commands = requests.slice(start, end).map(({ command }) => command)
       const line = { session: sessionId, run, heard, count: commands.length }
@@ -119,7 +119,7 @@ export class ForwardServer {
     }
   }
 
-  /** Returns the session's newest batch in the log; null if this leader has proposed none of its batches. */
+  /** Returns the session's newest batch in the log; null if this leader has proposed none. */
   #lastRunOf(session: number): number | null {
     const { term } = this.#options.raft
     const isFull = this.#lastRuns.size > SESSIONS_MAX.servers
@@ -141,7 +141,7 @@ export class ForwardServer {
     else this.#remoteCounts.set(write.from, left)
     const { from, id, session, refusal } = write
     const isVoid = outcome.kind === 'applied' && outcome.reply === VOIDED
-    // First the reason, and then what the sender can rely on, even if other leaders received this write.
+    // Send the reason first, then the outcome, which holds even if other leaders got this write.
     if (refusal && isVoid) this.#answer(from, id, refusal, session)
     this.#answer(from, id, outcomeFor(write, outcome), session)
   }
@@ -182,7 +182,7 @@ function outcomeFor({ session, needsValue }: RemoteWrite, outcome: WriteOutcome)
     return { ...outcome, item: { ...outcome.item, value: undefined } }
   }
   if (session === 0) return outcome
-  // Whatever became of this entry, the same run may be in another one.
+  // Whatever happened to this entry, another entry may hold the same batch.
   return { kind: 'unknown', why: 'leadership changed before it was confirmed' }
 }
 

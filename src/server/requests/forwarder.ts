@@ -1,7 +1,6 @@
 /**
- * Gets each write to the leader of its group, which may be this server, and reports one outcome for it.
- *
- * A write waits while no leader is known. It takes effect once, however many leaders receive it
+ * Delivers each write to its group's leader, which may be this server, and reports one outcome. A
+ * write waits while no leader is known. It takes effect once, however many leaders receive it
  * (outbox.ts), and it never overtakes another write of its connection.
  */
 
@@ -61,9 +60,9 @@ export interface ForwarderOptions {
   readonly firstId: number
   /** Returns the latest known version of the group's hash ranges. */
   readonly epoch: () => number
-  /** Receives a write whose key has moved to another shard, with its position in the order of arrival. */
+  /** Receives a write whose key has migrated, with its position in the order of arrival. */
   readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
-  /** @returns the stream on which the message leaves; null if it certainly does not leave. */
+  /** Returns the number of the stream used, or null if the message certainly was not sent. */
   readonly send: (message: PeerMessage) => number | null
 }
 
@@ -80,7 +79,7 @@ export class Forwarder {
   #waiting: Write[] = []
   #waitingBytes = 0
   #retryAtMs = 0
-  /** The leader has refused a write for lack of disk space, and so this server does for a while. */
+  /** Set after the leader refused a write for lack of disk space: refuse locally for a while. */
   #diskLack: { readonly outcome: WriteOutcome; readonly untilMs: number } | null = null
 
   constructor(options: ForwarderOptions) {
@@ -166,7 +165,7 @@ export class Forwarder {
     const { command, waiter } = write
     const { client } = waiter
     if (this.mustFollow(client)) {
-      this.#wait(write, 'writes before it on its connection wait for a leader')
+      this.#wait(write, 'earlier writes on this connection are waiting for a leader')
     } else if (this.#isLeader()) {
       const why = this.#propose(command, waiter, write.number, write.epoch)
       if (why === null) this.#release(write)
@@ -191,7 +190,7 @@ export class Forwarder {
     return isStillSo
   }
 
-  /** @returns why it can't be proposed now; null if it was, or has its outcome already. */
+  /** Returns why the write cannot be proposed now; null if it was proposed or has its outcome. */
   #propose(command: Buffer, waiter: Waiter, number: number, epoch?: number): string | null {
     const result = this.#local?.propose(command, waiter, epoch)
     if (result && 'refused' in result) return refusalText(result.refused)
@@ -290,7 +289,7 @@ export class Forwarder {
 
   // ---------------------------------------------------------------- waiting for a leader
 
-  /** When waiting writes may be sent again; Infinity if none waits, or nobody leads. */
+  /** When waiting writes may be retried; Infinity if there are none, or there is no leader. */
   get retryAtMs(): number {
     const mayRetry = this.#waiting.length > 0 && this.#knowsLeader
     return mayRetry ? this.#retryAtMs : Number.POSITIVE_INFINITY
@@ -302,7 +301,7 @@ export class Forwarder {
     return dueMs > this.#options.clock.monotonicMs() ? dueMs : Number.POSITIVE_INFINITY
   }
 
-  /** To be called when the leader may have changed: a new one may take what the old one refused. */
+  /** Call when the leader may have changed: the new one may accept what the old one refused. */
   retrySoon(): void {
     this.#retryAtMs = 0
   }
@@ -324,7 +323,7 @@ export class Forwarder {
     write.waitsFor = why
     write.waiter.client.waitingCount++
     this.#waitingBytes += write.command.length
-    // The first write to wait sets the time. Those that join it do not put it off.
+    // The first waiting write sets the retry time. Later ones do not postpone it.
     if (this.#waiting.length === 0 && this.#knowsLeader) {
       const nowMs = this.#options.clock.monotonicMs()
       this.#retryAtMs = Math.max(this.#retryAtMs, nowMs + RETRY_MS)
@@ -353,7 +352,7 @@ export class Forwarder {
     this.#legacy?.unheard(id, stream)
   }
 
-  /** What was sent to the leader may not have arrived. */
+  /** Messages to the leader may be lost. */
   outgoingLost(id: ServerId): void {
     this.#outbox.lost(id)
   }
@@ -364,7 +363,6 @@ export class Forwarder {
     this.#legacy?.leaderLost(id)
   }
 
-  /** Takes the leader's answers to forwarded writes. */
   receiveOutcomes({ session, results }: Pick<ForwardResp, 'session' | 'results'>): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#options.tally.at(nowMs)

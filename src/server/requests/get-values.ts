@@ -1,12 +1,6 @@
 /**
- * Keeps the values that gets in the log read when they were applied here, by the place of their
- * command in the log.
- *
- * A get that this server forwarded to the leader is answered with that place, and without the
- * value, so as not to send it between servers. The value then comes from here.
- *
- * Promises: no more than `bytesMax`, however many gets of other servers are applied meanwhile. The
- * oldest values are forgotten first.
+ * Caches the values read by logged gets, by command sequence number. The leader answers a forwarded
+ * get with that number only, to avoid sending the value. Evicts the oldest beyond `bytesMax`.
  */
 export class GetValues {
   readonly #bytesMax: number
@@ -17,7 +11,7 @@ export class GetValues {
     this.#bytesMax = bytesMax
   }
 
-  /** @param place Higher than all before it. */
+  /** @param place The command's sequence number. It must increase with each call. */
   add(place: number, value: Buffer): void {
     this.#values.set(place, value)
     this.#bytes += value.length

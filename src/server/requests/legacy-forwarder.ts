@@ -9,7 +9,7 @@ import { GetValues } from './get-values.ts'
 import { inFrames } from './outbox.ts'
 import type { ClientState, Write } from './writes.ts'
 
-/** How many bytes of values are kept for gets that are with the leader. */
+/** Limit for the values cached for forwarded gets. */
 const GET_VALUES_BYTES_MAX = 64 * 1024 * 1024
 
 /** The leader's answer to a forwarded get. The value is still missing. */
@@ -32,11 +32,11 @@ export class LegacyForwarder {
   readonly #options: LegacyForwarderOptions
   /** Writes that are not sent yet, by leader. */
   readonly #forwards = new Map<ServerId, Write[]>()
-  /** Writes that the leader has, or will have with the next message, by their id. */
+  /** Writes that were sent to the leader or are queued for it, by request ID. */
   readonly #forwarded = new Map<number, Write>()
   /** Whether a leader's answer to a forwarded write has shown that it has enough voters. */
   #hasSeenEnoughVoters = false
-  /** How many gets are with the leader, and the values of all gets that are applied meanwhile. */
+  /** How many forwarded gets are pending. While any is, the values of applied gets are cached. */
   #forwardedGetCount = 0
   readonly #values = new GetValues(GET_VALUES_BYTES_MAX)
   /** Answers to forwarded gets that are not applied here yet. */
@@ -47,8 +47,8 @@ export class LegacyForwarder {
   }
 
   /**
-   * Whether a connection must wait for the writes it has forwarded: after a change of leader, and while
-   * the leader may still lack its second voter. A refused write could otherwise be overtaken.
+   * Whether a connection must wait for its forwarded writes: after a leader change, and while the
+   * leader may still lack its second voter. A refused write could otherwise be overtaken.
    */
   mustWait(client: ClientState): boolean {
     const { term, config } = this.#options.raft
@@ -86,7 +86,7 @@ export class LegacyForwarder {
     const { id: from, term } = this.#options.raft
     for (const [to, writes] of this.#forwards) {
       const pending = writes.filter(({ isDone }) => !isDone)
-      // If a write can't be sent, none of those behind it may be, or they would overtake it.
+      // If a write cannot be sent, later ones must not be either, or they would overtake it.
       let isStuck = false
       for (const requests of inFrames(pending, ({ command }) => command.length)) {
         isStuck ||= requests.some(({ waiter }) => waiter.client.term !== term)
@@ -131,7 +131,7 @@ export class LegacyForwarder {
       this.#hasSeenEnoughVoters = true
     } else if (write.waiter.client.forwardedCount === 1)
       return this.#options.wait(write, outcome.why)
-    // Outcomes come in the order of the log, so no get before this one needs its value any more.
+    // Outcomes arrive in log order, so no earlier get still needs its value.
     if (outcome.kind === 'applied') this.#values.forgetBefore(outcome.index)
     if (outcome.kind !== 'applied' || !outcome.item || !write.isGet) {
       return this.#options.finish(write, outcome)
@@ -157,7 +157,7 @@ export class LegacyForwarder {
       const { item } = outcome
       if (item && value) this.#options.finish(write, { ...outcome, item: { ...item, value } })
       else {
-        const why = 'what it read came here with a snapshot, or is not kept any more'
+        const why = 'the value read was replaced by a snapshot, or is no longer retained'
         this.#options.finish(write, { kind: 'unknown', why })
       }
     }

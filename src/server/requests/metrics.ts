@@ -1,9 +1,4 @@
-/**
- * Counts what became of this server's clients' requests, since its start: how long writes took, and
- * what was refused.
- *
- * The clock is read when input comes and when entries are applied, and not for each write.
- */
+/** Write latencies and refusal counts. The clock is read per input or entry, not for each write. */
 import { Durations } from '../../io/durations.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 
@@ -23,17 +18,14 @@ export class Tally {
     return this.#refused
   }
 
-  /**
-   * Takes note of the time.
-   * @returns it in microseconds, of 32 bits: V8 allocates an object for any longer number.
-   */
+  /** Records the time. Returns it as 32-bit microseconds, because V8 boxes larger numbers. */
   at(nowMs: number): number {
     this.#nowMs = nowMs
     this.#nowUs = (nowMs * 1_000) | 0
     return this.#nowUs
   }
 
-  /** @param arrivedUs What `at` returned when these writes came. */
+  /** @param arrivedUs What `at` returned when these writes arrived. */
   wrote(arrivedUs: number, count: number, outcome: WriteOutcome, knowsLeader: boolean): void {
     this.writeTimes.add((this.#nowUs - arrivedUs) >>> 0, count)
     if (outcome.kind === 'applied') return

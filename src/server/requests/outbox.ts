@@ -1,12 +1,9 @@
 /**
- * Gets the writes of this server's clients to the leader, and to the next leader if that one is lost.
+ * Forwards the writes of this server's clients to the leader, and resends them after a failover.
  *
- * In: writes in their order, what the leader answers, and what is applied here. Out: one outcome for
- * each write; and messages to the leader.
- *
- * Writes leave in runs, which are numbered within a session of this server (session-lines.ts). What a
- * leader has left unanswered is sent again, in order and under the same numbers, and each run takes
- * effect once. So a write has an unknown outcome only if its time is over, or the session is.
+ * Writes are sent in batches (runs), numbered within a session of this server (session-lines.ts).
+ * Unanswered batches are resent in order under the same numbers, and each takes effect once. So an
+ * outcome is unknown only if the write times out or the session expires.
  */
 
 import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
@@ -18,98 +15,92 @@ import { MOVED_OUTCOME } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 
-/** What one run has at most, so that it fits into one entry; a longer command is a run of its own. */
+/** Limits that make a batch fit one log entry. A longer command is a batch of its own. */
 export const RUN_COMMANDS_MAX = 256
 const RUN_BYTES_MAX = 16 * 1024
-/** What one message has at most. */
+/** Limits for one message. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 const MESSAGE_ITEMS_MAX = 1_000
-/** What was refused is sent again after this time. */
+/** Delay before a refused batch is resent. */
 const RETRY_MS = 20
-/** And then so much at first, and twice as much with each run that is taken. */
+/** The send window after a refusal. It doubles with each completed batch. */
 const BURST_BYTES = 256 * 1024
-/**
- * Without any answer for so long all is sent again, and then after twice that time each. As long as the
- * connections stand nothing is lost, so this has time for thin links too.
- */
-const PATIENCE_MS = { min: 2_000, max: 16_000 } as const
+/** Resend timeout, with backoff. Open connections lose nothing, so it allows for slow links. */
+const TIMEOUT_MS = { min: 2_000, max: 16_000 } as const
 const SLOW_BYTES_PER_MS = 200
-/** So many may be unanswered, even if nobody waits for them any more. */
+/** Maximum number of unanswered batches, including those that no client waits for. */
 const RUNS_MAX = 20_000
-/** A session may be over after a minute without use; long before that another one is opened. */
+/** An idle session may expire after a minute, so it is replaced well before that. */
 const IDLE_MS = 20_000
-/** Once all is answered, the cluster hears of it after this time, and forgets the outcomes. */
+/** Delay before the last outcomes are acknowledged, which lets the cluster discard them. */
 const CONFIRM_MS = 1_000
 
-/** A write on its way. */
+/** An in-flight write. */
 export interface Outgoing {
   readonly command: Buffer
-  /** That of the group's ranges when it came. */
+  /** The version of the group's hash ranges when the write arrived. */
   readonly epoch: number
   readonly isGet: boolean
   /** Whether its client has an answer. */
   readonly isDone: boolean
-  /** How often it was sent, less those times that a leader did not take it. */
+  /** How often it was sent, minus the times that a leader refused it. */
   openCount: number
-  /** Why one did not. */
+  /** The reason for the last refusal. */
   whyNotTaken: string
 }
 
 interface SentRun<T> {
   readonly number: number
-  /** null for each whose outcome in the log is known. */
+  /** A write becomes null once its outcome in the log is known. */
   readonly writes: (T | null)[]
   leftCount: number
   readonly bytes: number
-  /** The lowest of its writes. */
+  /** The lowest epoch of its writes. */
   readonly epoch: number
   isSent: boolean
-  /** Whether the present leader has it or will get it, as far as is known. */
+  /** Whether it was sent to the current leader, and is not known to be lost. */
   isOut: boolean
 }
 
-/** What has to be known of a group to send its leader something. */
 export type Leadership = Pick<Raft<LogEntry>, 'id' | 'term' | 'leaderId'>
 
 export interface OutboxOptions<T> {
   readonly raft: Leadership
-  /**
-   * Whether answers are to bring along what gets have read. This server does not have the group's data then.
-   */
+  /** Whether responses must include the values that gets read, as the group's data is remote. */
   readonly bringsValues: boolean
-  /** An id that no other request to a leader has. */
+  /** Returns a unique request ID. */
   readonly nextId: () => number
-  /** @returns whether the message leaves, as far as is known. */
+  /** Returns false if the message certainly was not sent. */
   readonly send: (message: Forward) => boolean
   readonly finish: (write: T, outcome: WriteOutcome) => void
 }
 
 export class Outbox<T extends Outgoing> {
   readonly #options: OutboxOptions<T>
-  /** Writes that are in no run yet. */
+  /** Writes that are not in a batch yet. */
   #queue: T[] = []
-  /** Runs whose outcomes are not all known, by their number, in order. */
+  /** Batches with pending outcomes, by number, in order. */
   readonly #runs = new Map<number, SentRun<T>>()
   #session: number | null = null
-  /** Of all of them. */
+  /** The total size of `#runs`. */
   #runBytes = 0
   #lastRun = 0
   #confirmedRun = 0
   #usedMs = 0
-  /** Under which id a session is being opened; null if none is. */
+  /** The ID of the pending request to open a session; null if there is none. */
   #openId: number | null = null
-  /** To whom and in which term all was sent; another leader gets it again. */
+  /** The leader and term of the last send. A new leader is sent everything again. */
   #to: ServerId | null = null
   #term = 0
   #mustResend = false
-  /** Some runs are not out. */
+  /** Whether some batch has `isOut` false. */
   #isAnyMissing = false
-  /** At most so much is sent at once. */
+  /** The send window. */
   #burstBytes = Number.POSITIVE_INFINITY
   #notBeforeMs = 0
-  /** When an answer to what was sent counts as lost. */
+  /** When the pending responses count as lost. */
   #answerDueMs = Number.POSITIVE_INFINITY
-  #patienceMs: number = PATIENCE_MS.min
+  #timeoutMs: number = TIMEOUT_MS.min
 
   constructor(options: OutboxOptions<T>) {
     this.#options = options
@@ -119,23 +110,21 @@ export class Outbox<T extends Outgoing> {
     this.#queue.push(write)
   }
 
-  /** The newest run of which all are answered, up to which no outcome is needed any more. */
+  /** The highest batch number up to which all outcomes have been received. */
   get #heardRun(): number {
     const [oldest] = this.#runs.keys()
     return (oldest ?? this.#lastRun + 1) - 1
   }
 
-  /** Whether there is no room for more. */
   get isFull(): boolean {
     return this.#runs.size >= RUNS_MAX
   }
 
-  /** Whether `send` has something to do now. */
   isDue(nowMs: number): boolean {
     return nowMs >= this.dueMs
   }
 
-  /** When there is something to send; Infinity if there is not, or nobody leads. */
+  /** When there is next something to send; Infinity if there is nothing, or no leader. */
   get dueMs(): number {
     const { leaderId } = this.#options.raft
     if (leaderId === null) return Number.POSITIVE_INFINITY
@@ -149,12 +138,12 @@ export class Outbox<T extends Outgoing> {
     return isUnconfirmed ? this.#usedMs + CONFIRM_MS : Number.POSITIVE_INFINITY
   }
 
-  /** Whether the leader that there is now may lack what was sent. */
+  /** Whether the current leader may be missing batches that were sent. */
   get #isLost(): boolean {
     return this.#mustResend || this.#options.raft.term !== this.#term
   }
 
-  /** What was sent to this server, or what it has answered, may be lost. */
+  /** Messages to or from server `id` may be lost. */
   lost(id: ServerId): void {
     if (id === this.#to) this.#mustResend = true
   }
@@ -167,7 +156,7 @@ export class Outbox<T extends Outgoing> {
     const isLate = isAnyOpen && nowMs >= this.#answerDueMs
     const isLost = this.#isLost || isLate
     const isAnyMissing = isLost || this.#isAnyMissing
-    if (isLate) this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_MS.max)
+    if (isLate) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max)
     this.#mustResend = false
     this.#isAnyMissing = false
     this.#to = leaderId
@@ -180,7 +169,7 @@ export class Outbox<T extends Outgoing> {
     this.#awaitAnswer(nowMs)
   }
 
-  /** Sends what is new, and what is missing at the leader. */
+  /** Sends new batches, and those that the leader is missing. */
   #sendDue(isAnyMissing: boolean, nowMs: number): void {
     this.#usedMs = nowMs
     const fresh = this.#takeRuns()
@@ -216,7 +205,7 @@ export class Outbox<T extends Outgoing> {
     if (!isSent) this.#mustResend = true
   }
 
-  /** Cuts all that is queued into runs. */
+  /** Splits the queue into batches. */
   #takeRuns(): SentRun<T>[] {
     const runs: SentRun<T>[] = []
     let writes: T[] = []
@@ -262,11 +251,11 @@ export class Outbox<T extends Outgoing> {
     if (part.length > 0) this.#sendPart(part, isAgain)
   }
 
-  /** @param runs None, only to say which outcomes are known. */
+  /** @param runs Empty to only acknowledge the outcomes received. */
   #sendPart(runs: readonly SentRun<T>[], isAgain: boolean): void {
     const requests = runs.flatMap(({ number, writes }) =>
       writes.map((write, at) => {
-        // Nobody waits for it any more, or its outcome is known: then the cluster has it.
+        // Send `void` if no client waits for the write, or if the log already has it.
         const command = !write || write.isDone ? VOID : write.command
         return { id: number * RUN_COMMANDS_MAX + at, command }
       }),
@@ -275,7 +264,7 @@ export class Outbox<T extends Outgoing> {
     const epoch = runs.reduce((lowest, run) => Math.min(lowest, run.epoch), Number.MAX_SAFE_INTEGER)
     const about = { id: this.#session as number, heard: this.#heardRun }
     const session = { ...about, isAgain, needsValues: this.#options.bringsValues, epoch }
-    // Counted before: where this server leads by now it answers at once.
+    // Count before sending: if this server is now the leader, it answers synchronously.
     for (const write of this.#writesOf(runs)) write.openCount++
     for (const run of runs) run.isSent = run.isOut = true
     const message = {
@@ -301,7 +290,7 @@ export class Outbox<T extends Outgoing> {
 
   // ---------------------------------------------------------------- outcomes
 
-  /** The leader has answered the request to open a session. @returns whether this was one. */
+  /** Handles the response to opening a session. Returns false if `id` is another request. */
   opened(id: number, outcome: WriteOutcome, nowMs: number): boolean {
     if (id !== this.#openId) return false
     this.#openId = null
@@ -321,7 +310,7 @@ export class Outbox<T extends Outgoing> {
     this.#confirmedRun = 0
   }
 
-  /** The leader has answered a write of a run. */
+  /** Handles the leader's response to one write of a batch. */
   answered(session: number, id: number, outcome: WriteOutcome, nowMs: number): void {
     const run = this.#runs.get(Math.floor(id / RUN_COMMANDS_MAX))
     const at = id % RUN_COMMANDS_MAX
@@ -331,10 +320,10 @@ export class Outbox<T extends Outgoing> {
     if (outcome.kind === 'applied') {
       if (outcome.reply === NO_SESSION) this.#endSession(run.number)
       else if (outcome.reply === GAP) this.#sendAgain(run, nowMs)
-      // What it has read is known once it is applied here.
+      // A get's value is known only once the get is applied here.
       else if (!write.isGet || this.#options.bringsValues) this.#settle(run, at, outcome)
     } else if (outcome.kind === 'notStored') {
-      // A leader can't know what became of a run that another one may have.
+      // A refusal is final only if no other leader may have received the batch.
       if (write.openCount === 1) this.#options.finish(write, outcome)
     } else {
       if (outcome.kind === 'refused') {
@@ -345,7 +334,7 @@ export class Outbox<T extends Outgoing> {
     }
   }
 
-  /** A command of a run was applied here. */
+  /** Called when a command of a batch is applied here. */
   applied(number: number, at: number, outcome: Applied): void {
     const run = this.#runs.get(number)
     const { reply } = outcome
@@ -357,7 +346,7 @@ export class Outbox<T extends Outgoing> {
     return this.#session
   }
 
-  /** A snapshot has taken the place of entries that may have had runs. */
+  /** Takes the outcomes of batches from a snapshot that has replaced their entries. */
   adopt(sessions: Sessions): void {
     if (this.#session === null) return
     for (const run of [...this.#runs.values()]) {
@@ -387,15 +376,15 @@ export class Outbox<T extends Outgoing> {
   }
 
   #heard(nowMs: number): void {
-    this.#patienceMs = PATIENCE_MS.min
+    this.#timeoutMs = TIMEOUT_MS.min
     this.#awaitAnswer(nowMs)
   }
 
   #awaitAnswer(nowMs: number): void {
-    this.#answerDueMs = nowMs + this.#patienceMs + this.#runBytes / SLOW_BYTES_PER_MS
+    this.#answerDueMs = nowMs + this.#timeoutMs + this.#runBytes / SLOW_BYTES_PER_MS
   }
 
-  /** This run has to be sent again, once there is time for it. */
+  /** Schedules a batch to be resent after the retry delay. */
   #sendAgain(run: SentRun<T>, nowMs: number): void {
     run.isOut = false
     this.#isAnyMissing = true
@@ -408,10 +397,10 @@ export class Outbox<T extends Outgoing> {
     this.#notBeforeMs = Math.max(this.#notBeforeMs, nowMs + RETRY_MS)
   }
 
-  /** The session was over before this run came, so neither it nor those behind it are applied. */
+  /** The session expired before `fromRun` arrived, so it and later batches were not applied. */
   #endSession(fromRun: number): void {
     const queue: T[] = []
-    const why = 'this server was away for too long'
+    const why = 'the forwarding session has expired'
     for (const run of this.#runs.values()) {
       for (const write of this.#writesOf([run])) {
         if (run.number < fromRun || write.openCount > 1) {
@@ -434,9 +423,10 @@ type Applied = Extract<WriteOutcome, { kind: 'applied' }>
 function outcomeFor({ isGet }: Outgoing, outcome: Applied): WriteOutcome {
   const { reply, item } = outcome
   if (reply === MOVED_REPLY) return MOVED_OUTCOME
-  if (reply === VOIDED) return { kind: 'notStored', why: 'the leader had no room for it' }
+  if (reply === VOIDED)
+    return { kind: 'notStored', why: 'the leader was out of memory or disk space' }
   const isValueLost = isGet && item && item.valueBytes > 0 && !item.value
-  const why = 'what it read is not kept any more'
+  const why = 'the value read is no longer retained'
   return isValueLost ? { kind: 'unknown', why } : outcome
 }
 

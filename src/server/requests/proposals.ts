@@ -11,10 +11,10 @@ export interface RemoteWrite {
   readonly from: ServerId
   readonly id: number
   readonly count: 1
-  /** The session that its run belongs to; 0 if it is in none. */
+  /** The session of its batch; 0 if it has none. */
   readonly session: number
   readonly needsValue: boolean
-  /** Why something else stands in its place in the log, if that is not answered yet. */
+  /** Why the command was replaced by `void`, if that has not been reported yet. */
   readonly refusal: WriteOutcome | null
 }
 
@@ -27,7 +27,6 @@ interface Unawaited {
 interface Proposed {
   readonly term: number
   readonly writes: (Waiter | RemoteWrite | Unawaited)[]
-  /** How many commands these are. */
   commandCount: number
 }
 
@@ -74,7 +73,7 @@ export class Proposals {
     this.#proposals.set(index, { term, writes: [write], commandCount: write.count })
   }
 
-  /** Times out the writes of local clients. Forwarded writes time out on the server that sent them. */
+  /** Times out local clients' writes. Forwarded writes time out on the server that sent them. */
   expire(nowMs: number, why: string): void {
     this.dueMs = Number.POSITIVE_INFINITY
     for (const { writes } of this.#proposals) {

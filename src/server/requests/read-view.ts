@@ -1,5 +1,5 @@
 /**
- * The only way in which a client's read reaches an item. A view has no items for a key that it cannot
+ * The only way for a client's read to reach an item. A view has no items for a key that it cannot
  * answer correctly, so such a key is never mistaken for a miss.
  */
 import type { FoundItem, StoredItem } from '../keystore/arena.ts'
@@ -13,7 +13,7 @@ export interface Items {
 
 export interface ReadView {
   /**
-   * Where to look this key up, right now. null if the read needs a new barrier: the key is in another
+   * Where to look up this key now. null if the read needs a new barrier: the key is in another
    * shard and not prefetched, it is migrating, or this server is loading a snapshot.
    */
   itemsFor(key: string): Items | null

@@ -1,40 +1,29 @@
 /**
- * Makes reads of this server's clients wait until everything that was committed before them can be
- * read here.
- *
- * In: reads as they come, answers to requests for a read index, and how far entries are applied.
- * Out: requests for a read index, through Raft, and for each read the word that it may be made or
- * has failed.
- *
- * One request serves all reads that came since the one before. While it is on its way, new reads
- * gather for the next. If its answer seems lost, the index is asked for again. See ReadIndex in
- * Raft's dissertation, 6.4.
+ * The read barrier: delays reads until everything committed before them is applied here (ReadIndex,
+ * section 6.4 of the Raft dissertation). One read index request serves all reads that arrived since
+ * the previous one. While it is in flight, new reads queue for the next.
  */
 
 import { ClientPace } from './batch-delay.ts'
 import type { ReadView } from './read-view.ts'
 
-/** A read index is asked for again if there is no answer for this long. */
+/** An unanswered read index request is repeated after this time. */
 const RETRY_MS = 250
 
-/** Waits until reads may be made here: one read, or all that came together on one connection. */
+/** Waits at the barrier for one read, or for all that arrived together on one connection. */
 export interface Reader {
-  /** That of the connection whose reads these are. */
   readonly pace: ClientPace
-  /** Set when it begins to wait. */
+  /** Set by `Replica.barrier`. */
   deadlineMs: number
-  /** The key that will be read, if it is known and only one: its memory is fetched early. */
+  /** The key, if it is known and the only one: its memory is prefetched. */
   readonly key?: string
-  /** Where there are several keys: those that are read next, some hundred at most. */
+  /** If there are several keys, returns the next ones to read, at most a few hundred. */
   readonly keys?: () => readonly string[]
-  /**
-   * Where there are several shards: of one client's readers those with the lowest turn are told first, and
-   * of these the one that came first. 0 if absent.
-   */
+  /** Orders a client's readers in a sharded cluster: lowest first, then by arrival. Default 0. */
   readonly turn?: number
   /**
    * @param failure Why the reads cannot be executed; null if they can.
-   * @param view What a read across shards may see. Absent if the local replica alone confirmed the read.
+   * @param view The view of a cross-shard read. Absent if the local replica alone confirmed it.
    */
   done(failure: string | null, view?: ReadView): void
 }
@@ -50,15 +39,15 @@ export function readerOf(
 
 interface AskedReads {
   reads: Reader[]
-  /** When the index was last asked for. */
+  /** When the index was last requested. */
   askedMs: number
   readonly ids: number[]
 }
 
 export interface ReadsOptions {
-  /** Random, so that no late answer to an earlier run of this server matches. */
+  /** Random, so that a late response to an earlier process of this server does not match. */
   readonly firstId: number
-  /** @returns false if nobody can be asked for a read index now. */
+  /** Requests a read index. Returns false if that is not possible now. */
   readonly ask: (id: number) => boolean
   readonly onServed: (read: Reader) => void
 }
@@ -66,12 +55,9 @@ export interface ReadsOptions {
 export class Reads {
   readonly #options: ReadsOptions
   #nextId: number
-  /** Reads for which no index was asked yet, the oldest first. */
+  /** Reads whose index has not been requested yet, oldest first. */
   #new: Reader[] = []
-  /**
-   * Reads whose index was asked for, by the id of the request. If it was asked for again, the reads
-   * are here under each id, and any of the answers will do.
-   */
+  /** By request ID. After a retry, the reads are listed under each ID, and any response will do. */
   readonly #asked = new Map<number, AskedReads>()
   /** Reads whose index is known but not applied here yet. */
   #unapplied: { readonly index: number; readonly reads: Reader[] }[] = []
@@ -89,25 +75,21 @@ export class Reads {
     return this.#new.length === 0 && this.#asked.size === 0 && this.#unapplied.length === 0
   }
 
-  /** Whether there are reads for which no index was asked yet. */
   get isAnyNew(): boolean {
     return this.#new.length > 0
   }
 
-  /** Whether a request for a read index is on its way. */
+  /** Whether a read index request is in flight. */
   get isAsking(): boolean {
     return this.#asked.size > 0
   }
 
-  /** Whether `ask` would ask now. */
+  /** Whether `ask` would send a request now. */
   get mayAsk(): boolean {
     return this.#new.length > 0 && !this.isAsking
   }
 
-  /**
-   * Asks for a read index for all new reads, unless a request is on its way.
-   * @returns the reads for which it was asked.
-   */
+  /** Requests an index for all new reads and returns them, unless a request is in flight. */
   ask(nowMs: number): readonly Reader[] {
     if (!this.mayAsk) return []
     const id = this.#nextId++
@@ -138,10 +120,7 @@ export class Reads {
     }
   }
 
-  /**
-   * Fails reads whose time is over, because of `why`; asks again if an answer seems lost.
-   * @returns how many have failed.
-   */
+  /** Repeats requests that seem lost. Fails timed-out reads with `why`; returns their number. */
   expire(nowMs: number, why: string): number {
     const late: Reader[] = []
     const keep = (reads: Reader[]): Reader[] => {
@@ -172,7 +151,7 @@ export class Reads {
     return late.length
   }
 
-  /** When the oldest reads fail, or their index has to be asked for again. */
+  /** When the oldest read times out, or its index must be requested again. */
   get dueMs(): number {
     const [asked] = this.#asked.values()
     const [unapplied] = this.#unapplied
@@ -184,10 +163,7 @@ export class Reads {
     )
   }
 
-  /**
-   * To be called when the leader may have changed: the old one may not answer any more, so every
-   * index is asked for anew.
-   */
+  /** Call when the leader may have changed: the old one may not respond, so ask again. */
   forgetAsked(): void {
     const asked = [...new Set(this.#asked.values())].flatMap(({ reads }) => reads)
     this.#new = asked.concat(this.#new).sort((a, b) => a.deadlineMs - b.deadlineMs)

@@ -4,25 +4,24 @@ import { ClientPace } from './batch-delay.ts'
 import type { Outgoing } from './outbox.ts'
 
 /**
- * Keeps the writes of one connection in order. A refused write is sent again and must not be
- * overtaken, so those behind it wait as well. And a new leader gets none as long as an earlier one
- * has not answered all of its writes.
+ * Keeps one connection's writes in order. A refused write is resent and must not be overtaken, so
+ * later writes wait too. A new leader is sent none until the previous one has answered them all.
  */
 export class ClientState extends ClientPace {
   waitingCount = 0
-  /** How many were forwarded in runs of a session: other leaders get those in their order. */
+  /** How many writes were forwarded in a session, which keeps their order across leaders. */
   numberedCount = 0
   forwardedCount = 0
   /** The term in which they were forwarded. */
   term = 0
   #elsewhere: ClientState[] | null = null
-  /** The version of the routes by which those that are in flight were sent (shards/routes.ts). */
+  /** The version of the routing table with which the in-flight writes were sent. */
   routes = 0
 
-  /** Whether a `flush_all` of it is in flight, which goes to one shard after the other. */
+  /** Whether a cross-shard `flush_all` is in flight. */
   isFlushing = false
 
-  /** How many of its writes are in flight, to any shard, besides those that this server has proposed. */
+  /** How many writes are in flight to any shard, excluding those that this server has proposed. */
   get openCount(): number {
     let count = this.waitingCount + this.numberedCount + this.forwardedCount
     if (this.isFlushing) count++
@@ -42,11 +41,11 @@ export class ClientState extends ClientPace {
 export interface Waiter {
   /** The state of its connection. */
   readonly client: ClientState
-  /** How many commands these are. */
+  /** The number of commands. */
   readonly count: number
   /** When it times out; the forwarder sets it. */
   deadlineMs: number
-  /** When it arrived, by the clock of `Tally`; the forwarder sets it. */
+  /** When it arrived, by the clock of `RequestMetrics`; the forwarder sets it. */
   arrivedUs: number
   done(outcome: WriteOutcome): void
 }

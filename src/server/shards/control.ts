@@ -1,14 +1,7 @@
-/** Changes of how a cluster is divided, as whoever takes such requests asks for them. */
+/** Operator requests that change a cluster's shards. Each returns null, or why it failed. */
 export interface ShardControl {
-  /**
-   * Divides all keys anew, into so many shards.
-   * @returns null once that is done; otherwise why it is not.
-   */
+  /** Redistributes all keys over `count` shards. */
   reshard(count: number): Promise<string | null>
-  /**
-   * Lets a node become a member of a shard, with all keys of it.
-   * @param socketAddress `host:port`, where the node answers HTTP.
-   * @returns null once that is done; otherwise why it is not.
-   */
+  /** Moves the server with this HTTP address (`host:port`) to a shard, and replicates its keys. */
   addMember(socketAddress: string, shard: number): Promise<string | null>
 }

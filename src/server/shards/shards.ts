@@ -1,6 +1,6 @@
 /**
- * Lets a server of one shard accept requests for all shards. It connects routing, topology and migration,
- * and dispatches the messages of other shards' servers.
+ * Lets a server of one shard accept requests for all shards. It connects routing, topology and
+ * migration, and dispatches messages from the servers of other shards.
  */
 import type { Address, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
@@ -11,13 +11,13 @@ import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
 import { WHY_OLDER } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Companion } from '../replica/replica.ts'
+import type { CrossShardRouter } from '../replica/replica.ts'
 import type { Waiter } from '../requests/writes.ts'
-import { Mover } from './migration/migrator.ts'
+import { Migrator } from './migration/migrator.ts'
 import { hasEnded, newestPlan } from './migration/planner.ts'
-import { Releases, type ReleasesOptions } from './migration/rebalance.ts'
+import { Rebalancer, type RebalancerOptions } from './migration/rebalance.ts'
 import type { Divided } from './migration/reshard.ts'
-import { Ending } from './migration/retire.ts'
+import { Retirement } from './migration/retire.ts'
 import { Destinations, type RoutingOptions } from './routing/destinations.ts'
 import { Lists } from './routing/lists.ts'
 import { ReadRouter } from './routing/read-router.ts'
@@ -30,10 +30,10 @@ export interface ShardRouterOptions extends RoutingOptions {
   readonly group: string
   /** What this server knew about other shards when it last ran. */
   readonly views: readonly ShardView[]
-  readonly hasBalancer: ReleasesOptions['hasBalancer']
+  readonly hasBalancer: RebalancerOptions['hasBalancer']
   /** The servers of other shards, or their addresses, have changed. */
   readonly onAddresses: (views: readonly ShardView[]) => void
-  /** Its shard was retired, or was bootstrapped but never used: the server must join another one. */
+  /** The shard was retired, or bootstrapped but never used: the server must join another one. */
   readonly onEnded: () => void
 }
 
@@ -44,7 +44,7 @@ const TICK_MS = 100
 /** Requests that other servers send on behalf of their clients. */
 const FOR_CLIENTS = new Set<PeerMessage['type']>(['forward', 'reads', 'readIndex'])
 
-export class ShardRouter implements Companion {
+export class ShardRouter implements CrossShardRouter {
   /** `count` changes with resharding. */
   readonly place: { readonly index: number; count: number }
   readonly #options: ShardRouterOptions
@@ -52,32 +52,31 @@ export class ShardRouter implements Companion {
   readonly gossip: Gossip
   readonly reads: ReadRouter
   readonly writes: WriteRouter
-  /** Lists of keys. */
   readonly lists: Lists
   readonly #readsForOthers: ReadsForOthers
   readonly #destinations: Destinations
-  readonly #mover: Mover
-  readonly #releases: Releases
-  readonly #ending = new Ending()
-  /** What the plan says of this server's group. Without one, all groups came with their cluster. */
+  readonly #migrator: Migrator
+  readonly #rebalancer: Rebalancer
+  readonly #retirement = new Retirement()
+  /** This group's status in the plan. Without a plan, all groups are the original ones. */
   #hasEnded = false
   #isNamed = true
-  /** See `MovingSituation.ended`: the table forgets a group once a plan says that it has ended. */
+  /** See `MigrationSituation.ended`: the table forgets a group once a plan retires it. */
   #ended: ShardState | null = null
   #retryTimer: Timer | null = null
   #tickTimer: Timer | null = null
 
   constructor(options: ShardRouterOptions) {
-    const { io, self, node, requestTimeoutMs } = options
+    const { io, self, replica, requestTimeoutMs } = options
     const place = { ...options.place }
     const { send, flush } = options
     this.#options = options
     this.place = place
-    this.#readsForOthers = new ReadsForOthers(node)
+    this.#readsForOthers = new ReadsForOthers(replica)
     this.#table = new ShardTable(place.index)
     for (const view of options.views) this.#table.learn({ ...view, term: 0, leader: null })
     this.gossip = new Gossip({
-      ...{ io, self: self.id, place, node, send, table: this.#table },
+      ...{ io, self: self.id, place, replica, send, table: this.#table },
       group: options.group,
       onAddresses: options.onAddresses,
       onLeaders: () => {
@@ -86,10 +85,10 @@ export class ShardRouter implements Companion {
       },
     })
     const { group } = options
-    this.#mover = new Mover({
-      ...{ io, self: self.id, node, group, send, flush },
+    this.#migrator = new Migrator({
+      ...{ io, self: self.id, replica, group, send, flush },
       serverCount: () =>
-        this.#releases.onTheirWay + this.#sizes.reduce((sum, size) => sum + size, 0),
+        this.#rebalancer.inTransitCount + this.#sizes.reduce((sum, size) => sum + size, 0),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
       ended: () => this.#ended,
@@ -98,26 +97,32 @@ export class ShardRouter implements Companion {
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
       },
     })
-    this.#releases = new Releases({
-      ...{ clock: io.clock, self: self.id, node, send, flush, own: place.index },
+    this.#rebalancer = new Rebalancer({
+      ...{ clock: io.clock, self: self.id, replica, send, flush, own: place.index },
       states: () => this.states,
       hasBalancer: options.hasBalancer,
-      // In this shard, only live servers count: others can neither leave nor replace one that does.
+      // Count only this shard's live servers: dead ones cannot leave, or replace one that does.
       sizes: () => {
         return this.#sizes.map((size, shard) =>
-          shard === place.index ? node.members.liveCount : size,
+          shard === place.index ? replica.members.liveCount : size,
         )
       },
     })
     const destinations = new Destinations({
       ...options,
       table: this.#table,
-      askWhoLeads: (shard) => this.gossip.tellAll(shard, true),
+      discoverLeader: (shard) => this.gossip.sendToShard(shard, true),
       onMoved: (command, waiter, number) => this.writes.movedElsewhere(command, waiter, number),
     })
     this.#destinations = destinations
     const retrySoon = () => this.#retrySoon()
-    const routing = { ...options, place, destinations, throttle: this.#mover.pace, retrySoon }
+    const routing = {
+      ...options,
+      place,
+      destinations,
+      throttle: this.#migrator.throttle,
+      retrySoon,
+    }
     this.reads = new ReadRouter(routing)
     this.writes = new WriteRouter({
       ...routing,
@@ -128,52 +133,52 @@ export class ShardRouter implements Companion {
     })
     const view = (shard: number) => destinations.viewOf(shard)
     this.lists = new Lists({
-      ...{ io, node, requestTimeoutMs, send, flush, view, self: self.id },
+      ...{ io, replica, requestTimeoutMs, send, flush, view, self: self.id },
       isHere: (shard) => shard !== null && destinations.isHere(shard),
       rangeFrom: (hash) => destinations.routes.rangeFrom(hash),
     })
-    node.companion = this
+    replica.router = this
     this.changed()
     this.#tick()
   }
 
   #tick(): void {
     this.#tickTimer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
-    this.#look()
+    this.#poll()
     this.#destinations.probe(() => this.#retry())
     this.#maybeLeave()
   }
 
   #maybeLeave(): void {
-    const { io, node, hasBalancer, onEnded } = this.#options
+    const { io, replica, hasBalancer, onEnded } = this.#options
     const situation = {
       hasEnded: this.#hasEnded,
       hasPlace: this.place.index < this.place.count,
       isNamed: this.#isNamed,
-      isEmpty: node.raft.log.lastIndex === 0 && node.raft.leaderId === null,
+      isEmpty: replica.raft.log.lastIndex === 0 && replica.raft.leaderId === null,
       hasBalancer: hasBalancer(),
     }
-    if (this.#ending.isDue(situation, io.clock.monotonicMs())) onEnded()
+    if (this.#retirement.isDue(situation, io.clock.monotonicMs())) onEnded()
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#hasOlder) return
-    this.#mover.look()
-    this.#releases.look()
+    this.#migrator.poll()
+    this.#rebalancer.poll()
   }
 
   /** Whether some members of this shard may still run the earlier version that bootstrapped it. */
   get #hasOlder(): boolean {
-    const { config } = this.#options.node.raft
+    const { config } = this.#options.replica.raft
     return config.shard !== undefined && configProtocol(config) < SINCE.shards
   }
 
-  /** How many members each shard has, as far as is known. */
+  /** The last known member count of each shard. */
   get #sizes(): number[] {
     const { index, count } = this.place
     const sizes: number[] = []
     for (let shard = 0; shard < count; shard++) {
-      const known = shard === index ? this.#options.node.raft.config : this.#table.view(shard)
+      const known = shard === index ? this.#options.replica.raft.config : this.#table.view(shard)
       sizes.push(known?.members.length ?? 0)
     }
     return sizes
@@ -181,11 +186,11 @@ export class ShardRouter implements Companion {
 
   /** Each shard's own report of its hash ranges; null if unknown. */
   get states(): (ShardState | null)[] {
-    const { node, group } = this.#options
+    const { replica, group } = this.#options
     const { index, count } = this.place
     return Array.from({ length: Math.max(count, index + 1) }, (_, shard) => {
       if (shard !== index) return this.#table.view(shard)?.state ?? null
-      const { config, configIndex } = node.machine
+      const { config, configIndex } = replica.machine
       const { state = null, stateIndex = 0 } = this.#table.toldOfOwn ?? {}
       if (!this.#destinations.hasData && state && stateIndex > configIndex) return state
       return config.shard ?? foundedState(group, { index, count })
@@ -212,10 +217,10 @@ export class ShardRouter implements Companion {
       }
       this.#retry()
     }
-    this.#look()
+    this.#poll()
   }
 
-  /** Whether all requests of this server's clients have their answers. */
+  /** Whether all requests of this server's clients have been answered. */
   get isIdle(): boolean {
     const areIdle = this.#destinations.remotes.every((remote) => remote?.isIdle ?? true)
     return areIdle && this.writes.flushes.isIdle && !this.#isAnyHeld
@@ -225,19 +230,18 @@ export class ShardRouter implements Companion {
     return this.writes.held.isAny || this.reads.isAnyHeld
   }
 
-  /** Lets a member of this shard join another one, as the leader. */
+  /** As the leader: takes one step in moving a member of this shard to another shard. */
   moveServer(server: ServerId, shard: number): Divided {
     if (!(shard < this.place.count)) {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
     if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
     if (this.#hasOlder) return { isDone: false, isRefused: true, why: WHY_OLDER }
-    return this.#releases.let(server, shard)
+    return this.#rebalancer.reassign(server, shard)
   }
 
-  /** Reassigns servers of this shard to other shards. */
-  get releases(): Releases {
-    return this.#releases
+  get rebalancer(): Rebalancer {
+    return this.#rebalancer
   }
 
   get isAnyWaiting(): boolean {
@@ -252,11 +256,11 @@ export class ShardRouter implements Companion {
   stop(): void {
     this.reads.stop()
     this.gossip.stop()
-    this.#mover.stop()
+    this.#migrator.stop()
     this.writes.flushes.stop()
     this.#tickTimer?.cancel()
     this.#retryTimer?.cancel()
-    this.#options.node.companion = null
+    this.#options.replica.router = null
     this.writes.held.refuseAll('this server is stopping')
     for (const remote of this.#destinations.remotes) remote?.stop()
     this.lists.stop()
@@ -282,7 +286,7 @@ export class ShardRouter implements Companion {
     const { io, flush, onSettled } = this.#options
     const nowMs = io.clock.monotonicMs()
     this.reads.retry()
-    if (this.writes.held.isAny) this.writes.held.goOn(nowMs)
+    if (this.writes.held.isAny) this.writes.held.resume(nowMs)
     if (this.#isAnyHeld) this.#retrySoon()
     this.send(nowMs)
     flush()
@@ -291,13 +295,13 @@ export class ShardRouter implements Companion {
 
   // ---------------------------------------------------------------- servers of other shards
 
-  /** @returns whether the message was about another shard; if not, it is for this server's own. */
+  /** Returns false if the message is for the local replica. */
   receive(message: PeerMessage): boolean {
     const { send, self } = this.#options
-    if (FOR_CLIENTS.has(message.type)) this.#mover.pace.clientCame()
+    if (FOR_CLIENTS.has(message.type)) this.#migrator.throttle.requestArrived()
     switch (message.type) {
       case 'shards':
-        this.gossip.hear(message)
+        this.gossip.receive(message)
         if (!this.writes.flushes.isIdle) {
           this.writes.flushes.observe(message.views)
           this.#options.onSettled()
@@ -315,15 +319,15 @@ export class ShardRouter implements Companion {
         this.lists.receive(message)
         return true
       case 'pull':
-        this.#mover.answer(message)
+        this.#migrator.answer(message)
         return true
       case 'pullResp':
-        this.#mover.receive(message)
+        this.#migrator.receive(message)
         return true
       case 'readsResp':
       case 'forwardResp': {
         const shard = this.#table.shardOf(message.from)
-        if (shard !== null) this.gossip.heardOf(message.from)
+        if (shard !== null) this.gossip.markAlive(message.from)
         this.#destinations.remotes[shard ?? this.place.index]?.receive(message)
         return shard !== null
       }
@@ -335,31 +339,31 @@ export class ShardRouter implements Companion {
     return this.#table.addresses()
   }
 
-  /** A long message of this server is still coming in. @returns false if it is one of this shard. */
+  /** A long message from `id` is still arriving. Returns false if `id` is in this shard. */
   receiving(id: ServerId): boolean {
-    this.#mover.receiving(id)
+    this.#migrator.receiving(id)
     const shard = this.#table.shardOf(id)
     this.#destinations.remotes[shard ?? this.place.index]?.receiving(id)
     return shard !== null
   }
 
-  /** What was sent to this server may be lost. @returns false if it is one of this shard. */
+  /** Messages to `id` may be lost. Returns false if `id` is in this shard. */
   outgoingLost(id: ServerId): boolean {
     const shard = this.#lost(id)
     this.#destinations.remotes[shard ?? this.place.index]?.outgoingLost(id)
     return shard !== null
   }
 
-  /** What this server would have sent may be lost. @returns false if it is one of this shard. */
+  /** Messages from `id` may be lost. Returns false if `id` is in this shard. */
   incomingClosed(id: ServerId): boolean {
     const shard = this.#lost(id)
     this.#destinations.remotes[shard ?? this.place.index]?.incomingClosed(id)
     return shard !== null
   }
 
-  /** If the server was a leader, its shard's members are asked who leads now. @returns its shard. */
+  /** Forgets `id` as a leader, so that the leader is discovered again. Returns its shard. */
   #lost(id: ServerId): number | null {
-    this.#mover.lost(id)
+    this.#migrator.lost(id)
     const shard = this.#table.shardOf(id)
     const view = shard === null ? this.#table.toldOfOwn : this.#table.view(shard)
     if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)

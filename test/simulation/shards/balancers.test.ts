@@ -50,5 +50,5 @@ test('fewer shards are asked for while the last one of a new cluster is not foun
   cuts.clear()
   const why = await divide(cluster, 2, 8)
   expect(await divide(cluster, 2, 30)).toBe('done')
-  expect(why).toContain('shard 2 has not been heard of')
+  expect(why).toContain('shard 2 has not reported yet')
 })

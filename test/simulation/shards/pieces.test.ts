@@ -145,7 +145,7 @@ longTest('a shard without room says so, and takes the keys once it has some', as
   await keys.store(100)
   const gateway = leaderOf(cluster, 0)?.server?.gateway
   gateway?.setMemoryLimit(110_000)
-  expect(await divide(cluster, 1, 3)).toContain('shard 0 has declined the last piece')
+  expect(await divide(cluster, 1, 3)).toContain('shard 0 has declined the last batch')
   expect(await keys.count()).toBe(1_000)
   gateway?.setMemoryLimit(1e9)
   expect(await divide(cluster, 1)).toBe('done')

@@ -1,8 +1,6 @@
 /**
- * Moves keys between shards, as the leader of one of them. What is to happen next is decided in moving.ts.
- *
- * In: what is known of the other shards, and their answers. Out: entries of this shard's log, and questions
- * for items that come here. Nothing is kept that a later leader could not find out again.
+ * Runs on a shard's leader and carries out the migration steps that planner.ts decides: it logs
+ * ownership changes and pulls items from source shards. A new leader can rebuild all of its state.
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
@@ -29,78 +27,78 @@ import {
   withGift,
   withoutGift,
 } from './planner.ts'
-import { Pace, type PieceSize } from './throttle.ts'
+import { type BatchSize, Throttle } from './throttle.ts'
 
-/** After a refusal the items are asked for again after so long. */
+/** Delay before a refused pull is retried. */
 const RETRY_MS = 50
-/** Without any part of an answer for so long another server is asked; each time for twice as long. */
-const PATIENCE_MS = 500
-const PATIENCE_MS_MAX = 4_000
-/** So many items are removed before the log has to have applied that. */
+/** How long a pull may be silent before another server is tried. Doubles with each attempt. */
+const TIMEOUT_MS = 500
+const TIMEOUT_MS_MAX = 4_000
+/** How many items are deleted before waiting for the deletions to be applied. */
 const WIPED_AT_ONCE = 4 * WIPED_MAX
-/** How soon it is looked whether the log has. */
+/** How often to check whether they have been applied. */
 const APPLIED_MS = 5
-/** The state of a cluster that is not divided. */
-const ALONE: ShardState = { index: 0, count: 1 }
-/** One answer has so much at most, but for a single item. */
+/** The state of an unsharded cluster. */
+const UNSHARDED: ShardState = { index: 0, count: 1 }
+/** Size limit of one pull response; the last item may exceed it. */
 const PART_BYTES = 512 * 1024
 const PART_LOOKS = 256
-/** The commands of one entry. */
+/** Size limit for the commands of one log entry. */
 const ENTRY_BYTES = 16 * 1024
-/** A shard that had no room gets nothing for so long. */
+/** How long a shard that declined a batch is offered no other. */
 const DECLINED_MS = 10_000
-/** Servers that change shards are members of none for a moment. So only after this time there are too few. */
-const FEW_MS = 3_000
+/** Grace period for a shortage of servers: a reassigned server is briefly in no shard. */
+const SHORTAGE_MS = 3_000
 
-export interface MoverOptions {
+export interface MigratorOptions {
   readonly io: Io
   readonly self: ServerId
-  readonly node: Replica
+  readonly replica: Replica
   readonly group: string
-  /** What is known of all other shards; null for one that nothing is known of. */
+  /** The other shards, by index; null if unknown. */
   readonly others: () => readonly (KnownShard | null)[]
-  /** Groups that are heard of, and have no place among these. */
+  /** Known groups whose index is beyond the shard count. */
   readonly surplus: () => readonly KnownShard[]
   readonly ended: () => ShardState | null
-  /** Of all shards. */
+  /** The number of servers in all shards. */
   readonly serverCount: () => number
   readonly membersOf: (group: string) => readonly ServerId[]
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
 }
 
-/** A gift whose items are on their way here. */
-interface Taking extends Offer {
-  /** The last key that came. */
+/** A batch that is being imported into this shard. */
+interface Import extends Offer {
+  /** The last key received. */
   after: string | null
-  /** The highest place that any command there can have had; null until all items have come. */
+  /** Upper bound of the source's command sequence numbers; null until all items have arrived. */
   place: number | null
-  /** There was no room for more. */
+  /** This shard ran out of memory or disk space. */
   isDeclined: boolean
-  /** Who was asked last, and how many did not answer or refused. */
+  /** The server asked last, and the number of requests since the last successful response. */
   asked: ServerId | null
   askedCount: number
   askAgainMs: number
 }
 
-export class Mover {
-  readonly #options: MoverOptions
-  readonly pace = new Pace()
+export class Migrator {
+  readonly #options: MigratorOptions
+  readonly throttle = new Throttle()
   #pauseTimer: Timer | null = null
-  /** The term in which this server has looked last, as the leader. */
+  /** The term of the last poll as leader. */
   #term = 0
-  /** By the groups that give them. */
-  readonly #takings = new Map<string, Taking>()
-  /** Until this entry is applied it is not known which items there are to be removed. */
+  /** By source group. */
+  readonly #imports = new Map<string, Import>()
+  /** Until this entry is applied, the set of items to delete is unknown. */
   #loggedIndex = 0
-  /** The newest `flush_all` that was logged here as another shard had carried it out. */
+  /** The newest `flush_all` that was logged here to catch up with another shard. */
   #flushed = 0
-  /** When there were servers enough for three a shard, or this server began to lead. */
+  /** When there were last three servers per shard, or when this server became leader. */
   #enoughMs = 0
-  /** Until when shards get nothing, as they had no room. */
+  /** For each shard that declined a batch, when it may be offered the next one. */
   readonly #declined = new Map<string, number>()
 
-  constructor(options: MoverOptions) {
+  constructor(options: MigratorOptions) {
     this.#options = options
   }
 
@@ -108,54 +106,53 @@ export class Mover {
     this.#pauseTimer?.cancel()
   }
 
-  /** To be called often, and when there is another configuration, or news of other shards. */
-  look(): void {
-    const { node, io } = this.#options
-    const { raft } = node
+  /** Call periodically, and after a configuration change or a gossip update. */
+  poll(): void {
+    const { replica, io } = this.#options
+    const { raft } = replica
     if (raft.role !== 'leader') return
     if (raft.term !== this.#term) {
       this.#term = raft.term
-      this.#takings.clear()
+      this.#imports.clear()
       this.#flushed = 0
       this.#loggedIndex = 0
       this.#enoughMs = io.clock.monotonicMs()
     }
     const { log } = raft
-    const isSettled = log.termAt(node.machine.appliedIndex) === raft.term
-    if (!isSettled || (log.config?.index ?? 0) > node.machine.appliedIndex) return
+    const isSettled = log.termAt(replica.machine.appliedIndex) === raft.term
+    if (!isSettled || (log.config?.index ?? 0) > replica.machine.appliedIndex) return
     const others = this.#options.others()
-    // A new group has nothing to flush. With one voter it takes no commands, and has to log the plan all the same.
-    const isNew = node.machine.config.shard?.moves?.had.length === 0
+    // A new group has nothing to flush. With one voter it rejects commands, but must log the plan.
+    const isNew = replica.machine.config.shard?.moves?.had.length === 0
     const flush = Math.max(...others.map((other) => other?.flush ?? 0))
     if (!this.#flushUpTo(flush) && !isNew) return
     const step = this.#nextStep(others)
-    if (step?.kind === 'take') this.#take(step.offers)
+    if (step?.kind === 'take') this.#import(step.offers)
     else if (step) this.#change(step.state, step.gone)
   }
 
   /**
-   * Carries out a `flush_all` that another shard has, and that did not reach this one or was lost in a recovery.
-   * That is done now, and not when keys move some day.
-   * @returns false if the log takes nothing now.
+   * Logs a `flush_all` that another shard has applied and that this shard missed or lost in a
+   * recovery, without waiting for a migration. Returns false if the proposal is refused.
    */
   #flushUpTo(flush: number): boolean {
-    const { node } = this.#options
-    if (flush <= Math.max(node.machine.flushes.done, this.#flushed)) return true
-    if (!node.logMoving(flushLine(0, flush), 1)) return false
+    const { replica } = this.#options
+    if (flush <= Math.max(replica.machine.flushes.done, this.#flushed)) return true
+    if (!replica.proposeMigration(flushLine(0, flush), 1)) return false
     this.#flushed = flush
     return true
   }
 
   #nextStep(others: readonly (KnownShard | null)[]): Step | null {
-    const { node, group, io } = this.#options
-    const { config, items, appliedPlace: place } = node.machine
-    const { shard: own = ALONE, itemSizeMax, reads } = config
+    const { replica, group, io } = this.#options
+    const { config, items, appliedPlace: place } = replica.machine
+    const { shard: own = UNSHARDED, itemSizeMax, reads } = config
     const settings = { ...(itemSizeMax && { itemSizeMax }), ...(reads && { reads }) }
     const nowMs = io.clock.monotonicMs()
-    const gift = own.moves?.gift
-    if (gift && outcomeOf(gift, group, others)) this.pace.arrived(nowMs)
-    const pauseMs = this.pace.nextMs - nowMs
-    if (pauseMs > 0) this.#lookAfter(pauseMs)
+    const outgoing = own.moves?.gift
+    if (outgoing && outcomeOf(outgoing, group, others)) this.throttle.batchFinished(nowMs)
+    const pauseMs = this.throttle.nextMs - nowMs
+    if (pauseMs > 0) this.#pollAfter(pauseMs)
     return nextStep({
       own,
       group,
@@ -167,60 +164,61 @@ export class Mover {
       wallMs: io.clock.wallMs(),
       itemCount: items.count,
       itemBytes: items.bytes,
-      pieceSize: this.pace.size,
+      pieceSize: this.throttle.size,
       fits: (range, size) => this.#fits(range, size),
       votersMin: this.#votersMin(own, nowMs),
       mayGive: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
     })
   }
 
-  #lookAfter(ms: number): void {
+  #pollAfter(ms: number): void {
     this.#pauseTimer ??= this.#options.io.timers.after(Math.ceil(ms), () => {
       this.#pauseTimer = null
-      this.look()
+      this.poll()
     })
   }
 
-  #fits(range: HashRange, { count, bytes }: PieceSize): boolean {
-    const found = this.#options.node.machine.items.itemsAfter(null, count + 1, range)
+  #fits(range: HashRange, { count, bytes }: BatchSize): boolean {
+    const found = this.#options.replica.machine.items.itemsAfter(null, count + 1, range)
     const foundBytes = found.reduce((sum, [key, { value }]) => sum + key.length + value.length, 0)
     return found.length <= 1 || (found.length <= count && foundBytes <= bytes)
   }
 
   /**
-   * With so many voters another shard gets keys: three if there are servers enough, to survive a failure. A
-   * shard that ends does not wait for that, as its own servers may be the ones that lack there.
+   * How many voters a target shard needs: three if there are enough servers, to survive a failure.
+   * A retiring shard does not wait for three, because the target may need this shard's servers.
    */
   #votersMin({ index, moves, count }: ShardState, nowMs: number): number {
-    const { node, serverCount } = this.#options
-    if (node.raft.config.floor === 1) return 1
+    const { replica, serverCount } = this.#options
+    if (replica.raft.config.floor === 1) return 1
     const shards = moves?.plan?.firsts.length ?? count
     if (serverCount() >= 3 * shards) this.#enoughMs = nowMs
-    const areFew = nowMs - this.#enoughMs > FEW_MS
+    const areFew = nowMs - this.#enoughMs > SHORTAGE_MS
     return index >= shards || areFew ? 2 : 3
   }
 
-  /** @param gone Have items that are to be removed first. */
+  /** @param gone Ranges whose items must be deleted first. */
   #change(shard: ShardState, gone: readonly HashRange[]): void {
-    const { node, io } = this.#options
-    const before = node.machine.config.shard
-    for (const [giver, { gift }] of this.#takings) {
-      if (gone.some((range) => overlap(range, gift.range))) this.#takings.delete(giver)
+    const { replica, io } = this.#options
+    const before = replica.machine.config.shard
+    for (const [source, incoming] of this.#imports) {
+      if (gone.some((range) => overlap(range, incoming.outgoing.range)))
+        this.#imports.delete(source)
     }
     if (gone.length > 0 && !this.#wipe(gone)) return
     const settings = before ? firstSettings(before, shard) : {}
-    if (!node.admin.changeConfig({ ...node.raft.config, ...settings, shard })) return
+    if (!replica.admin.changeConfig({ ...replica.raft.config, ...settings, shard })) return
     const nowMs = io.clock.monotonicMs()
-    const [gift, next] = [before?.moves?.gift, shard.moves?.gift]
-    if (next && next.id !== gift?.id) this.pace.given(nowMs)
-    if (gift && !next && gone.length === 0) this.#declined.set(gift.to, nowMs + DECLINED_MS)
+    const [previous, next] = [before?.moves?.gift, shard.moves?.gift]
+    if (next && next.id !== previous?.id) this.throttle.batchStarted(nowMs)
+    if (previous && !next && gone.length === 0) this.#declined.set(previous.to, nowMs + DECLINED_MS)
   }
 
-  /** @returns whether what is logged by now removes all items of these ranges. If not, it looks again soon. */
+  /** Returns whether the log now deletes all items in the ranges. If not, it polls again soon. */
   #wipe(ranges: readonly HashRange[]): boolean {
-    const { machine } = this.#options.node
+    const { machine } = this.#options.replica
     if (machine.appliedIndex < this.#loggedIndex) {
-      this.#lookAfter(APPLIED_MS)
+      this.#pollAfter(APPLIED_MS)
       return false
     }
     for (const range of ranges) {
@@ -234,131 +232,134 @@ export class Mover {
   }
 
   #logLines(lines: Buffer, count: number): boolean {
-    const { node } = this.#options
-    if (!node.logMoving(lines, count)) return false
-    this.#loggedIndex = node.raft.log.lastIndex
+    const { replica } = this.#options
+    if (!replica.proposeMigration(lines, count)) return false
+    this.#loggedIndex = replica.raft.log.lastIndex
     return true
   }
 
-  // ---------------------------------------------------------------- taking
+  // ---------------------------------------------------------------- as the target
 
-  #take(offers: readonly Offer[]): void {
+  #import(offers: readonly Offer[]): void {
     const nowMs = this.#options.io.clock.monotonicMs()
-    const takings = offers.flatMap((offer) => this.#takingOf(offer) ?? [])
-    for (const taking of takings) {
-      if (!isComplete(taking) && nowMs >= taking.askAgainMs) this.#ask(taking, nowMs)
+    const imports = offers.flatMap((offer) => this.#importOf(offer) ?? [])
+    for (const incoming of imports) {
+      if (!isComplete(incoming) && nowMs >= incoming.askAgainMs) this.#ask(incoming, nowMs)
     }
-    // One configuration at a time: the piece that has waited longest.
-    const next = [...this.#takings.values()].find(
-      (each) => isComplete(each) && takings.includes(each),
+    // Only one configuration change at a time: finish the batch that has waited longest.
+    const next = [...this.#imports.values()].find(
+      (each) => isComplete(each) && imports.includes(each),
     )
     if (next) this.#finish(next)
   }
 
-  /** @returns null if it can't be begun now. */
-  #takingOf({ gift, from }: Offer): Taking | null {
-    const known = this.#takings.get(from.group)
-    if (known?.gift.id === gift.id) return known
-    // Some may have come before, to an earlier leader.
-    if (!this.#wipe([gift.range])) return null
+  /** Returns null if the import cannot start yet. */
+  #importOf({ outgoing, from }: Offer): Import | null {
+    const known = this.#imports.get(from.group)
+    if (known?.outgoing.id === outgoing.id) return known
+    // An earlier leader may have imported some of the items.
+    if (!this.#wipe([outgoing.range])) return null
     const nothing = { after: null, place: null, isDeclined: false }
-    const taking = { gift, from, ...nothing, asked: null, askedCount: 0, askAgainMs: 0 }
-    this.#takings.set(from.group, taking)
-    return taking
+    const incoming = { outgoing, from, ...nothing, asked: null, askedCount: 0, askAgainMs: 0 }
+    this.#imports.set(from.group, incoming)
+    return incoming
   }
 
-  #ask(taking: Taking, nowMs: number): void {
+  #ask(incoming: Import, nowMs: number): void {
     const { self, others, membersOf, send, flush } = this.#options
-    const { gift, from, after, asked, askedCount } = taking
+    const { outgoing, from, after, asked, askedCount } = incoming
     const leader = others().find((other) => other?.group === from.group)?.leader
     const members = membersOf(from.group)
-    // Who has answered is asked for the next part too.
+    // Stay with a server that has responded.
     const next = members[(members.indexOf(asked ?? '') + 1) % members.length]
     const to = askedCount === 0 ? (asked ?? leader ?? next) : next
     if (to === undefined) return
-    const isSent = send({ type: 'pull', from: self, to, gift: gift.id, after }) !== null
-    const patienceMs = Math.min(PATIENCE_MS * 2 ** askedCount, PATIENCE_MS_MAX)
-    taking.asked = to
-    taking.askedCount++
-    taking.askAgainMs = isSent ? nowMs + patienceMs : 0
+    const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after }) !== null
+    const timeoutMs = Math.min(TIMEOUT_MS * 2 ** askedCount, TIMEOUT_MS_MAX)
+    incoming.asked = to
+    incoming.askedCount++
+    incoming.askAgainMs = isSent ? nowMs + timeoutMs : 0
     flush()
   }
 
-  /** A long message of this server is still coming in: on a thin link a second one would only hold it up. */
+  /** A long message from `id` is still arriving. On a slow link, a retry would only delay it. */
   receiving(id: ServerId): void {
-    const untilMs = this.#options.io.clock.monotonicMs() + PATIENCE_MS
-    for (const taking of this.#takings.values()) {
-      if (taking.asked === id) taking.askAgainMs = Math.max(taking.askAgainMs, untilMs)
+    const untilMs = this.#options.io.clock.monotonicMs() + TIMEOUT_MS
+    for (const incoming of this.#imports.values()) {
+      if (incoming.asked === id) incoming.askAgainMs = Math.max(incoming.askAgainMs, untilMs)
     }
   }
 
-  /** This server will not answer what it was asked. */
+  /** Server `id` will not respond to the pending pull. */
   lost(id: ServerId): void {
     const soonMs = this.#options.io.clock.monotonicMs() + RETRY_MS
-    for (const taking of this.#takings.values()) {
-      if (taking.asked === id) taking.askAgainMs = Math.min(taking.askAgainMs, soonMs)
+    for (const incoming of this.#imports.values()) {
+      if (incoming.asked === id) incoming.askAgainMs = Math.min(incoming.askAgainMs, soonMs)
     }
   }
 
   receive(answer: PullResp): void {
-    const { from, giver, gift, after, failure, last, place } = answer
-    const taking = this.#takings.get(giver)
-    const { node, io } = this.#options
-    if (taking?.gift.id !== gift || taking.after !== after || isComplete(taking)) return
-    if (node.raft.role !== 'leader' || node.raft.term !== this.#term) return
+    const { from, after, failure, last, place } = answer
+    const incoming = this.#imports.get(answer.giver)
+    const { replica, io } = this.#options
+    if (incoming?.outgoing.id !== answer.gift || incoming.after !== after) return
+    if (isComplete(incoming)) return
+    if (replica.raft.role !== 'leader' || replica.raft.term !== this.#term) return
     if (failure !== null) return this.lost(from)
-    if (!this.#log(taking, answer)) return
-    taking.after = last
-    taking.asked = from
-    taking.askedCount = 0
-    if (last === null) taking.place = place
-    if (isComplete(taking)) this.look()
-    else this.#ask(taking, io.clock.monotonicMs())
+    if (!this.#log(incoming, answer)) return
+    incoming.after = last
+    incoming.asked = from
+    incoming.askedCount = 0
+    if (last === null) incoming.place = place
+    if (isComplete(incoming)) this.poll()
+    else this.#ask(incoming, io.clock.monotonicMs())
   }
 
-  /** @returns false if the log has not taken all of it: then it is asked for again. */
-  #log(taking: Taking, { lines, flush, nextFlush, nextFlushMs }: PullResp): boolean {
-    const { node } = this.#options
+  /** Returns false if a proposal was refused; the items are then pulled again. */
+  #log(incoming: Import, { lines, flush, nextFlush, nextFlushMs }: PullResp): boolean {
+    const { replica } = this.#options
     const entries = entriesOf(lines)
     if (entries === null || !this.#flushUpTo(flush)) return false
-    const { done, next } = node.machine.flushes
+    const { done, next } = replica.machine.flushes
     if (nextFlush > Math.max(done, next)) {
-      const exptime = exptimeIn(nextFlushMs, node.raft.logTimeMs)
-      if (!node.logMoving(flushLine(exptime, nextFlush), 1)) return false
+      const exptime = exptimeIn(nextFlushMs, replica.raft.logTimeMs)
+      if (!replica.proposeMigration(flushLine(exptime, nextFlush), 1)) return false
     }
     for (const { part, count } of entries) {
-      taking.isDeclined = !node.proposer.hasRoomFor(part, count)
-      if (taking.isDeclined) return true
+      incoming.isDeclined = !replica.proposer.hasRoomFor(part, count)
+      if (incoming.isDeclined) return true
       if (!this.#logLines(part, count)) return false
     }
     return true
   }
 
-  /** Logs what came of a gift. If that can't be now, it is done with the next look. */
-  #finish({ gift, from, place, isDeclined }: Taking): void {
-    const { node } = this.#options
-    const { config, log } = node.raft
-    const { shard: own = ALONE } = config
-    if (isDeclined && !this.#wipe([gift.range])) return
+  /** Logs the outcome of an import. If that is refused, the next poll retries. */
+  #finish({ outgoing, from, place, isDeclined }: Import): void {
+    const { replica } = this.#options
+    const { config, log } = replica.raft
+    const { shard: own = UNSHARDED } = config
+    if (isDeclined && !this.#wipe([outgoing.range])) return
     const { firstPlace = 0 } = own.moves ?? {}
     const next = Math.max(firstPlace, (place ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
-    const shard = isDeclined ? withoutGift(own, gift, from) : withGift(own, gift, from, next)
-    if (node.admin.changeConfig({ ...config, shard })) this.#takings.delete(from.group)
+    const shard = isDeclined
+      ? withoutGift(own, outgoing, from)
+      : withGift(own, outgoing, from, next)
+    if (replica.admin.changeConfig({ ...config, shard })) this.#imports.delete(from.group)
   }
 
-  // ---------------------------------------------------------------- giving
+  // ---------------------------------------------------------------- as the source
 
-  /** Answers the shard that takes a gift. Only who has all that was committed may do so. */
-  answer({ from, gift, after }: Pull): void {
-    const { node, self, send, flush, group: giver } = this.#options
-    const head = { type: 'pullResp', from: self, to: from, giver, gift, after } as const
-    const tell = (why: string | null) => {
-      const { machine } = node
+  /** Serves a pull from the target shard, once all committed entries are applied here. */
+  answer({ from, gift: id, after }: Pull): void {
+    const { replica, self, send, flush, group } = this.#options
+    const head = { type: 'pullResp', from: self, to: from, giver: group, gift: id, after } as const
+    const respond = (why: string | null) => {
+      const { machine } = replica
       const { flushes, appliedPlace: place } = machine
-      const given = machine.config.shard?.moves?.gift
-      const failure = why ?? (given?.id === gift ? null : 'this is not being given away')
-      const part = failure === null && given ? this.#partOf(given, after) : NO_PART
-      const nextFlushMs = Math.max(0, Math.ceil(machine.flushAtMs - node.raft.logTimeMs))
+      const outgoing = machine.config.shard?.moves?.gift
+      const failure = why ?? (outgoing?.id === id ? null : 'this hash range is not being migrated')
+      const part = failure === null && outgoing ? this.#partOf(outgoing, after) : NO_PART
+      const nextFlushMs = Math.max(0, Math.ceil(machine.flushAtMs - replica.raft.logTimeMs))
       send({
         ...head,
         failure,
@@ -370,12 +371,12 @@ export class Mover {
       })
       flush()
     }
-    if (node.canReadNow()) tell(null)
-    else node.barrier(readerOf(tell))
+    if (replica.canReadNow()) respond(null)
+    else replica.barrier(readerOf(respond))
   }
 
   #partOf({ range }: Gift, after: string | null): Pick<PullResp, 'last' | 'lines'> {
-    const { machine } = this.#options.node
+    const { machine } = this.#options.replica
     const { items, last } = machine.itemsAfter(after, PART_LOOKS, range)
     const lines: Buffer[] = []
     let bytes = 0
@@ -391,8 +392,7 @@ export class Mover {
   }
 }
 
-/** Whether nothing more is to be fetched. */
-function isComplete({ isDeclined, place }: Taking): boolean {
+function isComplete({ isDeclined, place }: Import): boolean {
   return isDeclined || place !== null
 }
 
@@ -400,7 +400,7 @@ function flushLine(exptime: number, number: number): Buffer {
   return Buffer.from(`flush_all ${exptime} ${number}\r\n`)
 }
 
-/** The exptime that is over after so long, or up to a second later. */
+/** Returns an exptime that expires after `ms`, or up to a second later. */
 function exptimeIn(ms: number, logTimeMs: number): number {
   const seconds = Math.max(1, Math.ceil(ms / 1_000))
   return seconds <= RELATIVE_EXPTIME_MAX ? seconds : Math.ceil((logTimeMs + ms) / 1_000)
@@ -413,7 +413,7 @@ interface EntryPart {
   readonly count: number
 }
 
-/** Cuts lines into parts that fit into an entry each. @returns null if there is anything else. */
+/** Splits migration commands into log entries. Returns null if there is any other command. */
 function entriesOf(lines: Buffer): EntryPart[] | null {
   const parts: EntryPart[] = []
   let start = 0

@@ -1,17 +1,14 @@
 /**
- * Decides how keys move from one shard to another. Pure.
+ * Decides a shard leader's next migration step. Pure. Keys migrate in batches of one hash range:
  *
- * In: what a shard has, by its own configuration, and what is known of the others. Out: its leader's next
- * step. Keys move in pieces, each in these steps, of which the first two and the last are entries of a log:
+ * 1. The source logs a configuration that marks the range as outgoing (serialized as `gift`). From
+ *    that entry on, it rejects requests for the range.
+ * 2. The target's leader pulls and logs the items, then logs a configuration that owns the range.
+ *    Only that makes them readable, so the import is atomic: a new leader starts it over.
+ * 3. The source deletes the items, then clears the outgoing range.
  *
- * 1. The giver's configuration names the piece as a gift. From that entry on it takes no requests for it.
- * 2. The taker's leader fetches the items and logs them. They can't be read yet. Behind them it logs a
- *    configuration that has the piece. So the piece is there with all of its items, or not at all: a later
- *    leader begins anew.
- * 3. The giver removes the items, and then forgets the gift.
- *
- * A taker without room for the piece logs that it declines, and the giver has the piece again. Each step may
- * be repeated, and no clock decides anything. What follows a recovery is in recovered.ts.
+ * A target that is out of space logs that it declines, and the source owns the range again. Every
+ * step is idempotent, and none depends on a clock. See recovery.ts for recovered shards.
  */
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
@@ -37,92 +34,92 @@ import {
   shardOfGroup,
   type Taken,
 } from '../../../protocol/cluster/shard-map.ts'
-import { believed, isAnyUnsure, sureAgain, withRecoveryHeard } from './recovery.ts'
-import type { PieceSize } from './throttle.ts'
+import { isAnyRecovering, sureAgain, withoutSuperseded, withRecoveryHeard } from './recovery.ts'
+import type { BatchSize } from './throttle.ts'
 
-/** What the leader of a shard says of it, and has committed. */
+/** A shard's committed state, as reported by its leader. */
 export interface KnownShard {
   readonly group: string
   readonly leader: string | null
   readonly members: readonly { readonly voter: boolean }[]
   readonly state: ShardState | null
-  /** The log index of that state. */
+  /** The log index of `state`. */
   readonly stateIndex: number
-  /** The number of the newest `flush_all` that it has carried out. */
+  /** Sequence number of the last applied `flush_all`. */
   readonly flush: number
 }
 
-export interface MovingSituation {
+export interface MigrationSituation {
   /** As committed and applied. */
   readonly own: ShardState
   readonly group: string
   readonly settings: PlanSettings
-  /** All other shards, in their order; null for one that nothing is known of. */
+  /** The other shards, by index; null if unknown. */
   readonly others: readonly (KnownShard | null)[]
-  /** Groups that are heard of, and have no place among these. */
+  /** Known groups whose index is beyond the shard count. */
   readonly surplus?: readonly KnownShard[]
-  /** The last state of a group that has ended. It may be the only one to have logged the plan that ends it. */
+  /** The last state of a retired group. No other group may have logged the plan that retires it. */
   readonly ended?: ShardState | null
   readonly itemCount: number
   readonly itemBytes: number
-  /** The highest place that any command of this shard can have had. */
+  /** Upper bound of this shard's command sequence numbers. */
   readonly place: number
   readonly wallMs: number
-  readonly pieceSize: PieceSize
-  /** Whether the items of a range are no more than that. */
-  readonly fits: (range: HashRange, size: PieceSize) => boolean
-  /** With fewer voters a shard takes no writes, and so no keys. */
+  readonly pieceSize: BatchSize
+  /** Whether the items of a range are within `size`. */
+  readonly fits: (range: HashRange, size: BatchSize) => boolean
+  /** A target with fewer voters receives no keys. */
   readonly votersMin: number
-  /** Whether a shard may get another piece now. */
+  /** Whether a shard may be offered another batch now. */
   readonly mayGive: (group: string) => boolean
 }
 
-/** A piece that another shard gives to this one. */
+/** Another shard's outgoing migration to this shard. */
 export interface Offer {
-  readonly gift: Gift
+  readonly outgoing: Gift
   readonly from: KnownShard
 }
 
 export type Step =
-  /** Log this; and before it that the items of `gone` are removed, which are other shards'. */
+  /** Delete the items in `gone`, which other shards own, and then log `state`. */
   | { readonly kind: 'change'; readonly state: ShardState; readonly gone: readonly HashRange[] }
-  /** Fetch the items of these, side by side, and then log for each that they are here. */
+  /** Pull these batches concurrently, and then log the ownership of each. */
   | { readonly kind: 'take'; readonly offers: readonly Offer[] }
 
-export function nextStep(told: MovingSituation): Step | null {
-  const situation = { ...told, others: believed(told.own, told.others) }
+export function nextStep(input: MigrationSituation): Step | null {
+  const situation = { ...input, others: withoutSuperseded(input.own, input.others) }
   const { own, group, others } = situation
   const moves = movesOf(own)
   const plan = newestPlan([own, ...others.map((other) => other?.state), situation.ended])
   if (plan && plan !== moves.plan) {
-    // The first shard makes all plans. If it lacks one it was recovered, from a time when it was alone.
+    // Shard 0 makes all plans. If it lacks one, it was recovered from data that predates sharding.
     return withPlan(own.index === 0 ? { ...moves, isUnsure: true } : moves, plan, own)
   }
   const heard = withRecoveryHeard(situation)
-  if (heard) return change(heard, own, moves.isUnsure ? [] : strangeRanges(moves))
+  if (heard) return change(heard, own, moves.isUnsure ? [] : foreignRanges(moves))
   if (moves.isUnsure) {
-    const sure = sureAgain(situation)
-    return sure && change(sure, own, strangeRanges(sure))
+    const recovered = sureAgain(situation)
+    return recovered && change(recovered, own, foreignRanges(recovered))
   }
-  const kept = own.index === 0 && plan && keptPlan(plan, situation)
-  if (kept && kept !== plan) return withPlan(moves, kept, own)
-  const { gift } = moves
-  const outcome = gift && outcomeOf(gift, group, others)
+  const updated = own.index === 0 && plan && updatedPlan(plan, situation)
+  if (updated && updated !== plan) return withPlan(moves, updated, own)
+  const outgoing = moves.gift
+  const outcome = outgoing && outcomeOf(outgoing, group, others)
   const offers = offersTo(situation)
   const [first] = offers
-  if (gift && outcome) {
-    if (!outcome.isTaken) return change(backAgain(moves, gift), own)
+  if (outgoing && outcome) {
+    if (!outcome.isTaken) return change(takeBack(moves, outgoing), own)
     const rest = { ...own, moves: { ...moves, gift: null } }
-    const next = first ? null : giveNext({ ...situation, own: rest })
-    return change(next ?? rest.moves, own, [gift.range])
+    const next = first ? null : startNextBatch({ ...situation, own: rest })
+    return change(next ?? rest.moves, own, [outgoing.range])
   }
-  if (first && isAnyUnsure(situation)) {
-    const state = withoutGift(own, first.gift, first.from)
-    return { kind: 'change', state, gone: [first.gift.range] }
+  if (first && isAnyRecovering(situation)) {
+    const state = withoutGift(own, first.outgoing, first.from)
+    return { kind: 'change', state, gone: [first.outgoing.range] }
   }
-  // Clients wait for what is offered, and not for what is still here.
+  // Imports come first: clients are blocked on offered ranges, but not on ranges still owned here.
   if (first) return { kind: 'take', offers }
-  const next = gift ? null : giveNext(situation)
+  const next = outgoing ? null : startNextBatch(situation)
   return next && change(next, own)
 }
 
@@ -140,25 +137,25 @@ function withoutServersMin({ serversMin: _, ...rest }: ShardState): ShardState {
   return rest
 }
 
-/** The hashes of which a shard has to keep no items. */
-function strangeRanges({ ranges, gift }: Moves): readonly HashRange[] {
-  return difference([ALL_HASHES], gift ? [...ranges, gift.range] : ranges)
+/** The ranges in which a shard must keep no items. */
+function foreignRanges({ ranges, gift: outgoing }: Moves): readonly HashRange[] {
+  return difference([ALL_HASHES], outgoing ? [...ranges, outgoing.range] : ranges)
 }
 
-function offersTo({ own, group, others }: MovingSituation): Offer[] {
-  const given = own.moves?.gift
+function offersTo({ own, group, others }: MigrationSituation): Offer[] {
+  const leaving = own.moves?.gift
   return others.flatMap((from) => {
-    const { gift, isUnsure } = from?.state?.moves ?? {}
-    if (!from || !gift || isUnsure || gift.to !== originOf(group)) return []
-    if (gift.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0)) return []
-    // What this shard gave away first has to be settled before it can come back.
-    return given && overlap(given.range, gift.range) ? [] : [{ gift, from }]
+    const { gift: outgoing, isUnsure } = from?.state?.moves ?? {}
+    if (!from || !outgoing || isUnsure || outgoing.to !== originOf(group)) return []
+    if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0)) return []
+    // A range cannot migrate back until its outgoing migration has completed.
+    return leaving && overlap(leaving.range, outgoing.range) ? [] : [{ outgoing, from }]
   })
 }
 
 /**
- * What the first shard has once the keys are to be divided anew.
- * @param firsts See `Plan`; null to stop what is under way.
+ * Returns the state of shard 0 with a new resharding plan.
+ * @param firsts The range boundaries (see `Plan`); null to stop resharding.
  */
 export function planned(
   own: ShardState,
@@ -179,7 +176,6 @@ export function planned(
   return { ...withoutServersMin(own), count: groups.length, moves: { ...moves, plan: next } }
 }
 
-/** @param states What is known of shards. */
 export function newestPlan(states: readonly (ShardState | null | undefined)[]): Plan | null {
   let newest: Plan | null = null
   for (const state of states) {
@@ -190,8 +186,8 @@ export function newestPlan(states: readonly (ShardState | null | undefined)[]): 
 }
 
 /**
- * Whether the servers of a group may give up its data. Two shards have to know of its end, if there are two:
- * were the first one recovered without that, it would wait for ever to hear from the group.
+ * Whether a group's servers may discard its data. If two shards remain, two must know that it is
+ * retired: otherwise shard 0, recovered from older data, would wait for the group forever.
  */
 export function hasEnded(
   group: string,
@@ -207,26 +203,29 @@ export function hasEnded(
   )
 }
 
-/** What the taker says of a gift; null if nothing yet. */
+/** Whether the target has accepted or declined an outgoing migration; null if undecided. */
 export function outcomeOf(
-  gift: Gift,
+  outgoing: Gift,
   group: string,
-  others: MovingSituation['others'],
+  others: MigrationSituation['others'],
 ): Taken | null {
-  const taker = others.find((other) => other && originOf(other.group) === gift.to)
-  if (taker?.state?.moves?.isUnsure) return null
-  const taken = taker?.state?.moves?.taken[originOf(group)]
-  return taken?.id === gift.id ? taken : null
+  const target = others.find((other) => other && originOf(other.group) === outgoing.to)
+  if (target?.state?.moves?.isUnsure) return null
+  const taken = target?.state?.moves?.taken[originOf(group)]
+  return taken?.id === outgoing.id ? taken : null
 }
 
 /**
- * What the first shard changes in the plan by itself: groups that were founded get their names, and those
- * that have no keys any more, and can't get any, have ended.
+ * Shard 0's automatic updates to the plan: it records the IDs of bootstrapped groups, and retires
+ * groups that own no keys and can receive none.
  */
-function keptPlan(plan: Plan, { own, others, surplus = [], settings }: MovingSituation): Plan {
+function updatedPlan(
+  plan: Plan,
+  { own, others, surplus = [], settings }: MigrationSituation,
+): Plan {
   const groups = plan.groups.map((group, shard) => {
-    const founded = others[shard]
-    const origin = founded && founded.leader !== null ? originOf(founded.group) : null
+    const known = others[shard]
+    const origin = known && known.leader !== null ? originOf(known.group) : null
     return group ?? (origin !== null && !plan.ended.includes(origin) ? origin : null)
   })
   const needless = surplus.filter((each) => isNeedless(each, plan))
@@ -248,39 +247,39 @@ function keptPlan(plan: Plan, { own, others, surplus = [], settings }: MovingSit
   return { ...plan, number: plan.number + 1, groups, ended: ended.slice(-ENDED_MAX), settings }
 }
 
-/** Whether a group was founded for a plan that has been replaced or lost before it had the group's name. */
+/** Whether a group was bootstrapped for a plan that was replaced or lost before it named it. */
 function isNeedless({ state }: KnownShard, { number, groups }: Plan): boolean {
   if (!state?.moves || state.index < groups.length) return false
   return state.moves.had.length === 0 && state.moves.plan?.number === number
 }
 
-/** Whether a group has no keys, and all others know that it is to get none. */
+/** Whether a group owns no keys, and all shards know that it must receive none. */
 function isOver(
   group: string,
   plan: Plan,
   own: ShardState,
-  others: MovingSituation['others'],
+  others: MigrationSituation['others'],
 ): boolean {
   const rest = plan.groups.flatMap((each, shard) => {
     const state = shard === 0 ? own : others[shard]?.state
-    // The group itself has to know it, unless it is lost.
+    // The group itself must know too, unless it has no leader.
     const isLost = each === group && others[shard]?.leader == null
     return each === null || isLost ? [] : [state ?? null]
   })
-  const areTold = rest.every((state) => {
-    const { plan: known, gift } = state?.moves ?? {}
-    return known?.number === plan.number && gift?.to !== group
+  const areInformed = rest.every((state) => {
+    const { plan: known, gift: outgoing } = state?.moves ?? {}
+    return known?.number === plan.number && outgoing?.to !== group
   })
-  // It has nothing if the others have all.
+  // It owns nothing if the other shards own every hash.
   const there = rest.flatMap((state) =>
     state && state.index < plan.groups.length - 1 ? rangesOf(state) : [],
   )
-  return areTold && widthOf(there) === widthOf([ALL_HASHES])
+  return areInformed && widthOf(there) === widthOf([ALL_HASHES])
 }
 
 // ---------------------------------------------------------------- changes
 
-/** What the taker has once the items are here. */
+/** The target's state once it has imported the items. */
 export function withGift(
   own: ShardState,
   { id, range }: Gift,
@@ -293,7 +292,7 @@ export function withGift(
   return { ...own, moves: { ...withRange(moves, range, epoch), taken, firstPlace } }
 }
 
-/** What the taker has if it declines. */
+/** The target's state once it has declined the batch. */
 export function withoutGift(own: ShardState, { id }: Gift, { group }: KnownShard): ShardState {
   const moves = movesOf(own)
   const taken = { ...moves.taken, [originOf(group)]: { id, isTaken: false } }
@@ -312,22 +311,22 @@ function withRange(moves: Moves, range: HashRange, epoch: number): Moves {
   }
 }
 
-function backAgain(moves: Moves, { range }: Gift): Moves {
+function takeBack(moves: Moves, { range }: Gift): Moves {
   return { ...withRange(moves, range, moves.epoch + 1), gift: null }
 }
 
-function giveNext(situation: MovingSituation): Moves | null {
-  const piece = nextPiece(situation)
-  if (!piece) return null
+function startNextBatch(situation: MigrationSituation): Moves | null {
+  const batch = nextBatch(situation)
+  if (!batch) return null
   const moves = movesOf(situation.own)
   const epoch = moves.epoch + 1
-  const gift = { id: epoch, ...piece }
-  return { ...moves, epoch, gift, ranges: without(moves.ranges, piece.range) }
+  const outgoing = { id: epoch, ...batch }
+  return { ...moves, epoch, gift: outgoing, ranges: without(moves.ranges, batch.range) }
 }
 
-// ---------------------------------------------------------------- pieces
+// ---------------------------------------------------------------- batches
 
-/** The range that a shard is to have; null if it is to have none. */
+/** The range that the plan assigns to a shard; null if none. */
 export function wantedRange({ firsts }: Plan, shard: number): HashRange | null {
   const first = firsts[shard]
   if (first === undefined) return null
@@ -335,51 +334,52 @@ export function wantedRange({ firsts }: Plan, shard: number): HashRange | null {
   return first <= last ? [first, last] : null
 }
 
-/**
- * The piece to give away next: the part of a range that is to be another shard's, next to what that one has
- * already. So there are few ranges at any time.
- */
-function nextPiece(situation: MovingSituation): Pick<Gift, 'range' | 'to'> | null {
+/** Picks the next batch. It adjoins the target's ranges, which keeps the number of ranges low. */
+function nextBatch(situation: MigrationSituation): Pick<Gift, 'range' | 'to'> | null {
   const { own, others, mayGive, votersMin } = situation
   const { plan, ranges } = movesOf(own)
-  if (!plan || plan.isHeld || isAnyUnsure(situation)) return null
+  if (!plan || plan.isHeld || isAnyRecovering(situation)) return null
   for (const shard of plan.firsts.keys()) {
     const wanted = shard === own.index ? null : wantedRange(plan, shard)
     const other = others[shard]
     if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
     const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
     if (other.leader === null || !isAble || !mayGive(other.group)) continue
-    // One that has logged no plan may have members of an earlier version, and would not take the piece.
+    // A shard that has logged no plan may have members of an older version, which cannot import.
     if (!other.state.moves) continue
     if (other.state.moves.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
     for (const range of ranges) {
       const surplus = overlap(range, wanted)
       if (!surplus) continue
       const isBelow = rangesOf(other.state).some((theirs) => theirs[1] + 1 === surplus[0])
-      const piece = cut(surplus, isBelow || shard < own.index, situation)
-      return { range: piece, to: originOf(other.group) }
+      const batch = cut(surplus, isBelow || shard < own.index, situation)
+      return { range: batch, to: originOf(other.group) }
     }
   }
   return null
 }
 
-/** A new shard gets keys once all have logged its name: one that is recovered learns from them whom to ask. */
-function isKnownToAll(taker: number, { groups }: Plan, { own, others }: MovingSituation): boolean {
+/** A new shard gets keys only once all shards have logged its ID, so a recovery can find it. */
+function isKnownToAll(
+  target: number,
+  { groups }: Plan,
+  { own, others }: MigrationSituation,
+): boolean {
   return groups.every((group, shard) => {
     if (group === null || shard === own.index) return true
-    return others[shard]?.state?.moves?.plan?.groups[taker] === groups[taker]
+    return others[shard]?.state?.moves?.plan?.groups[target] === groups[target]
   })
 }
 
-/** A piece at one end of a range. Items are mostly spread evenly; where they are not, it is halved. */
-function cut([first, last]: HashRange, isLow: boolean, situation: MovingSituation): HashRange {
+/** Cuts a batch from one end of a range, assuming evenly spread items. Halves it until it fits. */
+function cut([first, last]: HashRange, isLow: boolean, situation: MigrationSituation): HashRange {
   const { own, itemCount, itemBytes, pieceSize, fits } = situation
   const bySize = Math.max(itemCount / pieceSize.count, itemBytes / pieceSize.bytes)
-  const pieceCount = Math.max(1, Math.min(bySize, itemCount))
+  const batchCount = Math.max(1, Math.min(bySize, itemCount))
   const most = { count: 2 * pieceSize.count, bytes: 2 * pieceSize.bytes }
-  let width = Math.min(last - first + 1, Math.ceil(widthOf(rangesOf(own)) / pieceCount))
+  let width = Math.min(last - first + 1, Math.ceil(widthOf(rangesOf(own)) / batchCount))
   for (; ; width = Math.ceil(width / 2)) {
-    const piece: HashRange = isLow ? [first, first + width - 1] : [last - width + 1, last]
-    if (width === 1 || fits(piece, most)) return piece
+    const batch: HashRange = isLow ? [first, first + width - 1] : [last - width + 1, last]
+    if (width === 1 || fits(batch, most)) return batch
   }
 }

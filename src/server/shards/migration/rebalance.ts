@@ -1,8 +1,6 @@
 /**
- * Lets servers of this shard go to others that have too few, as the leader. `mayRelease` decides.
- *
- * A server that goes answers its clients first, then is removed from the shard, and joins another one as a
- * new server. Load balancers say which (src/lb/placement.ts).
+ * Runs on a shard's leader and reassigns servers to shards that have too few. A server drains its
+ * requests, is removed, and joins under a new ID the shard that load balancers pick for it.
  */
 import type { Clock } from '../../../io/io.ts'
 import type { ShardState } from '../../../protocol/cluster/shard-map.ts'
@@ -13,46 +11,46 @@ import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { type Divided, WHY_NO_BALANCER } from './reshard.ts'
 
-/** Shards may have too few servers for so long before another one helps: new ones may be about to join. */
-const PATIENCE_MS = { planned: 500, otherwise: 10_000 } as const
-/** A server that does not answer for so long stays. */
+/** How long a shard may be short of servers before rebalancing: new ones may be about to join. */
+const GRACE_MS = { planned: 500, otherwise: 10_000 } as const
+/** A server that is not ready within this time stays in its shard. */
 const READY_MS = 5_000
-/** It lets new requests wait, for as long as it is told so again. */
-const TELL_MS = 250
-/** One that has left has joined another shard after so long, or never will. */
-const ON_ITS_WAY_MS = 15_000
+/** How often `prepare` is repeated. The server holds new requests only while that continues. */
+const PREPARE_MS = 250
+/** After this time, a released server has joined another shard or never will. */
+const TRANSIT_MS = 15_000
 
 /**
- * Whether a shard lets a server go. Pure.
- * @param sizes How many servers each shard has that is to have keys.
- * @param onTheirWay How many have left their shard, and joined no other one yet.
+ * Whether shard `own` should release a server. Pure.
+ * @param sizes The server count of each shard in the plan.
+ * @param inTransitCount How many servers have left a shard and not yet joined another.
  * @param mins See `ShardState.serversMin`.
  */
 export function mayRelease(
   own: number,
   sizes: readonly number[],
-  onTheirWay: number,
+  inTransitCount: number,
   mins: readonly (number | undefined)[] = [],
 ): boolean {
   const size = sizes[own]
   if (size === undefined || sizes.length < 2) return false
-  const total = sizes.reduce((sum, each) => sum + each, onTheirWay)
+  const total = sizes.reduce((sum, each) => sum + each, inTransitCount)
   const fair = Math.floor(total / sizes.length)
   const lacking = sizes.reduce((sum, each, shard) => {
     return sum + Math.max(0, Math.min(fair, mins[shard] ?? fair) - each)
   }, 0)
-  return size > fair && lacking > onTheirWay
+  return size > fair && lacking > inTransitCount
 }
 
-export interface ReleasesOptions {
+export interface RebalancerOptions {
   readonly clock: Clock
   readonly self: ServerId
   readonly own: number
-  readonly node: Replica
-  /** How many members each shard has, as far as is known. */
+  readonly replica: Replica
+  /** The last known member count of each shard. */
   readonly sizes: () => readonly number[]
   readonly states: () => readonly (ShardState | null)[]
-  /** Whether a load balancer answers, and has since that time. Without one no server can join a shard. */
+  /** Whether a load balancer has responded since `sinceMs`. A server needs one to join a shard. */
   readonly hasBalancer: (sinceMs?: number) => boolean
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
@@ -61,61 +59,61 @@ export interface ReleasesOptions {
 interface Leaving {
   readonly id: ServerId
   readonly untilMs: number
-  /** The shard that somebody wants it to join; undefined if load balancers may choose. */
+  /** The shard that an operator chose; undefined if load balancers choose. */
   readonly shard: number | undefined
   isReady: boolean
-  toldMs: number
+  sentMs: number
 }
 
-export class Releases {
-  readonly #options: ReleasesOptions
-  /** How many servers have left this shard, and joined no other one yet. */
-  get onTheirWay(): number {
+export class Rebalancer {
+  readonly #options: RebalancerOptions
+  /** How many servers have left this shard and not yet joined another. */
+  get inTransitCount(): number {
     return this.#leftMs.length
   }
 
   #leaving: Leaving | null = null
-  /** When each of those on their way has left. */
+  /** When each server in transit left. */
   #leftMs: number[] = []
   #sinceMs: number | null = null
-  /** How many servers the other shards had at the last look. */
+  /** The server count of the other shards at the last poll. */
   #elsewhereCount = 0
-  /** And how many this one had: a server may come back, as a new one. */
+  /** The same for this shard, which a released server may rejoin under a new ID. */
   #ownCount = 0
 
-  constructor(options: ReleasesOptions) {
+  constructor(options: RebalancerOptions) {
     this.#options = options
   }
 
-  /** To be called often. */
-  look(): void {
-    const { node, clock, sizes, own } = this.#options
-    if (node.raft.role !== 'leader') {
+  /** Call periodically. */
+  poll(): void {
+    const { replica, clock, sizes, own } = this.#options
+    if (replica.raft.role !== 'leader') {
       this.#leaving = null
       this.#sinceMs = null
       return
     }
     const nowMs = clock.monotonicMs()
-    this.#leftMs = this.#leftMs.filter((leftMs) => nowMs - leftMs < ON_ITS_WAY_MS)
+    this.#leftMs = this.#leftMs.filter((leftMs) => nowMs - leftMs < TRANSIT_MS)
     const elsewhereCount = sizes().reduce(
       (sum, size, shard) => (shard === own ? sum : sum + size),
       0,
     )
-    this.#leftMs.splice(0, elsewhereCount - this.#elsewhereCount) // so many have arrived
+    this.#leftMs.splice(0, elsewhereCount - this.#elsewhereCount) // these have arrived
     this.#elsewhereCount = elsewhereCount
-    const ownCount = node.raft.config.members.length
+    const ownCount = replica.raft.config.members.length
     this.#leftMs.splice(0, ownCount - this.#ownCount)
     this.#ownCount = ownCount
-    if (this.#leaving) return this.#goOn(this.#leaving, nowMs)
+    if (this.#leaving) return this.#advance(this.#leaving, nowMs)
     if (!this.#isDue(nowMs)) return
-    const id = node.members.spare
+    const id = replica.members.spare
     if (id !== null) this.#prepare(id)
   }
 
-  /** Somebody wants a member to join another shard. Whoever does asks again until it has left. */
-  let(id: ServerId, shard: number): Divided {
-    const { node, self, own } = this.#options
-    const { role, leaderId, config } = node.raft
+  /** Takes one step in moving a member to `shard`. The caller repeats it until it is done. */
+  reassign(id: ServerId, shard: number): Divided {
+    const { replica, self, own } = this.#options
+    const { role, leaderId, config } = replica.raft
     if (role !== 'leader') return { isDone: false, why: whyNotLeader(leaderId) }
     if (!memberOf(config, id)) return { isDone: true, why: `server ${id} has left` }
     const serversMin = config.members.length - 1
@@ -125,71 +123,72 @@ export class Releases {
       return {
         isDone: false,
         isRefused: true,
-        why: `shard ${own} needs ${servers}: start another one first`,
+        why: `shard ${own} needs ${servers}: start another server first`,
       }
     }
     if (!this.#options.hasBalancer()) return { isDone: false, why: WHY_NO_BALANCER }
-    // It would hold its clients' requests, and then not be let go.
-    if (node.members.liveCount <= needed) return { isDone: false, why: 'too few others answer' }
+    // The server would hold its clients' requests, and its removal would then be refused.
+    if (replica.members.liveCount <= needed)
+      return { isDone: false, why: 'too few other servers are reachable' }
     if (id === self) {
-      void node.admin.handOver()
-      return { isDone: false, why: 'it leads, and hands over first' }
+      void replica.admin.handOver()
+      return { isDone: false, why: 'the server is the leader: transferring leadership first' }
     }
     if (this.#leaving && this.#leaving.id !== id)
       return { isDone: false, why: 'another server is leaving' }
     if (config.shard && config.shard.serversMin !== serversMin) {
-      node.admin.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
-      return { isDone: false, why: 'that is being written down' }
+      replica.admin.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
+      return { isDone: false, why: 'the new server count is being committed' }
     }
     if (!this.#leaving) this.#prepare(id, shard)
-    return { isDone: false, why: 'it answers its clients first' }
+    return { isDone: false, why: 'the server is finishing its in-flight requests' }
   }
 
   #prepare(id: ServerId, shard?: number): void {
     const nowMs = this.#options.clock.monotonicMs()
-    this.#leaving = { id, untilMs: nowMs + READY_MS, shard, isReady: false, toldMs: nowMs }
-    this.#tell(id, 'prepare')
+    this.#leaving = { id, untilMs: nowMs + READY_MS, shard, isReady: false, sentMs: nowMs }
+    this.#send(id, 'prepare')
   }
 
   #isDue(nowMs: number): boolean {
-    const { node, own, sizes } = this.#options
-    const { plan } = node.machine.config.shard?.moves ?? {}
+    const { replica, own, sizes } = this.#options
+    const { plan } = replica.machine.config.shard?.moves ?? {}
     const all = sizes()
     const wanted = all.slice(0, plan?.firsts.length)
-    // With one server a shard can neither take keys nor give them away. Those that are to end help, too.
-    const isOneAlone = node.raft.config.floor > 1 && all.includes(1)
-    const helps = isOneAlone && (all[own] ?? 0) > 2 && this.onTheirWay === 0
+    // A shard with one server cannot migrate keys in or out, so retiring shards help too.
+    const isOneAlone = replica.raft.config.floor > 1 && all.includes(1)
+    const helps = isOneAlone && (all[own] ?? 0) > 2 && this.inTransitCount === 0
     const mins = this.#options.states().map((state) => state?.serversMin)
-    if (!helps && !mayRelease(own, wanted, this.onTheirWay, mins)) {
+    if (!helps && !mayRelease(own, wanted, this.inTransitCount, mins)) {
       this.#sinceMs = null
       return false
     }
     this.#sinceMs ??= nowMs
     if (!this.#options.hasBalancer(this.#sinceMs)) return false
-    return nowMs - this.#sinceMs >= (plan ? PATIENCE_MS.planned : PATIENCE_MS.otherwise)
+    return nowMs - this.#sinceMs >= (plan ? GRACE_MS.planned : GRACE_MS.otherwise)
   }
 
-  #goOn(leaving: Leaving, nowMs: number): void {
-    const { node } = this.#options
+  #advance(leaving: Leaving, nowMs: number): void {
+    const { replica } = this.#options
     const { id, untilMs, isReady, shard } = leaving
-    if (isReady && node.admin.letGo(id)) {
-      this.#tell(id, 'done', shard)
+    if (isReady && replica.admin.letGo(id)) {
+      this.#send(id, 'done', shard)
       this.#leftMs.push(nowMs)
       this.#leaving = null
     } else if (nowMs > untilMs) this.#leaving = null
-    else if (nowMs - leaving.toldMs >= TELL_MS) {
-      leaving.toldMs = nowMs
-      this.#tell(id, 'prepare')
+    else if (nowMs - leaving.sentMs >= PREPARE_MS) {
+      leaving.sentMs = nowMs
+      this.#send(id, 'prepare')
     }
   }
 
   receive({ from, step }: Release): void {
     if (step !== 'ready' || this.#leaving?.id !== from) return
     this.#leaving.isReady = true
-    this.look()
+    this.poll()
   }
 
-  #tell(to: ServerId, step: Release['step'], shard?: number): void {
+  #send(to: ServerId, step: Release['step'], shard?: number): void {
     const { self: from, send, flush } = this.#options
     send({ type: 'release', from, to, step, shard })
     flush()

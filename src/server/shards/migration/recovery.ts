@@ -1,13 +1,14 @@
 /**
- * Decides which keys a shard has after `store recover`, whose data may be older than any number of moves. Pure.
+ * Decides which hash ranges a shard owns after `store recover`, whose data may predate any number
+ * of migrations. Pure.
  *
- * 1. The recovered shard is unsure: it has no keys, and nobody takes its gift.
- * 2. Each other shard logs that it has heard of the recovery. From that entry on it believes nothing that the
- *    group said before, and takes no keys from anybody until the recovered shard is sure. So whatever it has
- *    told since then names all that it has, however late that is heard.
- * 3. The recovered shard takes all hashes that no other one has, with the items that it has of them.
+ * 1. The shard is recovering (`isUnsure`): it owns no keys, and its outgoing range is not imported.
+ * 2. Every other shard logs the recovery (`heard`). From that entry on, it ignores the group's
+ *    earlier reports and imports nothing until the recovery ends. So any later report from that
+ *    shard lists all of its ranges, however late the report arrives.
+ * 3. The recovered shard claims every hash that no other shard owns, with the items that it has.
  *
- * Several that are unsure at once decide one after the other, the lowest first.
+ * Shards that recover at the same time decide in order of their index.
  */
 import { epochOf, isSuccessor, originOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
@@ -27,10 +28,10 @@ import {
 import { GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
 import { CLOCKLESS_INDEX_MAX, clockIndex, INDEX_GAP } from '../../../protocol/index-gap.ts'
 
-/** Left out of the numbers of plans: load balancers may know some that no log has any more. */
+/** Plan numbers skipped by a recovery: load balancers may know plans that are in no log. */
 const PLAN_GAP = 1_000_000
 
-interface Told {
+interface ShardReport {
   readonly group: string
   readonly state: ShardState | null
   readonly stateIndex: number
@@ -40,14 +41,14 @@ interface Told {
 interface Situation {
   readonly own: ShardState
   readonly group: string
-  readonly others: readonly (Told | null)[]
-  /** The highest place that any command of this shard can have had. */
+  readonly others: readonly (ShardReport | null)[]
+  /** Upper bound of this shard's command sequence numbers. */
   readonly place: number
   readonly wallMs: number
 }
 
-/** What is known of the others, without what a group said before its recovery. */
-export function believed<T extends Told>(
+/** Replaces with null each report that predates a known recovery of its group. */
+export function withoutSuperseded<T extends ShardReport>(
   own: ShardState,
   others: readonly (T | null)[],
 ): (T | null)[] {
@@ -57,23 +58,24 @@ export function believed<T extends Told>(
   })
 }
 
-/** What a shard logs once it hears of a recovery; null if there is no such news. */
+/** The state to log after learning of another shard's recovery; null if there is no new one. */
 export function withRecoveryHeard({ own, group, others, place }: Situation): Moves | null {
   const before = own.moves?.heard?.groups ?? []
-  const news = others.find(
+  const recovering = others.find(
     (other) => other?.state?.moves?.isUnsure && !before.includes(other.group),
   )
-  if (!news) return null
-  const rest = groupsOf(own, group).filter((each) => each !== originOf(news.group))
-  const groups = [...before.filter((each) => rest.includes(originOf(each))), news.group]
-  // Where the recovered log starts is kept for its next recovery, whose clock may be behind.
-  const start = news.stateIndex * GROUP_COMMANDS_MAX + (news.state?.moves?.firstPlace ?? 0)
+  if (!recovering) return null
+  const rest = groupsOf(own, group).filter((each) => each !== originOf(recovering.group))
+  const groups = [...before.filter((each) => rest.includes(originOf(each))), recovering.group]
+  // Record where the recovered log starts: the clock of its next recovery may be behind.
+  const start =
+    recovering.stateIndex * GROUP_COMMANDS_MAX + (recovering.state?.moves?.firstPlace ?? 0)
   const highest = Math.max(place, start, own.moves?.heard?.place ?? 0)
   return { ...movesOf(own), heard: { groups, place: highest } }
 }
 
-/** Whether another shard may still have to find out which keys it has. */
-export function isAnyUnsure({ own, group, others }: Situation): boolean {
+/** Whether another shard may still be recovering. */
+export function isAnyRecovering({ own, group, others }: Situation): boolean {
   return (own.moves?.heard?.groups ?? []).some((heard) => {
     const shard = groupsOf(own, group).indexOf(originOf(heard))
     const state = others[shard]?.state
@@ -81,7 +83,7 @@ export function isAnyUnsure({ own, group, others }: Situation): boolean {
   })
 }
 
-/** What a recovered shard has; null as long as it has to wait for others. */
+/** The state with which a shard ends its recovery; null while it must wait for other shards. */
 export function sureAgain(situation: Situation): Moves | null {
   const { own, group, others, place, wallMs } = situation
   const answers = answersTo(situation)
@@ -90,30 +92,30 @@ export function sureAgain(situation: Situation): Moves | null {
   const self = originOf(group)
   const all = [...answers.values()]
   const held = all.flatMap((their) => (their.isUnsure ? [] : their.ranges))
-  const gifts = []
-  for (const [giver, { gift, isUnsure }] of answers) {
-    if (!gift || isUnsure) continue
-    const last = (gift.to === self ? moves : answers.get(gift.to))?.taken[giver]
-    if (last && last.id > gift.id) return null // newer news of the giver will tell what came of it
-    if (last?.id !== gift.id || !last.isTaken) gifts.push({ ...gift, giver })
+  const pending = []
+  for (const [source, { gift: outgoing, isUnsure }] of answers) {
+    if (!outgoing || isUnsure) continue
+    const last = (outgoing.to === self ? moves : answers.get(outgoing.to))?.taken[source]
+    if (last && last.id > outgoing.id) return null // stale report: wait for a newer one
+    if (last?.id !== outgoing.id || !last.isTaken) pending.push({ ...outgoing, source })
   }
   const taken = { ...moves.taken }
-  for (const { id, range, to, giver } of gifts.sort((a, b) => b.id - a.id)) {
-    // In what was lost this shard has taken it and passed it on, and the giver has not heard that.
+  for (const { id, range, to, source } of pending.sort((a, b) => b.id - a.id)) {
+    // In the lost log, this shard imported the range and migrated it on, unknown to the source.
     const isPassedOn = to === self && held.some((theirs) => overlap(theirs, range))
-    if (isPassedOn) taken[giver] = { id, isTaken: true }
+    if (isPassedOn) taken[source] = { id, isTaken: true }
     else held.push(range)
   }
-  // Of two that were recovered, the one with the newer data has what both remember.
+  // If two recovering shards remember the same range, the one with the newer data owns it.
   for (const their of all.filter(({ isUnsure }) => isUnsure)) {
     held.push(...difference(remembered(their), their.epoch > moves.epoch ? [] : remembered(moves)))
   }
   const epochs = all.flatMap((their) => [their.epoch, their.taken[self]?.id ?? 0])
   const epoch = Math.max(moves.epoch, ...epochs) + 1
-  // The lost data may have continued from the CAS uniques of any shard, and from the gaps of earlier
-  // recoveries. A log that was recovered with a correct clock is above all of these already, and a
+  // The lost data may have continued from the CAS uniques of any shard, and from the gaps of
+  // earlier recoveries. A log recovered with a correct clock is already above all of these, and a
   // gap would take it past the clock, where a later restore would issue its uniques again.
-  // The numbers of flushes count too: other shards would skip a flush_all with a lower one.
+  // Flush numbers count too: other shards would skip a flush_all with a lower one.
   const flushes = others.map((other) => other?.flush ?? 0)
   const theirs = Math.max(0, ...flushes, ...all.map(({ heard }) => heard?.place ?? 0))
   const index = theirs / GROUP_COMMANDS_MAX
@@ -129,7 +131,7 @@ export function sureAgain(situation: Situation): Moves | null {
   }
 }
 
-/** Takes the place of all plans that were lost; if none is left, it says that the shards stay as they are. */
+/** Returns a plan that supersedes all lost plans. If none survived, it keeps the current shards. */
 function planAfterGap(own: ShardState, group: string): Plan | null {
   if (own.count === 1 && !own.moves?.plan) return null
   const plan = own.moves?.plan ?? {
@@ -139,7 +141,7 @@ function planAfterGap(own: ShardState, group: string): Plan | null {
   return { ...plan, number: plan.number + PLAN_GAP }
 }
 
-/** What all others say, by the first ids of their groups; null unless all have heard of this recovery. */
+/** The other shards' states by original group ID; null until all have logged this recovery. */
 function answersTo({ own, group, others }: Situation): Map<string, Moves> | null {
   const answers = new Map<string, Moves>()
   for (const [shard, origin] of groupsOf(own, group).entries()) {
@@ -151,6 +153,6 @@ function answersTo({ own, group, others }: Situation): Map<string, Moves> | null
   return answers
 }
 
-function remembered({ ranges, gift }: Moves): readonly HashRange[] {
-  return gift ? [...ranges, gift.range] : ranges
+function remembered({ ranges, gift: outgoing }: Moves): readonly HashRange[] {
+  return outgoing ? [...ranges, outgoing.range] : ranges
 }

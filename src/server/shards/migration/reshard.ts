@@ -1,7 +1,6 @@
 /**
- * Divides the keys of a cluster anew when somebody asks for it, and tells how far that is.
- *
- * The first shard's leader writes down what is wanted (`Plan`). Whoever asks repeats it until it is done.
+ * Starts resharding and reports its progress. The leader of shard 0 logs the `Plan`, and the caller
+ * repeats the request until resharding is complete.
  */
 import type { HealthCondition } from '../../../protocol/cluster/conditions.ts'
 import {
@@ -25,45 +24,44 @@ import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { type KnownShard, newestPlan, planned, wantedRange } from './planner.ts'
 
-/** With fewer, a shard would take no writes once one of them fails. */
+/** A shard with fewer servers rejects writes. */
 const SERVERS_PER_SHARD = 2
 
-export const WHY_NO_BALANCER = 'no load balancer answers, and servers need one to change shards'
+export const WHY_NO_BALANCER =
+  'no load balancer is reachable, and servers need one to change shards'
 
-/** Whether the keys are divided as wanted; if not, why not yet, or why never. */
+/** Whether resharding is complete. If not, `why` is its progress or the reason for a refusal. */
 export interface Divided extends Changed {
   readonly isRefused?: boolean
 }
 
-/** How a server finds its load balancers. */
+/** The current state of a server's load balancers. */
 export interface BalancersNow {
-  /** Whether any of them answers. */
+  /** Whether any load balancer is reachable. */
   readonly hasBalancer: boolean
-  /** Those that do not know keys that move. */
+  /** Load balancers whose version does not support migration. */
   readonly olderBalancers: readonly string[]
 }
 
-export interface DivisionSituation extends BalancersNow {
+export interface ReshardSituation extends BalancersNow {
   readonly node: Replica
   readonly group: string
-  /** How many servers of all shards answer. */
+  /** The number of reachable servers in all shards. */
   readonly liveCount: number
-  /** What is known of each shard; null if nothing is. */
+  /** By index; null if unknown. */
   readonly shards: readonly (KnownShard | null)[]
 }
 
-/**
- * @param wanted How many shards there shall be; the first hash of each; or null for no more moves.
- */
+/** @param wanted A shard count, the first hash of each shard, or null to stop resharding. */
 export function divide(
-  situation: DivisionSituation,
+  situation: ReshardSituation,
   wanted: number | readonly number[] | null,
 ): Divided {
   const { node, group, liveCount, shards } = situation
   const { raft } = node
   if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
   const shard = raft.config.shard ?? { index: 0, count: 1 }
-  if (shard.index !== 0) return { isDone: false, why: 'the leader of shard 0 decides that' }
+  if (shard.index !== 0) return { isDone: false, why: 'only the leader of shard 0 can reshard' }
   const refuse = (why: string) => ({ isDone: false, isRefused: true, why })
   const firsts = typeof wanted === 'number' ? equalFirsts(wanted) : wanted
   const count = firsts?.length ?? shard.count
@@ -71,7 +69,7 @@ export function divide(
   const plan = shard.moves?.plan ?? null
   const isPlanned = firsts === null ? plan?.isHeld !== false : isSame(plan, firsts, shard)
   // A recovered shard may not have the newest plan yet.
-  if (shard.moves?.isUnsure) return { isDone: false, why: whyUnsure(0, shards) }
+  if (shard.moves?.isUnsure) return { isDone: false, why: whyRecovering(0, shards) }
   if (isPlanned) return progressOf(plan, shards)
   const older = firsts === null ? null : whyOlder(situation)
   if (older !== null) return refuse(older)
@@ -86,22 +84,24 @@ export function divide(
   if (count !== shard.count && !situation.hasBalancer) {
     return { isDone: false, why: WHY_NO_BALANCER }
   }
-  // The first plan names the groups that came with the cluster, and load balancers take those for founded.
+  // The first plan names the cluster's original groups, which load balancers then assume to exist.
   const unheard = plan ? -1 : shards.findIndex((known, index) => index > 0 && !known?.state)
   if (unheard !== -1) {
-    const why = `shard ${unheard} has not been heard of: see whether its servers and the first load balancer run`
+    const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
   }
   const next = planned(shard, firsts, group, node.machine.flushes.done)
   const isProposed = node.admin.changeConfig({ ...raft.config, shard: next })
   return {
     isDone: false,
-    why: isProposed ? 'the plan is being written down' : 'another change is under way',
+    why: isProposed
+      ? 'the resharding plan is being committed'
+      : 'another configuration change is in progress',
   }
 }
 
-/** An older load balancer would found shards that take themselves for the owners of keys. */
-function whyOlder({ node, olderBalancers }: DivisionSituation): string | null {
+/** An older load balancer would bootstrap shards that wrongly believe they own keys. */
+function whyOlder({ node, olderBalancers }: ReshardSituation): string | null {
   const areServersNew = configProtocol(node.raft.config) >= SINCE.shards
   if (areServersNew && olderBalancers.length === 0) return null
   const servers = areServersNew ? [] : node.members.olderThan(SINCE.shards)
@@ -110,7 +110,7 @@ function whyOlder({ node, olderBalancers }: DivisionSituation): string | null {
     ...olderBalancers.map((name) => `load balancer ${name}`),
   ]
   if (names.length === 0) return WHY_OLDER
-  return `that needs this version everywhere; of an earlier one, or down since they were: ${names.join(', ')}`
+  return `resharding needs this version everywhere; upgrade or start: ${names.join(', ')}`
 }
 
 function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardState): boolean {
@@ -118,13 +118,13 @@ function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardSt
   return !plan.isHeld && `${plan.firsts}` === `${firsts}`
 }
 
-type Known = DivisionSituation['shards']
+type Known = ReshardSituation['shards']
 
-/** How far the shards are from what is planned, and what they wait for. Pure. */
+/** Describes the progress of a plan, and what it is waiting for. Pure. */
 export function progressOf(plan: Plan | null, shards: Known): Changed {
-  const why = whyNotDivided(plan, shards)
+  const why = whyIncomplete(plan, shards)
   if (why !== null) return { isDone: false, why }
-  return { isDone: true, why: plan?.isHeld ? 'no more keys move' : 'every shard has its keys' }
+  return { isDone: true, why: plan?.isHeld ? 'resharding is stopped' : 'every shard has its keys' }
 }
 
 /**
@@ -138,53 +138,56 @@ export function progressMark(shards: Known): string {
     const ranges = known?.state ? rangesOf(known.state) : []
     return wanted ? widthOf(ranges) - widthOf(without(ranges, wanted)) : 0
   })
-  return `${whyNotDivided(plan, shards) === null} ${plan?.number} ${placed}`
+  return `${whyIncomplete(plan, shards) === null} ${plan?.number} ${placed}`
 }
 
-function whyNotDivided(plan: Plan | null, shards: Known): string | null {
-  const unsure = shards.findIndex((known) => known?.state?.moves?.isUnsure)
-  if (unsure !== -1) return whyUnsure(unsure, shards)
+function whyIncomplete(plan: Plan | null, shards: Known): string | null {
+  const recovering = shards.findIndex((known) => known?.state?.moves?.isUnsure)
+  if (recovering !== -1) return whyRecovering(recovering, shards)
   if (!plan) return null
   const { groups, firsts, isHeld, number } = plan
   const there = [...groups.keys()].filter((shard) => groups[shard] !== null)
   const leaderless = there.filter((shard) => shards[shard]?.leader == null)
   const waits = leaderless.map((shard) => `shard ${shard} has no leader`)
-  const told = (what: string) => [what, ...new Set(waits)].join('; ')
+  const withWaits = (what: string) => [what, ...new Set(waits)].join('; ')
   const movesIn = (shard: number) => shards[shard]?.state?.moves
   if (!isHeld) {
     const flows = flowsOf(plan, shards)
-    const takers = flows.length > 0 ? flows.map(({ to }) => to) : [...firsts.keys()]
-    for (const shard of takers.filter((each) => groups[each] === null)) {
-      waits.push(`shard ${shard} is being founded: it waits for servers and a load balancer`)
+    const targets = flows.length > 0 ? flows.map(({ to }) => to) : [...firsts.keys()]
+    for (const shard of targets.filter((each) => groups[each] === null)) {
+      waits.push(`shard ${shard} is being created: waiting for servers and a load balancer`)
     }
-    waits.push(...flows.flatMap((flow) => whyNotTaken(flow, plan, shards) ?? []))
+    waits.push(...flows.flatMap((flow) => whyBlocked(flow, plan, shards) ?? []))
     const width = flows.reduce((sum, flow) => sum + flow.width, 0)
     const ways = flows.map(({ from, to }) => `${from} to ${to}`).join(', ')
     const percent = (Math.ceil((1_000 * width) / HASHES) / 10).toFixed(1)
-    if (width > 0) return told(`${percent} % of all keys are left to move, from shard ${ways}`)
-    if (groups.includes(null)) return told('no keys are left to move')
+    if (width > 0) return withWaits(`${percent} % of all keys are left to move, from shard ${ways}`)
+    if (groups.includes(null)) return withWaits('no keys are left to move')
   }
-  if (there.some((shard) => movesIn(shard)?.gift)) return told('the last piece is on its way')
-  // Until then it may go on with the plan before.
-  const untold = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
-  if (untold !== undefined) return told(`shard ${untold} has not confirmed the plan yet`)
-  // The states are of different times: a piece may have left one shard after it was absent from another.
+  if (there.some((shard) => movesIn(shard)?.gift)) return withWaits('the last batch is in flight')
+  // A shard follows the previous plan until it has logged this one.
+  const unconfirmed = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
+  if (unconfirmed !== undefined)
+    return withWaits(`shard ${unconfirmed} has not confirmed the plan yet`)
+  // The reports are from different times, so a migrating batch may be missing from all of them.
   const owned = there.flatMap((shard) => movesIn(shard)?.ranges ?? [])
-  if (difference([ALL_HASHES], owned).length > 0) return told('the last piece is on its way')
+  if (difference([ALL_HASHES], owned).length > 0) return withWaits('the last batch is in flight')
   const isEnding = !isHeld && groups.length > firsts.length
-  return isEnding ? told(`the servers of shard ${groups.length - 1} join others`) : null
+  return isEnding
+    ? withWaits(`the servers of shard ${groups.length - 1} are joining other shards`)
+    : null
 }
 
-function whyUnsure(shard: number, shards: Known): string {
+function whyRecovering(shard: number, shards: Known): string {
   const group = shards[shard]?.group ?? ''
   const silent = [...shards.keys()].filter((other) => {
     return other !== shard && !shards[other]?.state?.moves?.heard?.groups.includes(group)
   })
-  const whom = silent.length === 0 ? 'the others' : `shard ${silent.join(' and ')}`
-  return `shard ${shard} was recovered, and waits to hear from ${whom} which keys are its own`
+  const whom = silent.length === 0 ? 'the other shards' : `shard ${silent.join(' and ')}`
+  return `shard ${shard} was recovered, and is waiting for ${whom} to confirm which keys it owns`
 }
 
-/** So many hashes have to go from one shard to another. */
+/** `width` hashes remain to be migrated from one shard to another. */
 interface Flow {
   readonly from: number
   readonly to: number
@@ -205,7 +208,7 @@ function flowsOf(plan: Plan, shards: Known): Flow[] {
 /** The problems of a migration or a recovery that `progressOf` describes. */
 export function migrationConditions(plan: Plan | null, shards: Known): HealthCondition[] {
   const shard = shards.findIndex((known) => known?.state?.moves?.isUnsure)
-  if (shard !== -1) return [{ code: 'shardRecovering', text: whyUnsure(shard, shards), shard }]
+  if (shard !== -1) return [{ code: 'shardRecovering', text: whyRecovering(shard, shards), shard }]
   if (!plan || plan.isHeld) return []
   const declined = flowsOf(plan, shards).filter((flow) => isDeclined(flow, plan, shards))
   return declined.map(({ to }) => ({ code: 'migrationDeclined', text: whyDeclined(to), shard: to }))
@@ -216,17 +219,17 @@ function isDeclined({ from, to }: Flow, { groups }: Plan, shards: Known): boolea
 }
 
 function whyDeclined(shard: number): string {
-  return `shard ${shard} has declined the last piece: see whether it lacks memory or disk space`
+  return `shard ${shard} has declined the last batch: check its free memory and disk space`
 }
 
-function whyNotTaken(flow: Flow, plan: Plan, shards: Known): string | null {
+function whyBlocked(flow: Flow, plan: Plan, shards: Known): string | null {
   const [{ from, to }, { groups }] = [flow, plan]
-  const taker = shards[to]
-  if (!taker || groups[to] === null) return null
+  const target = shards[to]
+  if (!target || groups[to] === null) return null
   if (isDeclined(flow, plan, shards)) return whyDeclined(to)
-  const voters = taker.members.filter(({ voter }) => voter).length
+  const voters = target.members.filter(({ voter }) => voter).length
   const isBegun =
-    taker.state?.moves?.had.length !== 0 || shards[from]?.state?.moves?.gift?.to === groups[to]
+    target.state?.moves?.had.length !== 0 || shards[from]?.state?.moves?.gift?.to === groups[to]
   const isWaiting = voters < 3 && !isBegun
-  return isWaiting ? `shard ${to} waits for servers: it has ${voters} with a vote` : null
+  return isWaiting ? `shard ${to} waits for servers: it has ${voters} of 3 voters` : null
 }

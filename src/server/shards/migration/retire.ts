@@ -1,35 +1,33 @@
 /**
- * Decides when a server leaves a group that the plan does not have. Pure.
- *
- * In: what is known of its group, again and again. Out: whether it is to begin anew now. While it stays it passes
- * on its clients' requests, so to wait costs them nothing.
+ * Decides when a server leaves a group that is not in the plan. Pure. Until then it forwards its
+ * clients' requests, so the delay costs them nothing.
  */
 
 /**
- * So long the servers of a shard that has ended stay together. Not all hear of the end at once, and only a
- * majority can answer the writes that are still on their way to its log.
+ * How long a retired shard's servers stay together. They learn of the retirement at different
+ * times, and in-flight writes need a quorum to be answered.
  */
 const ENDED_MS = 2_000
-/** A server that has just joined may know an older plan than the one it has joined for; not for so long. */
-const IN_VAIN_MS = 5_000
+/** How long a new member may know only a plan older than the one that it joined for. */
+const UNUSED_MS = 5_000
 
-export interface EndingSituation {
-  /** Whether the plan says that its group has ended. */
+export interface RetirementSituation {
+  /** Whether the plan has retired the server's group. */
   readonly hasEnded: boolean
-  /** Whether the plan has a shard with the number of its own. */
+  /** Whether the plan has a shard with the server's shard index. */
   readonly hasPlace: boolean
-  /** Whether the plan names its group. */
+  /** Whether the plan names the server's group. */
   readonly isNamed: boolean
-  /** Whether it has no entry in its log, and knows no leader. */
+  /** Whether the server has an empty log and knows no leader. */
   readonly isEmpty: boolean
-  /** Only a load balancer can tell it which shard to join. */
+  /** Only a load balancer can assign the server to another shard. */
   readonly hasBalancer: boolean
 }
 
-export class Ending {
+export class Retirement {
   #sinceMs: number | null = null
 
-  isDue(situation: EndingSituation, nowMs: number): boolean {
+  isDue(situation: RetirementSituation, nowMs: number): boolean {
     const staysMs = staysMsIn(situation)
     if (staysMs === null) {
       this.#sinceMs = null
@@ -41,9 +39,9 @@ export class Ending {
 }
 
 /** @returns null if there is no reason to leave. */
-function staysMsIn({ hasEnded, hasPlace, isNamed, isEmpty }: EndingSituation): number | null {
-  // The group that takes the place of this one needs servers.
+function staysMsIn({ hasEnded, hasPlace, isNamed, isEmpty }: RetirementSituation): number | null {
+  // The group that replaces this one needs servers.
   if (hasEnded) return hasPlace ? 0 : ENDED_MS
-  // Its group never began, so no plan will name it as ended. Without any entry there is nothing to lose.
-  return isEmpty && !isNamed ? IN_VAIN_MS : null
+  // The group never started, so no plan will retire it. An empty log has nothing to lose.
+  return isEmpty && !isNamed ? UNUSED_MS : null
 }

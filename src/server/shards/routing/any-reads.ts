@@ -1,6 +1,5 @@
 /**
- * One read of keys in any shards: confirms this server's own shard, and prefetches items from the others.
- *
+ * One read of keys in any shards: confirms the local shard, and prefetches items from the others.
  * It ends only when the first key is readable or has failed, so a reader that repeats it for the
  * remaining keys always makes progress. It waits for a first key that is migrating.
  */
@@ -37,7 +36,7 @@ export class AnyRead {
 
   /**
    * @param keys If empty, only this server's own shard is confirmed.
-   * @param done Gets the reason why no key can be read; null if some can.
+   * @param done Receives the reason why no key can be read; null if some can.
    */
   constructor(
     options: AnyReadsOptions,
@@ -54,9 +53,9 @@ export class AnyRead {
   }
 
   start(): void {
-    const { node, destinations, isStopped } = this.#options
+    const { replica, destinations, isStopped } = this.#options
     if (isStopped) return this.#done('this server is stopping')
-    // What was found before may be older by now than what the client has read meanwhile.
+    // Earlier results may now be older than what the client has read in the meantime.
     this.found.clear()
     this.failures.clear()
     this.isOwnRead = false
@@ -66,7 +65,7 @@ export class AnyRead {
         this.isOwnRead = failure === null
         done(failure)
       }
-      node.barrier(readerOf(confirmed, this.#pace))
+      replica.barrier(readerOf(confirmed, this.#pace))
     }
     if (this.#keys.length === 0) return confirmOwn(this.#done)
     const keysOf = this.#keysByShard()
@@ -98,17 +97,17 @@ export class AnyRead {
   }
 
   #finish(): void {
-    const { io, node, destinations, requestTimeoutMs, retries, retrySoon } = this.#options
+    const { io, replica, destinations, requestTimeoutMs, retries, retrySoon } = this.#options
     const [first = ''] = this.#keys
     const why = this.failures.get(first) ?? null
     const isAllLost = why !== null && this.#keys.every((key) => this.failures.has(key))
     if (isAllLost) return this.#done(why)
     const hash = hashOf(first)
     const isSame = !destinations.routes.hasChanged(hash, this.version)
-    const isHere = this.isOwnRead && node.hasHash(hash)
+    const isHere = this.isOwnRead && replica.hasHash(hash)
     if (why !== null || (isSame && (this.found.has(first) || isHere))) return this.#done(null)
     const isLate = io.clock.monotonicMs() >= this.#startedMs + requestTimeoutMs
-    if (isLate) return this.#done('its key did not arrive at another shard in time')
+    if (isLate) return this.#done('timed out while the key was migrating to another shard')
     retries.push(() => {
       this.onAgain()
       this.start()

@@ -18,7 +18,7 @@ export interface RoutingOptions {
   readonly self: ServerAddress
   readonly place: ShardPlace
   /** The replica of this server's own shard. */
-  readonly node: Replica
+  readonly replica: Replica
   readonly requestTimeoutMs: number
   /** How many bytes of writes may wait for a shard that has no leader. */
   readonly heldBytesMax: number
@@ -32,14 +32,14 @@ export interface RoutingOptions {
 export interface RouterOptions extends RoutingOptions {
   readonly destinations: Destinations
   /** Slows migrations down while clients are active. */
-  readonly throttle: { clientCame(): void }
+  readonly throttle: { requestArrived(): void }
   /** Schedules a retry of the requests that wait for migrating keys. */
   readonly retrySoon: () => void
 }
 
 interface DestinationsOptions extends RoutingOptions, Pick<RemoteShardOptions, 'onMoved'> {
   readonly table: ShardTable
-  readonly askWhoLeads: (shard: number) => void
+  readonly discoverLeader: (shard: number) => void
 }
 
 export class Destinations {
@@ -49,42 +49,42 @@ export class Destinations {
   /** The groups that the remotes belong to, ignoring recoveries. */
   readonly #groups: (string | null)[] = []
   readonly #options: DestinationsOptions
-  /** False until a server that came from another shard has caught up: it forwards its own shard's requests too. */
+  /** False until a reassigned server has caught up. Until then, it forwards all requests. */
   hasData: boolean
   #isProbing = false
 
   constructor(options: DestinationsOptions) {
     this.#options = options
-    this.hasData = options.node.raft.log.lastIndex > 0
+    this.hasData = options.replica.raft.log.lastIndex > 0
   }
 
   isHere(shard: number): boolean {
     return shard === this.#options.place.index && this.hasData
   }
 
-  /** Tries a read on the own replica. Once that is quick, the shard's requests are served here. */
+  /** Tries a read on the local replica. Once that is fast, the shard's requests are served here. */
   probe(onCaughtUp: () => void): void {
-    const { node, io } = this.#options
-    if (this.hasData || this.#isProbing || !node.machine.config.shard) return
+    const { replica, io } = this.#options
+    if (this.hasData || this.#isProbing || !replica.machine.config.shard) return
     this.#isProbing = true
     const untilMs = io.clock.monotonicMs() + QUICK_READ_MS
     const done = (failure: string | null) => {
       this.#isProbing = false
-      const isBehind = io.clock.monotonicMs() > untilMs && node.raft.role !== 'leader'
+      const isBehind = io.clock.monotonicMs() > untilMs && replica.raft.role !== 'leader'
       if (failure !== null || isBehind) return
       this.hasData = true
       // Forwarded writes must be answered before later ones are proposed here.
       this.routes.allChanged()
       onCaughtUp()
     }
-    node.barrier(readerOf(done))
+    replica.barrier(readerOf(done))
   }
 
   /** The best information about a shard's members and leader. */
   viewOf(shard: number): ShardView | null {
-    const { place, node, table } = this.#options
+    const { place, replica, table } = this.#options
     if (shard !== place.index) return table.view(shard)
-    const { term, leaderId: leader } = node.raft
+    const { term, leaderId: leader } = replica.raft
     const told = table.toldOfOwn
     return told && (leader === null ? told : { ...told, term, leader })
   }
@@ -92,7 +92,7 @@ export class Destinations {
   /** Whether the shard has no reachable leader, so that requests may take long. */
   isUnavailable(shard: number): boolean {
     const remote = this.remoteOf(shard)
-    return remote ? remote.isTroubled : this.#options.node.raft.leaderId === null
+    return remote ? remote.isTroubled : this.#options.replica.raft.leaderId === null
   }
 
   /** null if the shard's requests are served here. */
@@ -108,14 +108,14 @@ export class Destinations {
     // Sessions with a retired group mean nothing to its successor.
     before?.giveBack()
     before?.stop()
-    const { self, node, askWhoLeads } = this.#options
+    const { self, replica, discoverLeader } = this.#options
     const remote = new RemoteShard({
       ...this.#options,
       shard,
       self: self.id,
-      tally: node.tally,
+      tally: replica.tally,
       view: () => this.viewOf(shard),
-      askWhoLeads: () => askWhoLeads(shard),
+      discoverLeader: () => discoverLeader(shard),
       epoch: () => this.routes.epochOf(shard),
     })
     this.remotes[shard] = remote

@@ -1,12 +1,13 @@
 /**
  * Runs `flush_all` in a sharded cluster.
  *
- * Shard 0 gives the flush a number, and every other shard applies that number once. The reply is `OK` only
- * when every hash has been reported by a shard that owned it at or after applying the flush. That covers all
- * later owners too, because a shard applies the flushes of a migration's source before it owns the keys.
+ * Shard 0 gives the flush a sequence number, and every other shard applies that number once. The
+ * reply is `OK` only when every hash has been reported by a shard that owned it at or after
+ * applying the flush. That covers later owners too, because a migration's target applies the
+ * source's flushes before it owns the keys.
  *
- * A report is the applied state of one replica, so a late report still proves what it says. What this server
- * believes about the number of shards and their keys only decides where the command is sent.
+ * A report is the applied state of one replica, so a late report is still valid. This server's
+ * shard map only decides where the command is sent.
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import { ALL_HASHES, difference, type HashRange } from '../../../protocol/cluster/hash-ranges.ts'
@@ -28,7 +29,7 @@ export interface FlushAllOptions {
   readonly ownView: () => ShardView
   /** For each known shard, the id of its group; null if that is not known. */
   readonly groups: () => readonly (string | null)[]
-  /** Whether a shard is believed to own keys. */
+  /** Whether a shard owns keys, according to this server's shard map. */
   readonly hasKeys: (shard: number) => boolean
   readonly write: (shard: number, command: Buffer, waiter: Waiter, deadlineMs: number) => void
   /** Asks members of a shard for their state; it comes back through `observe`. */
@@ -189,7 +190,7 @@ function hasApplied(
   if (view.flush >= number) return true
   if (!isDelayed || !isDirect) return false
   if (view.nextFlush !== undefined) return view.nextFlush >= number
-  // Servers of earlier versions do not report delayed flushes: the acknowledgement has to do.
+  // Older servers do not report delayed flushes, so rely on the acknowledgement.
   return [...sent.values()].some(
     ({ group, isAcknowledged }) => group === view.group && isAcknowledged,
   )

@@ -1,9 +1,8 @@
 /**
- * Keeps writes whose keys are on their way to another shard, until that one takes them.
+ * Holds writes for migrating keys until the target shard owns the keys.
  *
- * A write must not overtake an earlier one of its connection for the same key. So from the first that is
- * held, all later ones of its connection are held too; and they go on, in their order, once the connection
- * has nothing under way any more that might still come back.
+ * A write must not overtake an earlier write for the same key on its connection. So once one is
+ * held, all later ones are too. They resume in order when the connection has no write in flight.
  */
 import type { ClientState, Waiter } from '../../requests/writes.ts'
 
@@ -11,14 +10,14 @@ interface Held {
   readonly command: Buffer
   readonly waiter: Waiter
   readonly deadlineMs: number
-  /** Orders those that came back; those that were never sent come behind. */
+  /** Orders returned writes. Writes that were never sent come last. */
   readonly number: number
 }
 
 export interface HeldWritesOptions {
-  /** Of all that are held. */
+  /** Limit for the total size of held writes. */
   readonly bytesMax: number
-  /** Sends a write on; it may be held again. */
+  /** Routes a write, which may be held again. */
   readonly send: (command: Buffer, waiter: Waiter, deadlineMs: number) => void
   readonly refuse: (waiter: Waiter, why: string) => void
 }
@@ -40,13 +39,10 @@ export class HeldWrites {
     return this.#clients.has(client)
   }
 
-  /**
-   * @param command Is copied.
-   * @param number Of those that came back the lowest is sent first; Infinity for one that was not sent yet.
-   */
+  /** Copies `command`. @param number The write's arrival order; Infinity if it was never sent. */
   hold(command: Buffer, waiter: Waiter, deadlineMs: number, number: number): void {
     if (this.#bytes > 0 && this.#bytes + command.length > this.#options.bytesMax) {
-      const why = 'its key is on its way to another shard, and too many requests wait for such keys'
+      const why = 'the key is migrating to another shard, and too many requests are waiting'
       return this.#options.refuse(waiter, why)
     }
     this.#bytes += command.length
@@ -56,8 +52,8 @@ export class HeldWrites {
     else others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)
   }
 
-  /** Sends on what may go on, and refuses what has waited for too long. */
-  goOn(nowMs: number): void {
+  /** Resumes the writes that can proceed, and rejects those that have timed out. */
+  resume(nowMs: number): void {
     for (const [client, all] of [...this.#clients]) {
       const late = all.filter(({ deadlineMs }) => deadlineMs <= nowMs)
       const isFree = client.openCount === 0
@@ -70,7 +66,11 @@ export class HeldWrites {
       for (const held of isFree ? all : late) {
         this.#bytes -= held.command.length
         if (held.deadlineMs > nowMs) this.#options.send(held.command, held.waiter, held.deadlineMs)
-        else this.#options.refuse(held.waiter, 'its key did not arrive at another shard in time')
+        else
+          this.#options.refuse(
+            held.waiter,
+            'timed out while the key was migrating to another shard',
+          )
       }
     }
   }

@@ -5,15 +5,14 @@ interface Waiting {
   isOvertaken: boolean
 }
 
-/** Runs what is added, each once it is ready and all before it have run. */
+/** Runs each callback once it is ready and all callbacks before it have run. */
 export class InOrder {
   readonly #waiting: Waiting[] = []
 
   /**
-   * @param run Is told whether something was added later that had its turn before.
-   * @param turn The lowest comes first; of those with the same, the one that was added first.
-   * @returns what is to be told when `run` may be called, or when it begins anew: then all behind it were
-   * overtaken.
+   * @param run Receives whether a callback that was added or restarted later has run before it.
+   * @param turn The lowest runs first; ties run in the order in which they were added.
+   * @returns `ready`, which allows `run`; and `again`, a restart that overtakes later callbacks.
    */
   add(run: Waiting['run'], turn = 0): { readonly ready: () => void; readonly again: () => void } {
     const added = { run, turn, isReady: false, isOvertaken: false }

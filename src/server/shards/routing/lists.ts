@@ -1,12 +1,9 @@
 /**
- * Lists the keys of all shards, a part at a time.
+ * Lists the keys of all shards, one page at a time.
  *
- * Items come in the order of their hashes, and each shard has ranges of these: so the lists of all ranges
- * follow one another, and the last key of a part tells where the next one begins, on any server. While
- * keys move from one shard to another, the list waits for them.
- *
- * In: what clients of this server ask, and what servers of other shards do. Out: parts of lists. What
- * another shard has is asked of its leader, or of another voter if that does not answer.
+ * Items are listed in hash order, range by range, so the last key of a page is a cursor that works
+ * on any server. A listing waits for migrating keys. Another shard's keys are requested from its
+ * leader, or from another voter if the leader does not respond.
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import { parseCas } from '../../../protocol/cas-unique.ts'
@@ -26,51 +23,50 @@ import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
-/** Without an answer for so long another server is asked. */
-const PATIENCE_MS = 500
-/** Nobody could be asked, or who was could not list anything: that is tried again after so long. */
+/** How long to wait for a response before asking another server. */
+const TIMEOUT_MS = 500
+/** Retry delay after a request could not be sent or has failed. */
 const RETRY_MS = 50
 
-/** What lists say of an item; times are this server's log time. */
+/** An item's metadata. Times are in this server's log time. */
 export type ListedItem = Omit<StoredItem, 'value' | 'marks'> & {
   readonly value: { readonly length: number }
 }
 
-/** As `ItemsPart` of one shard. */
+/** One page, like `ItemsPart` for a single shard. */
 export interface ListedPart {
   readonly items: readonly (readonly [key: string, ListedItem])[]
-  /** Behind which the next part begins; null if this is the last one. */
+  /** The key after which the next page starts; null on the last page. */
   readonly last: string | null
 }
 
-/** @param result A part of the list, or why there is none. */
+/** @param result A page, or the reason for a failure. */
 export type OnListed = (result: ListedPart | string) => void
 
 export interface ListsOptions {
   readonly io: Io
   readonly self: ServerId
-  readonly node: Replica
-  /** Whether this server has the data of that shard itself. */
+  readonly replica: Replica
+  /** Whether this server has the shard's data. */
   readonly isHere: (shard: number | null) => boolean
-  /** Which shard has this hash, and up to which one it has all. */
+  /** The shard that owns a hash, and the last hash of its contiguous range. */
   readonly rangeFrom: (hash: number) => { readonly shard: number | null; readonly last: number }
   readonly requestTimeoutMs: number
-  /** What is known of another shard. */
   readonly view: (shard: number) => ShardView | null
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
 }
 
 interface Asked {
-  /** From where on; whose that is may change while somebody is asked. */
+  /** The first hash to list. Its owner may change between attempts. */
   readonly first: number
   readonly what: ListQuestion
   readonly untilMs: number
-  /** @param end The hash up to which the part has everything, unless it names a last key. */
+  /** @param end The last hash that the page covers, unless it names a last key. */
   readonly done: (result: ListedPart | string, end: number) => void
-  /** How often somebody was asked. */
+  /** The number of attempts. */
   count: number
-  /** Why the last of them could not list anything. */
+  /** Why the last attempt failed. */
   failure: string | null
   timer: Timer | null
 }
@@ -82,17 +78,14 @@ export class Lists {
 
   constructor(options: ListsOptions) {
     this.#options = options
-    // Random, so that no late answer to an earlier run of this server matches.
+    // Random, so that a late response to an earlier process of this server does not match.
     this.#nextId = Math.floor(options.io.random.float() * 2 ** 52)
   }
 
-  /**
-   * Tells the next part of a list of all items. This server's own are always listed as they are here:
-   * if they have to be the newest, a barrier has to come before the list.
-   */
+  /** Lists the next page. Local items may be stale unless the caller runs a read barrier first. */
   after({ after, looksMax, isLocal }: ListQuestion, done: OnListed): void {
     const items: ListedPart['items'][number][] = []
-    const goOn = (first: number, after: string | null) => {
+    const listFrom = (first: number, after: string | null) => {
       const what = { after, looksMax: looksMax - items.length, isLocal }
       this.#from(first, what, (part, end) => {
         if (typeof part === 'string') return done(part)
@@ -101,10 +94,10 @@ export class Lists {
         const isFull = items.length >= looksMax
         if (part.last !== null || isEnd) return done({ items, last: part.last })
         if (isFull) return done({ items, last: items.at(-1)?.[0] ?? null })
-        goOn(end + 1, null)
+        listFrom(end + 1, null)
       })
     }
-    goOn(after === null ? 0 : hashOf(after), after)
+    listFrom(after === null ? 0 : hashOf(after), after)
   }
 
   #from(first: number, what: ListQuestion, done: Asked['done']): void {
@@ -127,10 +120,10 @@ export class Lists {
     if (leftMs <= 0) {
       const late = `shard ${shard} did not answer within ${requestTimeoutMs} ms`
       const why = asked.failure === null ? late : `shard ${shard}: ${asked.failure}`
-      return this.#end(id, shard === null ? 'some keys are on their way to another shard' : why)
+      return this.#end(id, shard === null ? 'some keys are migrating to another shard' : why)
     }
     const { leader = null, members = [] } = (shard !== null && view(shard)) || {}
-    // Others may have joined just now, and have next to nothing.
+    // Learners may have just joined, and have almost no data.
     const voters = members.filter(({ voter }) => voter).map((member) => member.id)
     const inOrder = [
       ...voters.filter((each) => each === leader),
@@ -139,7 +132,7 @@ export class Lists {
     const to = inOrder[asked.count++ % Math.max(1, inOrder.length)]
     const hasLeft =
       to !== undefined && send({ type: 'list', from: self, to, id, range, ...what }) !== null
-    const againMs = hasLeft ? PATIENCE_MS : RETRY_MS
+    const againMs = hasLeft ? TIMEOUT_MS : RETRY_MS
     asked.timer = io.timers.after(Math.min(againMs, leftMs), () => this.#ask(id))
     if (hasLeft) flush()
   }
@@ -155,13 +148,13 @@ export class Lists {
     const asked = this.#asked.get(id)
     if (!asked) return
     if (failure !== null) {
-      // It may only be stopping: another one is asked, until the time is over.
+      // That server may only be stopping, so try others until the deadline.
       asked.failure = failure
       asked.timer?.cancel()
       asked.timer = this.#options.io.timers.after(RETRY_MS, () => this.#ask(id))
       return
     }
-    const { logTimeAheadMs } = this.#options.node.clocks
+    const { logTimeAheadMs } = this.#options.replica.clocks
     const listed = items.map(({ key, bytes, cas, expiresAtMs, ...rest }) => {
       const item = {
         ...rest,
@@ -174,36 +167,37 @@ export class Lists {
     this.#end(id, { items: listed, last }, end)
   }
 
-  /** Answers a server of another shard, from what this server has. */
+  /** Serves a request from a server of another shard. */
   answer({ from, id, range, after, looksMax, isLocal }: Omit<List, 'type' | 'to'>): void {
-    const { node, self, send, flush } = this.#options
+    const { replica, self, send, flush } = this.#options
     const head = { type: 'listResp', from: self, to: from, id, end: range[1] } as const
     const what = { after, looksMax: Math.min(looksMax, LISTED_MAX), isLocal }
     const list = (why: string | null) => {
-      const failure = why ?? (this.#has(range) ? null : 'these keys are not here now')
+      const failure =
+        why ?? (this.#has(range) ? null : 'this server does not currently own these keys')
       if (failure !== null) send({ ...head, failure, last: null, items: [] })
       else send({ ...head, failure, ...this.#ownForOthers(what, range) })
       flush()
     }
-    if (isLocal || node.canReadNow()) list(null)
-    else node.barrier(readerOf(list))
+    if (isLocal || replica.canReadNow()) list(null)
+    else replica.barrier(readerOf(list))
   }
 
   #has(range: HashRange): boolean {
-    const { machine, isLoadingSnapshot } = this.#options.node
+    const { machine, isLoadingSnapshot } = this.#options.replica
     if (isLoadingSnapshot) return false
     const { config, appliedIndex } = machine
-    // One that has just started knows neither its ranges nor its items.
+    // A server that has just started knows neither its ranges nor its items.
     if (!config.shard) return appliedIndex > 0
     return rangesOf(config.shard).some(([first, last]) => first <= range[0] && range[1] <= last)
   }
 
   #own({ after, looksMax }: ListQuestion, range: HashRange): ListedPart {
-    return this.#options.node.machine.itemsAfter(after, looksMax, range)
+    return this.#options.replica.machine.itemsAfter(after, looksMax, range)
   }
 
   #ownForOthers(what: ListQuestion, range: HashRange): Pick<ListResp, 'last' | 'items'> {
-    const { logTimeAheadMs } = this.#options.node.clocks
+    const { logTimeAheadMs } = this.#options.replica.clocks
     const { items, last } = this.#own(what, range)
     const listed = items.map(([key, { flags, casUnique, isFetched, accessedS, ...item }]) => ({
       ...{ key, flags, isFetched, accessedS, cas: String(casUnique), bytes: item.value.length },

@@ -11,11 +11,11 @@ export class PrefetchedView implements ReadView, Items {
   readonly #read: AnyRead
   readonly #items = new Map<string, StoredItem | null>()
 
-  /** @param isOvertaken Whether the client may have received newer items than the read has found. */
+  /** @param isOvertaken Whether the client may have received newer items than this read found. */
   constructor(options: AnyReadsOptions, read: AnyRead, isOvertaken: boolean) {
     this.#options = options
     this.#read = read
-    const { timeMs } = options.node.machine // lifetimes are reported in this shard's log time
+    const { timeMs } = options.replica.machine // lifetimes are reported in this shard's log time
     for (const [key, sent] of isOvertaken ? [] : read.found) {
       // If the key has migrated since, the client may have read it in its new shard.
       if (options.destinations.routes.hasChanged(hashOf(key), read.version)) continue
@@ -35,13 +35,13 @@ export class PrefetchedView implements ReadView, Items {
 
   itemsFor(key: string): Items | null {
     if (this.#items.has(key)) return this
-    const { node, destinations, isStopped } = this.#options
+    const { replica, destinations, isStopped } = this.#options
     const { isOwnRead, version } = this.#read
-    if (!isOwnRead || node.isLoadingSnapshot || isStopped) return null
+    if (!isOwnRead || replica.isLoadingSnapshot || isStopped) return null
     const hash = hashOf(key)
     // A key that has arrived since the barrier may have writes that are not applied here yet.
     if (destinations.routes.hasChanged(hash, version)) return null
-    return node.hasHash(hash) ? node.machine : null
+    return replica.hasHash(hash) ? replica.machine : null
   }
 
   failureOf(key: string): string | null {

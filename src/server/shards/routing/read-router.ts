@@ -1,4 +1,4 @@
-/** Confirms clients' reads in the shards that own their keys, and serves each client's reads in order. */
+/** Confirms reads in the shards that own their keys, and serves each client's reads in order. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
 import type { Reader } from '../../requests/reads.ts'
@@ -18,10 +18,10 @@ export class ReadRouter {
 
   /** Whether this server has the key's data. */
   isLocal(key: string): boolean {
-    const { node, destinations, place, throttle } = this.#options
-    throttle.clientCame()
+    const { replica, destinations, place, throttle } = this.#options
+    throttle.requestArrived()
     const hash = hashOf(key)
-    const isHere = node.hasHash(hash) && destinations.hasData
+    const isHere = replica.hasHash(hash) && destinations.hasData
     return isHere && destinations.routes.shardOf(hash) === place.index
   }
 
@@ -33,21 +33,27 @@ export class ReadRouter {
   }
 
   /**
-   * Gives the reader a view of its keys, or the reason why none can be read. The view may lack some,
-   * because values are long or keys have migrated. A client's readers are served in the order of `turn`.
+   * Gives the reader a view of its keys, or the reason why none can be read. The view may omit long
+   * values and migrated keys. A client's readers are served in the order of `turn`.
    */
   barrier(reader: Reader): void {
-    const { node, throttle, onAnswered } = this.#options
+    const { replica, throttle, onAnswered } = this.#options
     const { pace } = reader
-    throttle.clientCame()
+    throttle.requestArrived()
     const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
     let failure: string | null = null
-    const read = new AnyRead(this.#options, keys, pace, node.batching.clientCame(pace), (why) => {
-      failure = why
-      node.batching.clientAnswered(pace)
-      queued.ready()
-      onAnswered()
-    })
+    const read = new AnyRead(
+      this.#options,
+      keys,
+      pace,
+      replica.batching.requestArrived(pace),
+      (why) => {
+        failure = why
+        replica.batching.clientAnswered(pace)
+        queued.ready()
+        onAnswered()
+      },
+    )
     if (!this.#queues.has(pace)) this.#queues.set(pace, new InOrder())
     const queued = (this.#queues.get(pace) as InOrder).add((isOvertaken) => {
       if (failure !== null) return reader.done(failure)

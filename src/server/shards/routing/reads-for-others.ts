@@ -1,47 +1,47 @@
-/** Reads items of this server's shard for servers of other ones, in the order in which they ask. */
+/** Serves reads of this shard for servers of other shards, in order of arrival. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { Reads, ReadsResp } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
-/** An answer has no more values once they are this long together. */
+/** Limit for the total size of the values in a response; a single value may exceed it. */
 const ANSWER_BYTES = 1024 * 1024
 
 export type ReadsAnswer = Pick<ReadsResp, 'failure' | 'items'>
 
 export class ReadsForOthers {
-  readonly #node: Replica
-  /** How many questions wait until they may be answered. */
+  readonly #replica: Replica
+  /** How many requests are waiting for a read barrier. */
   #waitingCount = 0
 
-  constructor(node: Replica) {
-    this.#node = node
+  constructor(replica: Replica) {
+    this.#replica = replica
   }
 
   answer({ keys }: Reads, answer: (of: ReadsAnswer) => void): void {
-    const node = this.#node
+    const replica = this.#replica
     const read = (failure: string | null) => {
-      if (failure === null) answer({ failure, items: itemsOf(node, keys) })
+      if (failure === null) answer({ failure, items: itemsOf(replica, keys) })
       else answer({ failure, items: [] })
     }
-    // A client that has asked twice would see the older state last if this one did not wait as well.
-    if (this.#waitingCount === 0 && node.canReadNow()) return read(null)
+    // Do not overtake a waiting request: its client could see the older state last.
+    if (this.#waitingCount === 0 && replica.canReadNow()) return read(null)
     this.#waitingCount++
     const done = (failure: string | null) => {
       this.#waitingCount--
       read(failure)
     }
-    node.barrier(readerOf(done))
+    replica.barrier(readerOf(done))
   }
 }
 
-function itemsOf(node: Replica, keys: readonly string[]): ReadsResp['items'] {
-  const { machine } = node
-  const { wallS } = node.clocks
+function itemsOf(replica: Replica, keys: readonly string[]): ReadsResp['items'] {
+  const { machine } = replica
+  const { wallS } = replica.clocks
   const items: ReadsResp['items'][number][] = []
   let bytes = 0
   for (const key of keys) {
-    if (!node.hasHash(hashOf(key))) {
+    if (!replica.hasHash(hashOf(key))) {
       items.push('moved')
       continue
     }

@@ -1,59 +1,53 @@
 /**
- * Reads items of another shard: asks one of its members, and another one if that is lost.
- *
- * In: keys, and answers. Out: for each read the items that were found, or why there are none. A member
- * makes sure itself that what it reads is the newest. Reads are made in the order in which they came:
- * where one has to be asked again, so have all behind it. So a client never sees an older state than
- * before.
+ * Reads items from a member of another shard, which itself ensures that the read is linearizable.
+ * Reads complete in order: if one is resent, so are all later ones. A client therefore never sees
+ * an older state after a newer one.
  */
 import type { ReadsResp, SentItem } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 
-/** One question has so many keys at most. */
+/** Maximum number of keys in one request. */
 const KEYS_MAX = 1_000
-/** So many keys may wait for answers; further reads are refused. */
+/** Maximum number of pending keys; further reads are rejected. */
 const WAITING_MAX = 100_000
-/**
- * Without an answer for so long reads are asked again. Answers come one after the other, and long ones take
- * their time on a thin link: so this counts from when the last one came, or a part of one.
- */
-const PATIENCE_MS = 1_000
+/** Resend timeout. It counts from the last data received, because slow links delay responses. */
+const TIMEOUT_MS = 1_000
 
-/** What was found, by key. Keys that are missing have to be asked for again, maybe of another shard. */
+/** Results by key. A missing key must be requested again, possibly from another shard. */
 export type FoundItems = ReadonlyMap<string, SentItem | null>
 
 export interface RemoteRead {
   readonly keys: readonly string[]
   readonly deadlineMs: number
-  /** @param result What was found, for some of the keys at least; or why nothing could be read. */
+  /** @param result The results for at least some keys, or the reason for a failure. */
   done(result: FoundItems | string): void
 }
 
-interface Question {
+interface Request {
   readonly to: ServerId
   readonly sentMs: number
   readonly reads: readonly RemoteRead[]
-  /** It came before that of an earlier question. */
+  /** A response that arrived before the response to an earlier request. */
   answer: ReadsResp | null
 }
 
 export interface RemoteReadsOptions {
-  /** Random, so that no late answer to an earlier run of this server matches. */
+  /** Random, so that a late response to an earlier process of this server does not match. */
   readonly firstId: number
-  /** @returns whether the question leaves, as far as is known. */
+  /** Returns false if the request certainly was not sent. */
   readonly send: (to: ServerId, id: number, keys: readonly string[]) => boolean
 }
 
 export class RemoteReads {
   readonly #options: RemoteReadsOptions
   #nextId: number
-  /** In the order in which they came. */
+  /** Unsent reads, oldest first. */
   #new: RemoteRead[] = []
-  readonly #asked = new Map<number, Question>()
-  /** All that have no result yet, in the order in which they came. */
+  readonly #asked = new Map<number, Request>()
+  /** All reads without a result, oldest first. */
   readonly #open = new Set<RemoteRead>()
   #keyCount = 0
-  /** When the answer to an oldest question came last, or a part of any. */
+  /** When the oldest request was last answered, or part of a response arrived. */
   #heardMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RemoteReadsOptions) {
@@ -76,7 +70,7 @@ export class RemoteReads {
     return this.#new.length > 0
   }
 
-  /** Asks for everything that nobody was asked for yet. @returns false if that server can't be asked. */
+  /** Sends all unsent reads. Returns false if the server is unreachable. */
   ask(to: ServerId, nowMs: number): boolean {
     const [oldest] = this.#asked.values()
     if (oldest && oldest.to !== to) this.#askAgain() // two servers would answer in any order
@@ -98,14 +92,11 @@ export class RemoteReads {
     return true
   }
 
-  /**
-   * @returns false if some reads have to be asked again: the answer had no room for them, or that server could
-   * not read, for example because it stops. Then another one may, until the reads' time is over.
-   */
+  /** Returns false if some reads must be resent: the response was full, or the server failed. */
   answered(answer: ReadsResp, nowMs: number): boolean {
-    const question = this.#asked.get(answer.id)
-    if (!question) return true
-    question.answer = answer
+    const request = this.#asked.get(answer.id)
+    if (!request) return true
+    request.answer = answer
     for (const [id, { reads, answer }] of this.#asked) {
       if (!answer) return true
       this.#heardMs = nowMs
@@ -119,7 +110,7 @@ export class RemoteReads {
     return true
   }
 
-  /** @returns the reads that the answer does not have. */
+  /** Completes the reads that the response covers, and returns the rest. */
   #take(reads: readonly RemoteRead[], { items }: ReadsResp): readonly RemoteRead[] {
     let start = 0
     for (const [at, read] of reads.entries()) {
@@ -135,27 +126,24 @@ export class RemoteReads {
   }
 
   #end(read: RemoteRead, result: FoundItems | string): void {
-    if (!this.#open.delete(read)) return // its time was over before the answer came
+    if (!this.#open.delete(read)) return // it has already timed out
     this.#keyCount -= read.keys.length
     read.done(result)
   }
 
-  /** There is another leader, and whoever was asked before may be gone without a word. */
-  ledBy(id: ServerId | null): void {
+  /** The leader has changed, so the server that was asked may have failed silently. */
+  leaderChanged(id: ServerId | null): void {
     const [oldest] = this.#asked.values()
     if (id !== null && oldest?.to !== id) this.#askAgain()
   }
 
-  /** What that server was asked may be lost. */
+  /** Requests to server `id` may be lost. */
   lost(id: ServerId): void {
     const [oldest] = this.#asked.values()
     if (oldest?.to === id) this.#askAgain()
   }
 
-  /**
-   * A long message from this server is still coming in. The answers are that, or behind it: to ask again
-   * would only bring them twice, and make a thin link thinner.
-   */
+  /** A long message from `id` is still arriving. Resending would only add load to a slow link. */
   receiving(id: ServerId, nowMs: number): void {
     const [oldest] = this.#asked.values()
     if (oldest?.to === id) this.#heardMs = nowMs
@@ -167,10 +155,7 @@ export class RemoteReads {
     this.#new = [...again, ...this.#new].filter((read) => this.#open.has(read))
   }
 
-  /**
-   * Fails reads whose time is over, because of `why`; asks again where an answer seems lost.
-   * @returns how many have failed.
-   */
+  /** Resends reads that seem lost. Fails timed-out reads with `why`, and returns their number. */
   expire(nowMs: number, why: string): number {
     if (nowMs >= this.#askAgainMs) this.#askAgain()
     const late: RemoteRead[] = []
@@ -184,20 +169,20 @@ export class RemoteReads {
     return late.length
   }
 
-  /** When an answer seems lost. */
+  /** When the oldest request counts as lost. */
   get #askAgainMs(): number {
     const [asked] = this.#asked.values()
     if (!asked) return Number.POSITIVE_INFINITY
-    return Math.max(asked.sentMs, this.#heardMs) + PATIENCE_MS
+    return Math.max(asked.sentMs, this.#heardMs) + TIMEOUT_MS
   }
 
-  /** When something is over, or has to be asked again. */
+  /** When the next read times out or must be resent. */
   get dueMs(): number {
     const [oldest] = this.#open
     return Math.min(this.#askAgainMs, oldest?.deadlineMs ?? Number.POSITIVE_INFINITY)
   }
 
-  /** @param result Why they fail; or no items, so that they are asked of another shard. */
+  /** @param result The reason for failure; or an empty map, to retry the reads on another shard. */
   endAll(result: FoundItems | string): void {
     this.#askAgain()
     const all = this.#new

@@ -1,10 +1,9 @@
 /**
- * Passes on to another shard what clients of this server ask of it.
+ * Forwards the requests of this server's clients to another shard.
  *
- * Writes go to the shard's leader in runs of a session (requests/outbox.ts), and so take effect once,
- * whatever becomes of that leader. Reads go to the leader as well, as long as it is known, and
- * otherwise to any member. They leave together with requests for this server's own shard. What waits has
- * bounds of its own here, so a shard that does not answer holds up no requests for others.
+ * Writes go to the leader and are deduplicated across failovers (requests/outbox.ts). Reads go to
+ * the leader if it is known, otherwise to any member. Both are sent together with the local shard's
+ * requests. Each shard has its own queue limits, so an unavailable shard does not block the others.
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { ForwardResp, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
@@ -13,7 +12,7 @@ import { Forwarder, type ForwarderOptions } from '../../requests/forwarder.ts'
 import type { Waiter } from '../../requests/writes.ts'
 import { type FoundItems, RemoteReads } from './remote-reads.ts'
 
-/** How often members are asked who leads, while somebody waits to know. */
+/** How often members are asked for their leader while requests are waiting for one. */
 const ASK_MS = 50
 
 export interface RemoteShardOptions
@@ -21,13 +20,11 @@ export interface RemoteShardOptions
   readonly io: Io
   readonly shard: number
   readonly self: ServerId
-  /** What is known of the shard. */
   readonly view: () => ShardView | null
-  /** Writes all messages to the network that were sent since the last call. */
+  /** Writes all buffered messages to the network. */
   readonly flush: () => void
-  /** Asks the shard's members who leads. */
-  readonly askWhoLeads: () => void
-  /** Nothing more can be answered for now. */
+  readonly discoverLeader: () => void
+  /** Called when no more requests can be answered for now. */
   readonly onSettled: () => void
 }
 
@@ -36,7 +33,7 @@ export class RemoteShard {
   readonly #writes: Forwarder
   readonly #reads: RemoteReads
   readonly #leadership: { readonly id: ServerId; term: number; leaderId: ServerId | null }
-  /** Counts members that were asked in place of a leader. */
+  /** Rotates through the members while no leader is known. */
   #turn = 0
   #isTurnDue = false
   #timer: Timer | null = null
@@ -61,10 +58,10 @@ export class RemoteShard {
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     this.#writes.write(command, waiter, nowMs, deadlineMs)
-    if (this.isTroubled) this.#wake() // to ask who leads
+    if (this.isTroubled) this.#wake() // to discover the leader
   }
 
-  /** @param done Gets what was found, for some of the keys at least; or why nothing was read. */
+  /** @param done Receives the results for at least some keys, or the reason for a failure. */
   read(keys: readonly string[], nowMs: number, done: (result: FoundItems | string) => void): void {
     this.#reads.add({ keys, deadlineMs: nowMs + this.#options.requestTimeoutMs, done })
   }
@@ -73,7 +70,6 @@ export class RemoteShard {
     return this.#writes.isIdle && this.#reads.isIdle
   }
 
-  /** Whether something would leave with the next `send`. */
   get isAnyToSend(): boolean {
     return this.#reads.isAnyNew || this.#writes.isAnyToForward
   }
@@ -85,7 +81,6 @@ export class RemoteShard {
     this.#arm()
   }
 
-  /** Whether it may take long until requests are answered. */
   get isTroubled(): boolean {
     return this.#leadership.leaderId === null
   }
@@ -95,50 +90,50 @@ export class RemoteShard {
       if (!this.#reads.answered(message, this.#nowMs)) this.#wake()
     } else {
       this.#writes.receiveOutcomes(message)
-      // This server's own shard may be so quiet that nothing else would send what is due by now.
+      // If the local shard is idle, nothing else would send the writes that are now due.
       if (this.#writes.isAnyToForward) this.#wake()
       else this.#arm()
     }
     this.#options.onSettled()
   }
 
-  /** A long message of this server is still coming in. */
+  /** A long message from server `id` is still arriving. */
   receiving(id: ServerId): void {
     this.#reads.receiving(id, this.#nowMs)
   }
 
-  /** There may be news about who leads. */
+  /** Call when the shard's leader may have changed. */
   viewChanged(): void {
     const { term = 0, leader = null } = this.#options.view() ?? {}
     const leadership = this.#leadership
     if (leadership.term === term && leadership.leaderId === leader) return
     leadership.term = term
     leadership.leaderId = leader
-    this.#reads.ledBy(leader)
+    this.#reads.leaderChanged(leader)
     this.#writes.retrySoon()
     this.#wake()
   }
 
-  /** What was sent to this server may be lost. */
+  /** Messages to server `id` may be lost. */
   outgoingLost(id: ServerId): void {
     this.#writes.outgoingLost(id)
     this.#lost(id)
   }
 
-  /** What this server would have sent may be lost. */
+  /** Messages from server `id` may be lost. */
   incomingClosed(id: ServerId): void {
     this.#writes.leaderLost(id)
     this.#lost(id)
   }
 
-  /** It may lead on: that is what the members are asked. */
+  /** The server may still be the leader; the members are asked again. */
   #lost(id: ServerId): void {
     this.#reads.lost(id)
     if (id === this.#leadership.leaderId) this.#leadership.leaderId = null
     this.#wake()
   }
 
-  /** The shard has no keys any more, and may never answer: what waits for it is for others. */
+  /** The shard owns no keys and may never respond: returns its requests for rerouting. */
   giveBack(): void {
     this.#writes.giveBack()
     this.#reads.endAll(new Map())
@@ -181,7 +176,7 @@ export class RemoteShard {
   }
 
   #ask(nowMs: number): void {
-    const { view, askWhoLeads } = this.#options
+    const { view, discoverLeader } = this.#options
     const { leaderId } = this.#leadership
     if (this.#reads.isAnyNew) {
       const members = view()?.members ?? []
@@ -191,14 +186,14 @@ export class RemoteShard {
     }
     if (leaderId !== null || !this.#isAnyWaiting || nowMs < this.#askAtMs) return
     this.#askAtMs = nowMs + ASK_MS
-    askWhoLeads()
+    discoverLeader()
   }
 
   get #isAnyWaiting(): boolean {
     return this.#writes.dueMs < Number.POSITIVE_INFINITY || this.#reads.isAnyNew
   }
 
-  /** Sets the timer for the next thing that is due. */
+  /** Sets the timer for the next deadline. */
   #arm(): void {
     const nowMs = this.#nowMs
     const isLeaderless = this.#leadership.leaderId === null && this.#isAnyWaiting

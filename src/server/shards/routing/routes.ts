@@ -1,9 +1,6 @@
 /**
- * Knows which shard has a key.
- *
- * In: what this server's own configuration says, and what is known of the others. Out: for each hash the
- * shard that has it; null while it is on its way. Of two shards that name the same hash, the one with the
- * higher epoch counts. An answer may be out of date: the shard that is asked then says so.
+ * The routing table: maps each hash to the shard that owns it. If two shards claim a hash, the
+ * higher epoch wins. A route may be stale, in which case the shard rejects the request.
  */
 import {
   ALL_HASHES,
@@ -13,7 +10,7 @@ import {
 } from '../../../protocol/cluster/hash-ranges.ts'
 import { rangeOf, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
 
-/** So many changes are remembered; for older ones any key may have another shard. */
+/** Length of the change history. Since an older version, any key may have changed its owner. */
 const CHANGES_MAX = 200
 
 interface Claim {
@@ -23,24 +20,21 @@ interface Claim {
 }
 
 export class Routes {
-  /** Grows with each change. */
+  /** Incremented by each change. */
   version = 1
-  /** Those with the highest epoch come first. */
+  /** Sorted by descending epoch. */
   #claims: readonly Claim[] = []
   /** For each version after `#forgotten`, the hashes whose shard changed with it. */
   readonly #changes: (readonly HashRange[])[] = []
   #forgotten = 1
 
-  /**
-   * @param states For each shard what it says of itself; null if that is not known.
-   * @returns whether anything has changed.
-   */
+  /** Takes each shard's reported state (null if unknown). Returns whether any route changed. */
   update(states: readonly (ShardState | null)[]): boolean {
-    // As long as no keys were moved, each shard has the part with which it was founded.
-    const isAsFounded = states.every((state) => state?.moves === undefined)
+    // Until the first migration, each shard owns the range that it was bootstrapped with.
+    const isInitial = states.every((state) => state?.moves === undefined)
     const claims = states.map((state, index): Claim => {
-      const founded = isAsFounded ? [rangeOf(state ?? { index, count: states.length })] : []
-      const ranges = state ? rangesOf(state) : founded
+      const initial = isInitial ? [rangeOf(state ?? { index, count: states.length })] : []
+      const ranges = state ? rangesOf(state) : initial
       return { shard: index, epoch: state?.moves?.epoch ?? 0, ranges }
     })
     const changed = claims.flatMap((claim) => {
@@ -57,7 +51,7 @@ export class Routes {
     return true
   }
 
-  /** From now on requests for any key may be sent elsewhere than before. */
+  /** Records that the destination of any key may have changed. */
   allChanged(): void {
     this.#note([ALL_HASHES])
   }
@@ -71,7 +65,7 @@ export class Routes {
     }
   }
 
-  /** The shard that has this hash; null if none is known to have it. */
+  /** The shard that owns a hash; null if it is migrating or its owner is unknown. */
   shardOf(hash: number): number | null {
     for (const { shard, ranges } of this.#claims) {
       for (const range of ranges) if (isIn(range, hash)) return shard
@@ -87,7 +81,7 @@ export class Routes {
     return this.#claims.find((claim) => claim.shard === shard)?.epoch ?? 0
   }
 
-  /** Whether the hash may have had another shard at that version. */
+  /** Whether the hash may have had another owner since that version. */
   hasChanged(hash: number, sinceVersion: number): boolean {
     if (sinceVersion === this.version) return false
     if (sinceVersion < this.#forgotten) return true
@@ -96,7 +90,7 @@ export class Routes {
       .some((changed) => changed.some((range) => isIn(range, hash)))
   }
 
-  /** From this hash on, the next range that one shard has. */
+  /** The owner of `hash`, and the last hash of the contiguous range with that owner. */
   rangeFrom(hash: number): { readonly shard: number | null; readonly last: number } {
     const shard = this.shardOf(hash)
     let last = 2 ** 32 - 1

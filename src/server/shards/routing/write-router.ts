@@ -1,4 +1,4 @@
-/** Sends clients' writes to the shards that own their keys. A write never overtakes an earlier one for its key. */
+/** Routes writes to the shards that own their keys, preserving the order of writes to a key. */
 import { hasHash, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
 import { goalOf, hashOfCommand } from '../../../protocol/commands/command-shard.ts'
 import { MOVED_NUMBER } from '../../../protocol/commands/migration-lines.ts'
@@ -62,7 +62,7 @@ export class WriteRouter {
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter): void {
     const { io, requestTimeoutMs, place, throttle } = this.#options
-    throttle.clientCame()
+    throttle.requestArrived()
     const why = isOpen(command) ? whyNotOpen(command, place.count) : null
     if (why !== null) return waiter.done({ kind: 'notStored', why })
     this.#route(command, waiter, Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs)
@@ -77,7 +77,7 @@ export class WriteRouter {
     const hash = 'hash' in goal ? goal.hash : null
     const shard = 'hash' in goal ? routes.shardOf(goal.hash) : goal.shard
     if (client.openCount === 0) client.routes = routes.version
-    // Earlier writes for this key may be with another shard, and may come back.
+    // Earlier writes for this key may be in flight to another shard, which may return them.
     const mayOvertake = hash !== null && routes.hasChanged(hash, client.routes)
     const isMigrating = hash !== null && shard === null
     const isForAll = hash === null && shard === null
@@ -94,7 +94,7 @@ export class WriteRouter {
       retrySoon()
     } else if (shard === null) this.#flushAll(command, waiter, deadlineMs)
     else if (shard >= place.count) {
-      waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // it went with its shard
+      waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // its shard was retired
     } else {
       const told = isOnceAt(command, 0) ? this.#reportingShard(command, waiter) : waiter
       const counted = destinations.isUnavailable(shard) ? this.#counted(shard, command, told) : told
@@ -124,15 +124,14 @@ export class WriteRouter {
   /** The same for a write that was forwarded to another shard. */
   movedElsewhere(command: Buffer, waiter: Waiter, number: number): void {
     const { original, deadlineMs } = waiter as Forwarded
-    this.#options.node.batching.clientAnswered(original.client)
+    this.#options.replica.batching.clientAnswered(original.client)
     original.deadlineMs = deadlineMs
     this.moved(command, original, number)
   }
 
   /**
-   * Limits the writes that wait for a shard without a leader, so that they leave client memory for
-   * requests to other shards.
-   * @returns null if the write was refused.
+   * Limits the writes that wait for a leaderless shard, so that client memory remains for requests
+   * to other shards. Returns null if the write was refused.
    */
   #counted(shard: number, { length }: Buffer, waiter: Waiter): Waiter | null {
     const heldBytes = this.#heldBytes[shard] ?? 0
@@ -150,23 +149,23 @@ export class WriteRouter {
   }
 
   #writeTo(shard: number, command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    const { node, destinations } = this.#options
+    const { replica, destinations } = this.#options
     const remote = destinations.remoteOf(shard)
-    if (!remote) return node.write(command, waiter, deadlineMs)
+    if (!remote) return replica.write(command, waiter, deadlineMs)
     const { client, count } = waiter
     const done = (outcome: WriteOutcome) => {
-      node.batching.clientAnswered(client)
+      replica.batching.clientAnswered(client)
       waiter.done(outcome)
     }
     const forwarded: Forwarded = { ...waiterOf(client.at(shard), done, count), original: waiter }
-    remote.write(command, forwarded, node.batching.clientCame(client), deadlineMs)
+    remote.write(command, forwarded, replica.batching.requestArrived(client), deadlineMs)
   }
 
-  /** Whether all of these plain sets are this shard's own, if this server leads it. */
+  /** Whether this shard owns the keys of all these plain sets. Valid only on its leader. */
   areOwn(commands: Buffer, client: ClientState): boolean {
-    this.#options.throttle.clientCame()
+    this.#options.throttle.requestArrived()
     const plain = this.#plain
-    const { shard } = this.#options.node.raft.config
+    const { shard } = this.#options.replica.raft.config
     if (!shard || this.held.has(client) || client.openCount > 0) return false
     for (let at = 0; at < commands.length; at = plain.end) {
       if (!plain.readFirst(commands, at, commands.length)) return false

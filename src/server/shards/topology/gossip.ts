@@ -1,9 +1,4 @@
-/**
- * Servers of different shards tell each other who leads, who is a member, and that they live.
- *
- * In: what others tell, and that something about this server's own shard has changed. Out: the table has
- * the newest of it, and others are told.
- */
+/** Exchanges leaders, membership, shard state and liveness between servers of different shards. */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
 import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
@@ -13,44 +8,43 @@ import type { Replica } from '../../replica/replica.ts'
 import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
-/** How often servers of different shards tell each other what they know. */
-const TELL_MS = 1_000
-/** A leader that tells nothing for so long is gone. */
+const GOSSIP_MS = 1_000
+/** A server that sends nothing for this long counts as unreachable. */
 const SILENT_MS = 3_500
 
 export interface GossipOptions {
   readonly io: Io
   readonly self: ServerId
-  /** How many shards there are may change. */
+  /** The shard count may change. */
   readonly place: ShardPlace
-  /** This server's own shard. */
-  readonly node: Replica
+  /** The replica of this server's own shard. */
+  readonly replica: Replica
   readonly group: string
   readonly table: ShardTable
   readonly send: (message: PeerMessage) => number | null
   /** The servers of other shards, or their addresses, have changed. */
   readonly onAddresses: (views: readonly ShardView[]) => void
-  /** Another shard may have another leader, or none. */
+  /** The leader of another shard may have changed. */
   readonly onLeaders: () => void
 }
 
 export class Gossip {
   readonly #options: GossipOptions
   #timer: Timer | null = null
-  /** When the leader of each shard was last heard, or became known. */
+  /** When each shard's leader was last heard from, or became known. */
   readonly #heard: { leader: ServerId | null; atMs: number }[] = []
-  /** When each server of another shard was last heard. */
+  /** When each server of another shard was last heard from. */
   readonly #heardMs = new Map<ServerId, number>()
-  /** Whether this server led its shard when others were told last. */
+  /** Whether this server was the leader at the last `changed`. */
   #isLeader = false
-  /** Counts the times at which members were told something, so that all have their turn. */
+  /** Rotates through the members that receive the full table. */
   #turn = 0
   /** The migration's last `progressMark`, and when it was first seen. */
   #progress = { mark: '', atMs: 0 }
 
   constructor(options: GossipOptions) {
     this.#options = options
-    this.#tell()
+    this.#tick()
   }
 
   stop(): void {
@@ -62,7 +56,7 @@ export class Gossip {
     return [...Array(count).keys()].filter((shard) => shard !== index)
   }
 
-  /** How many members of other shards answer. */
+  /** The number of reachable members of other shards. */
   get liveCount(): number {
     const sinceMs = this.#options.io.clock.monotonicMs() - SILENT_MS
     const members = this.#options.table.views.flatMap((view) => view.members)
@@ -84,7 +78,7 @@ export class Gossip {
     return Math.floor(nowMs - this.#progress.atMs)
   }
 
-  /** What this server knows of all shards, in their order. */
+  /** The views of all shards, by index. */
   get views(): (ShardView | null)[] {
     const { place, table } = this.#options
     return Array.from({ length: place.count }, (_, shard) => {
@@ -94,47 +88,47 @@ export class Gossip {
 
   /** The state of this server's own shard, as applied here. */
   get ownView(): ShardView {
-    const { group, node } = this.#options
-    const { term, leaderId: leader, config, log } = node.raft
+    const { group, replica } = this.#options
+    const { term, leaderId: leader, config, log } = replica.raft
     const members = config.members.map(({ id, cip, cport, sip, sport, voter }) => {
       return { id, cip, cport, sip, sport, voter }
     })
-    const { config: applied, configIndex: stateIndex, flushes } = node.machine
+    const { config: applied, configIndex: stateIndex, flushes } = replica.machine
     const { done: flush, next: nextFlush } = flushes
     const configIndex = log.config?.index ?? 0
     const state = applied.shard ?? null
     return { group, term, leader, configIndex, members, state, stateIndex, flush, nextFlush }
   }
 
-  // ---------------------------------------------------------------- hearing
+  // ---------------------------------------------------------------- receiving
 
-  hear({ from, asks, views }: ShardNews): void {
+  receive({ from, asks, views }: ShardNews): void {
     const { table, onAddresses, onLeaders } = this.#options
-    this.heardOf(from)
-    let isNews = false
-    // The first is of the sender's own shard.
+    this.markAlive(from)
+    let hasChanged = false
+    // The first view is the sender's own shard.
     for (const [at, view] of views.entries()) {
-      if (table.learn(view, at === 0 ? from : null)) isNews = true
+      if (table.learn(view, at === 0 ? from : null)) hasChanged = true
     }
-    if (isNews) onAddresses(table.views)
+    if (hasChanged) onAddresses(table.views)
     onLeaders()
     if (asks) this.#send(from, false)
   }
 
-  /** If that server leads a shard, it is not gone. */
-  heardOf(id: ServerId): void {
+  /** Records that server `id` is alive. */
+  markAlive(id: ServerId): void {
     this.#heardMs.set(id, this.#options.io.clock.monotonicMs())
     const heard = this.#heard.find((each) => each?.leader === id)
     if (heard) heard.atMs = this.#options.io.clock.monotonicMs()
   }
 
-  /** A load balancer knows these servers. */
+  /** Adds the servers that a load balancer has reported. */
   setNeighbours(neighbours: readonly Neighbour[]): void {
     const { table, onAddresses } = this.#options
-    const isNews = neighbours.map((neighbour) => table.hint(neighbour)).includes(true)
-    if (!isNews) return
+    const hasChanged = neighbours.map((neighbour) => table.hint(neighbour)).includes(true)
+    if (!hasChanged) return
     onAddresses(table.views)
-    for (const shard of this.#others) this.tellAll(shard, true)
+    for (const shard of this.#others) this.sendToShard(shard, true)
   }
 
   #forgetSilentLeaders(): void {
@@ -152,19 +146,19 @@ export class Gossip {
     }
   }
 
-  // ---------------------------------------------------------------- telling
+  // ---------------------------------------------------------------- sending
 
-  /** Who leads this server's own shard has changed, or its members have. */
+  /** Call when the leader or the membership of this server's shard has changed. */
   changed(): void {
     const wasLeader = this.#isLeader
-    this.#isLeader = this.#options.node.raft.role === 'leader'
+    this.#isLeader = this.#options.replica.raft.role === 'leader'
     if (!this.#isLeader && !wasLeader) return
-    for (const shard of this.#others) this.tellAll(shard, false)
+    for (const shard of this.#others) this.sendToShard(shard, false)
   }
 
-  #tell(): void {
+  #tick(): void {
     const { io, table } = this.#options
-    this.#timer = io.timers.after(TELL_MS, () => this.#tell())
+    this.#timer = io.timers.after(GOSSIP_MS, () => this.#tick())
     this.changed()
     this.#forgetSilentLeaders()
     this.stalledMs()
@@ -173,29 +167,29 @@ export class Gossip {
       const members = table.view(shard)?.members ?? []
       const one = members[this.#turn % Math.max(1, members.length)]
       for (const member of members) {
-        // All hear that this server lives. A leader has told them more already.
+        // The other members get only a heartbeat. A leader has already sent them its table.
         if (member === one) this.#send(member.id, true)
         else if (!this.#isLeader) this.#send(member.id, false, [])
       }
     }
   }
 
-  /** Asks for the newest state of a shard. For this server's own shard the leader has it. */
+  /** Requests the latest state of a shard; for this server's own shard, from the leader. */
   askState(shard: number): void {
-    const { place, node, self } = this.#options
-    const { leaderId } = node.raft
-    if (shard !== place.index || leaderId === null) this.tellAll(shard, true)
+    const { place, replica, self } = this.#options
+    const { leaderId } = replica.raft
+    if (shard !== place.index || leaderId === null) this.sendToShard(shard, true)
     else if (leaderId !== self) this.#send(leaderId, true)
   }
 
-  /** @param asks Whether they are to tell what they know. */
-  tellAll(shard: number, asks: boolean): void {
+  /** @param asks Whether the recipients should reply with their own views. */
+  sendToShard(shard: number, asks: boolean): void {
     const { table, place, self } = this.#options
     const view = shard === place.index ? table.toldOfOwn : table.view(shard)
     for (const { id } of view?.members ?? []) if (id !== self) this.#send(id, asks)
   }
 
-  /** @param others What it tells of other shards than this one. */
+  /** @param others The views of other shards to include. */
   #send(to: ServerId, asks: boolean, others = this.#options.table.views): void {
     const { self, send } = this.#options
     send({ type: 'shards', from: self, to, asks, views: [this.ownView, ...others] })

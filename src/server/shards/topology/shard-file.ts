@@ -1,6 +1,6 @@
 /**
- * Keeps on disk which shard a server belongs to, and where the others are: it has to know the first
- * before it has any entry, and the second when no load balancer runs.
+ * Persists the server's shard index, which it needs before it has any log entry, and the addresses
+ * of the other shards, which it needs when no load balancer is running.
  *
  *     shard <index> <count> <JSON of the other shards> <crc32 seeded with the group's id>\n
  */
@@ -18,9 +18,9 @@ export interface KnownShards {
   readonly views: readonly ShardView[]
 }
 
-/** @returns null if the server's cluster has one shard, or the file is lost or damaged. */
-const NOTHING_SURE = { state: null, stateIndex: 0, flush: 0 }
+const UNKNOWN_STATE = { state: null, stateIndex: 0, flush: 0 }
 
+/** Returns null if the cluster is unsharded, or the file is missing or corrupt. */
 export async function readShardFile(
   { disk }: Io,
   directory: string,
@@ -30,8 +30,8 @@ export async function readShardFile(
   const match = LINE.exec(readCheckedLine(bytes?.toString() ?? '', seedOf(group)) ?? '')
   if (!match) return null
   const [, index, count, views = '[]'] = match
-  // What keys they had then is old: others would take it for news.
-  const known = (JSON.parse(views) as ShardView[]).map((view) => ({ ...view, ...NOTHING_SURE }))
+  // The saved hash ranges are stale, and gossip would spread them as current.
+  const known = (JSON.parse(views) as ShardView[]).map((view) => ({ ...view, ...UNKNOWN_STATE }))
   return { place: { index: Number(index), count: Number(count) }, views: known }
 }
 

@@ -1,9 +1,6 @@
 /**
- * What a server knows of the other shards of its cluster: who leads each, and where its members are.
- * Pure.
- *
- * In: what leaders, other servers and load balancers tell, in any order. Out: the newest of it. It is
- * only advice: whoever is asked in vain says so, and costs time.
+ * The latest known leader, members and state of the other shards, merged from gossip and load
+ * balancer reports in any order. Pure. It is only a hint: a stale entry costs a retry.
  */
 import type { Address } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
@@ -16,26 +13,26 @@ import type { ServerId } from '../../raft/types.ts'
 export class ShardTable {
   readonly #own: number
   readonly #views: (ShardView | null)[] = []
-  /** Of all that are or were members of other shards: a message may come after its sender has left. */
+  /** Includes former members, because a message may arrive after its sender has left. */
   readonly #shardOf = new Map<ServerId, number>()
   /**
-   * Of each shard, the term of the last leader that is gone, or leads no more. None of up to that term counts
-   * until it says itself that it leads: others may go on naming it for ever.
+   * For each shard, the term of the last lost leader. A leader of that term or an earlier one is
+   * trusted only on its own report, because other servers may keep naming it forever.
    */
   readonly #goneTerms: number[] = []
   /** For each shard. A corrupt term would otherwise outrank all of its later leaders. */
   readonly #termBounds = Array.from({ length: SHARDS_MAX }, () => new TermBound())
 
   #plan: Pick<Plan, 'groups' | 'ended'> = { groups: [], ended: [] }
-  /** What others say of the server's own shard. It needs that only until it is a member that has the data. */
+  /** This server's own shard as reported by others. Needed only until it has caught up. */
   #toldOfOwn: ShardView | null = null
 
-  /** @param own The server's own shard, of which it knows more than others can tell. */
+  /** @param own The index of this server's own shard. */
   constructor(own: number) {
     this.#own = own
   }
 
-  /** Groups that have ended are known no more, and others may have taken their places. */
+  /** Forgets the groups that the plan has retired or replaced. */
   setPlan(plan: Pick<Plan, 'groups' | 'ended'>): void {
     this.#plan = plan
     for (const [shard, view] of this.#views.entries()) {
@@ -55,20 +52,21 @@ export class ShardTable {
     return this.#toldOfOwn
   }
 
-  #learnOfOwn(told: ShardView): void {
+  #learnOfOwn(reported: ShardView): void {
     const known = this.#toldOfOwn
-    if (known && isSuccessor(known.group, told.group)) return
-    if (!known || told.group !== known.group) this.#toldOfOwn = told
+    if (known && isSuccessor(known.group, reported.group)) return
+    if (!known || reported.group !== known.group) this.#toldOfOwn = reported
     else {
-      const { term, leader } = told.leader !== null && told.term >= known.term ? told : known
-      const { configIndex, members } = told.configIndex > known.configIndex ? told : known
-      const { state, stateIndex } = told.stateIndex > known.stateIndex ? told : known
-      const { group, flush } = told
+      const { term, leader } =
+        reported.leader !== null && reported.term >= known.term ? reported : known
+      const { configIndex, members } = reported.configIndex > known.configIndex ? reported : known
+      const { state, stateIndex } = reported.stateIndex > known.stateIndex ? reported : known
+      const { group, flush } = reported
       this.#toldOfOwn = { group, term, leader, configIndex, members, state, stateIndex, flush }
     }
   }
 
-  /** null if nothing is known of that shard, or it is the server's own. */
+  /** null if the shard is unknown, or is this server's own. */
   view(shard: number): ShardView | null {
     return this.#views[shard] ?? null
   }
@@ -85,7 +83,7 @@ export class ShardTable {
     return found === -1 ? null : found
   }
 
-  /** The server that leads this shard, as far as is known, can't be reached or says that it does not. */
+  /** The shard's last known leader is unreachable, or reports that it has stepped down. */
   leaderGone(shard: number): void {
     if (shard === this.#own && this.#toldOfOwn)
       this.#toldOfOwn = { ...this.#toldOfOwn, leader: null }
@@ -96,10 +94,10 @@ export class ShardTable {
   }
 
   /**
-   * @param teller The server that says it, if that knows it best.
-   * @returns whether other servers are its members, or they are elsewhere.
+   * @param sender The sender, if the view is of its own shard.
+   * @returns whether the members or their addresses have changed.
    */
-  learn(view: ShardView, teller: ServerId | null = null): boolean {
+  learn(view: ShardView, sender: ServerId | null = null): boolean {
     const shard = shardOfGroup(view.group)
     if (shard >= SHARDS_MAX || !this.#isPlanned(shard, view)) return false
     const known = shard === this.#own ? this.#toldOfOwn : this.view(shard)
@@ -110,39 +108,40 @@ export class ShardTable {
     }
     // The terms of a recovered group may be lower than those before it.
     if (known && isSuccessor(view.group, known.group)) delete this.#goneTerms[shard]
-    const isOver = view.leader !== teller && view.term >= (known?.term ?? 0)
-    if (isOver && teller !== null && teller === known?.leader) this.leaderGone(shard)
-    const isGone = view.leader !== teller && view.term <= (this.#goneTerms[shard] ?? -1)
-    return this.#take(shard, isGone ? { ...view, leader: null } : view)
+    const isOver = view.leader !== sender && view.term >= (known?.term ?? 0)
+    if (isOver && sender !== null && sender === known?.leader) this.leaderGone(shard)
+    const isGone = view.leader !== sender && view.term <= (this.#goneTerms[shard] ?? -1)
+    return this.#merge(shard, isGone ? { ...view, leader: null } : view)
   }
 
-  #take(shard: number, told: ShardView): boolean {
-    // A configuration is certain, and what load balancers say is not.
-    if (told.configIndex > 0) for (const { id } of told.members) this.#shardOf.set(id, shard)
+  #merge(shard: number, reported: ShardView): boolean {
+    // Only a logged configuration is authoritative; load balancer hints are not.
+    if (reported.configIndex > 0)
+      for (const { id } of reported.members) this.#shardOf.set(id, shard)
     const known = this.view(shard)
-    // As long as the plan has no name for the shard, another server may have founded it anew.
-    const isAnew = !this.#plan.groups[shard] && known?.leader === null && told.leader !== null
-    const isOther = known && known.group !== told.group
-    if (isOther && !isAnew && !isSuccessor(told.group, known.group)) return false
+    // Until the plan names the shard's group, another server may have bootstrapped it again.
+    const isAnew = !this.#plan.groups[shard] && known?.leader === null && reported.leader !== null
+    const isOther = known && known.group !== reported.group
+    if (isOther && !isAnew && !isSuccessor(reported.group, known.group)) return false
     if (!known || isOther) {
-      this.#views[shard] = told
+      this.#views[shard] = reported
       return true
     }
-    // Who knows no leader knows nothing: others may still follow one, also of an earlier term.
-    const isLed = told.leader !== null && (told.term >= known.term || known.leader === null)
-    const isMoved = told.configIndex > known.configIndex
-    const flush = Math.max(told.flush, known.flush)
-    if (!isLed && !isMoved && told.stateIndex <= known.stateIndex && flush === known.flush)
+    // A report without a leader proves nothing: others may follow one, even of an earlier term.
+    const isLed = reported.leader !== null && (reported.term >= known.term || known.leader === null)
+    const isMoved = reported.configIndex > known.configIndex
+    const flush = Math.max(reported.flush, known.flush)
+    if (!isLed && !isMoved && reported.stateIndex <= known.stateIndex && flush === known.flush)
       return false
-    const { term, leader } = isLed ? told : known
-    const { configIndex, members } = isMoved ? told : known
-    const { state, stateIndex } = told.stateIndex > known.stateIndex ? told : known
+    const { term, leader } = isLed ? reported : known
+    const { configIndex, members } = isMoved ? reported : known
+    const { state, stateIndex } = reported.stateIndex > known.stateIndex ? reported : known
     const { group } = known
     this.#views[shard] = { group, term, leader, configIndex, members, state, stateIndex, flush }
     return isMoved
   }
 
-  /** A load balancer says that there is this server. It counts until the shard's own news come. */
+  /** Adds a server reported by a load balancer, until the shard's own configuration is known. */
   hint({ cluster: group, hport: _, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
     const before = this.view(shard)

@@ -1,4 +1,4 @@
-/** Puts together what a server knows of all shards, for whoever asks it for the status. */
+/** Builds the status of a sharded cluster from one server's knowledge. */
 import { isSuccessor } from '../../../protocol/cluster/cluster-id.ts'
 import {
   clusterOfGroup,
@@ -12,10 +12,7 @@ import { newestPlan } from '../migration/planner.ts'
 import { migrationConditions, progressOf } from '../migration/reshard.ts'
 import type { Gossip } from './gossip.ts'
 
-/**
- * @param own What the server knows of its own shard.
- * @param zone The server's own.
- */
+/** @param own The status of the server's own shard. @param zone The server's own zone. */
 export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): ClusterStatus {
   const { views } = gossip
   const ownShard = shardOfGroup(own.cluster ?? '')
@@ -54,7 +51,7 @@ export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): 
   }
 }
 
-/** The group of each shard according to the server's own log, for shards that it has not heard from. */
+/** Each shard's group according to the local log; a fallback for shards that have not reported. */
 function loggedGroups(own: ShardView | null): readonly (string | null)[] {
   if (!own?.state) return []
   const recovered = own.state.moves?.heard?.groups ?? []
@@ -63,7 +60,7 @@ function loggedGroups(own: ShardView | null): readonly (string | null)[] {
   })
 }
 
-/** A server knows its own term, and nobody else's. */
+/** Only the server's own entry has a term. */
 function withZone(member: MemberStatus, zone: string | undefined): MemberStatus {
   return zone === undefined || member.term === null ? member : { ...member, zone }
 }

@@ -70,11 +70,11 @@ class Shards {
     if (!step) return false
     if (step.kind === 'change') this.states[index] = step.state
     else {
-      const { gift, from } = step.offers[0] as Offer
+      const { outgoing, from } = step.offers[0] as Offer
       // A group sends only what it still gives. One that is lost may have done so just before.
       const giver = this.states[this.groups.indexOf(from.group)]
-      if (this.groups.includes(from.group) && giver?.moves?.gift?.id !== gift.id) return false
-      const state = declines ? withoutGift(own, gift, from) : withGift(own, gift, from, 0)
+      if (this.groups.includes(from.group) && giver?.moves?.gift?.id !== outgoing.id) return false
+      const state = declines ? withoutGift(own, outgoing, from) : withGift(own, outgoing, from, 0)
       this.states[index] = state
     }
     return true

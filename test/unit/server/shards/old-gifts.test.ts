@@ -48,10 +48,10 @@ class Pair {
     if (!step) return
     if (step.kind === 'change') this.states[index] = step.state
     else {
-      const { gift, from } = step.offers[0] as Offer
-      const isThere = rangesOf(own).some((range) => overlap(range, gift.range))
-      if (isThere) this.takenAgain.push(`shard ${index} takes gift ${gift.id}`)
-      this.states[index] = withGift(own, gift, from, 0)
+      const { outgoing, from } = step.offers[0] as Offer
+      const isThere = rangesOf(own).some((range) => overlap(range, outgoing.range))
+      if (isThere) this.takenAgain.push(`shard ${index} takes gift ${outgoing.id}`)
+      this.states[index] = withGift(own, outgoing, from, 0)
     }
   }
 }

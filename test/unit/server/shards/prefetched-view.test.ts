@@ -7,8 +7,8 @@ import { Routes } from '../../../../src/server/shards/routing/routes.ts'
 
 /** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
 function finishedRead(isOvertaken = false) {
-  const node = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
-  const options = { node, destinations: { routes: new Routes() }, isStopped: false }
+  const replica = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
+  const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
   const read = new AnyRead(typed, [], new ClientPace(), 0, () => {})
   read.version = options.destinations.routes.version
@@ -32,15 +32,15 @@ test.each<[string, (finished: ReturnType<typeof finishedRead>) => unknown]>([
   ['the local shard did not confirm', ({ read }) => Object.assign(read, { isOwnRead: false })],
   [
     'a snapshot is loading',
-    ({ options }) => Object.assign(options.node, { isLoadingSnapshot: true }),
+    ({ options }) => Object.assign(options.replica, { isLoadingSnapshot: true }),
   ],
-  ['the key has left', ({ options }) => Object.assign(options.node, { hasHash: () => false })],
+  ['the key has left', ({ options }) => Object.assign(options.replica, { hasHash: () => false })],
   ['its route has changed', ({ options }) => options.destinations.routes.allChanged()],
   ['the server has left the shard', ({ options }) => Object.assign(options, { isStopped: true })],
 ])('a local key is not readable if %s', (_, change) => {
   const finished = finishedRead()
   finished.read.isOwnRead = true
-  expect(finished.view.itemsFor('own')).toBe(finished.options.node.machine)
+  expect(finished.view.itemsFor('own')).toBe(finished.options.replica.machine)
   change(finished)
   expect(finished.view.itemsFor('own')).toBeNull()
 })
