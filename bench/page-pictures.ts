@@ -69,7 +69,7 @@ try {
   await page.getByLabel('Keys that begin with').fill('user:10')
   await page.getByRole('button', { name: 'Find' }).click()
   await page.getByText(/^\d+ keys/).waitFor()
-  await take(page, 'healthy', /^All is well/)
+  await take(page, 'healthy', /^The cluster is healthy/)
 
   await delay(12_000)
   const leader = await cluster.leader()

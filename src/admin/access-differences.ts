@@ -1,4 +1,4 @@
-/** Finds the servers and load balancers that guard their client ports differently. Pure. */
+/** Finds servers and load balancers whose client ports differ in login or TLS settings. Pure. */
 import type { ClientAccess, TlsMode } from '../protocol/cluster/status.ts'
 
 export interface NamedAccess extends ClientAccess {
@@ -19,7 +19,7 @@ export function describeAccessDifferences(all: readonly NamedAccess[]): string[]
   const modes = group(all, ({ tls }) => TLS_TEXTS[tls])
   return [
     ...(logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []),
-    ...(modes.length > 1 ? [`not all have the same TLS settings: ${modes.join('; ')}`] : []),
+    ...(modes.length > 1 ? [`TLS settings differ: ${modes.join('; ')}`] : []),
   ]
 }
 

@@ -1,4 +1,4 @@
-/** Sends requests to the leaders of a cluster's shards, and repeats them until a change is made. */
+/** Sends admin requests to shard leaders, and retries them until the change is complete. */
 import { askBalancers } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
 import { type Address, sleep } from '../io/io.ts'
@@ -6,17 +6,18 @@ import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { printable } from '../protocol/printable.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
+import { withoutProgressCounters } from './legacy-status.ts'
 
 const RETRY_MS = 300
-/** A change that takes no longer than this is made without a word about waiting. */
-const SILENT_MS = 1_000
-/** An answer that begins with one of these words means that the change is made for good. */
+/** No progress is reported for a change that completes within this time. */
+const QUIET_MS = 1_000
+/** A reply that begins with one of these words means that the change is committed. */
 const DONE = ['done', 'removed']
 
 /**
- * Asks the leader of each shard for a change until all have made it.
- * @param request One line. A leader answers `done <what>` or `waiting <why>`.
- * @throws Error with the reasons why the change is not made everywhere, when the time is over.
+ * Requests a change from the leader of each shard until all have applied it.
+ * @param request One line. A leader replies `done <what>` or `waiting <why>`.
+ * @throws Error on timeout, with the reason for each pending shard.
  */
 export async function changeAllShards(
   cluster: Cluster,
@@ -27,14 +28,14 @@ export async function changeAllShards(
   const done = new Set<number>()
   const askAll = async ({ status, shards }: Awaited<ReturnType<typeof fetchShards>>) => {
     const open = shards.filter(({ shard }) => !done.has(shard))
-    const whys = await Promise.all(
+    const reasons = await Promise.all(
       open.map(async (known) => {
         const why = await askLeaderOf(cluster, status, known, request, whyNotDone).catch(reasonOf)
         if (why === null) done.add(known.shard)
-        return why === null || shards.length === 1 ? why : `shard ${known.shard} has not: ${why}`
+        return why === null || shards.length === 1 ? why : `shard ${known.shard} is pending: ${why}`
       }),
     )
-    const left = whys.filter((why) => why !== null)
+    const left = reasons.filter((why) => why !== null)
     return left.length === 0 ? null : left.join('; ')
   }
   const ask = async () => {
@@ -48,11 +49,7 @@ export async function changeAllShards(
   await waitUntil(cluster, ask, timeoutMs, say)
 }
 
-/**
- * Asks the leader of the first shard for a change until it is made. That may take as long as it goes on:
- * the time counts from the last news.
- * @param request As above.
- */
+/** Requests a change from the leader of shard 0. The timeout restarts on any progress. */
 export async function changeFirstShard(
   cluster: Cluster,
   request: string,
@@ -62,27 +59,19 @@ export async function changeFirstShard(
   await waitUntil(cluster, () => askFirstShard(cluster, request), timeoutMs, say, true)
 }
 
-/** Asks once. @returns why the change is not made yet; null if it is. */
+/** Sends the request once. @returns why the change is still pending; null if it is complete. */
 export async function askFirstShard(cluster: Cluster, request: string): Promise<string | null> {
   const { status, shards } = await fetchShards(cluster)
   const [first] = shards
   return first ? askLeaderOf(cluster, status, first, request, whyNotDone) : 'no shard is known'
 }
 
-/**
- * For requests that older servers do not know. They answer `ERROR` and no `end`, so a question
- * follows that every version ends.
- */
+/** Old servers reply `ERROR` without `end`, so append a request whose reply always has `end`. */
 export function ofNewVersion(request: string): string {
   return `${request}\r\nget-servers`
 }
 
-/**
- * Asks the leader of one server's shard for a change until it is made.
- * @param request As above.
- * @param say As for `waitUntil`.
- * @throws Error with the reason why the change is not made, when the time is over.
- */
+/** Like `changeAllShards`, but only for the shard that `server` belongs to. */
 export async function changeShardOf(
   cluster: Cluster,
   server: string,
@@ -93,7 +82,7 @@ export async function changeShardOf(
   let shard = 0
   const ask = async () => {
     const { status, shards } = await fetchShards(cluster)
-    // Once it is removed nobody names it any more.
+    // A removed server is no longer listed, so remember its shard.
     shard = shards.find(({ members }) => members.includes(server))?.shard ?? shard
     const known = shards.find((each) => each.shard === shard)
     return known ? askLeaderOf(cluster, status, known, request, whyNotDone) : `no shard ${shard}`
@@ -102,12 +91,10 @@ export async function changeShardOf(
 }
 
 /**
- * Asks again and again, and says what it is waiting for.
- * @param ask Resolves with null when there is nothing more to wait for, else with the reason to
- * wait.
+ * Polls until `ask` resolves with null instead of a reason to wait.
  * @param say Receives progress messages.
- * @param isLong Whether the time counts anew with each new reason.
- * @throws Error with the last reason when the time is over; LoginError at once.
+ * @param isLong Whether each new reason restarts the timeout.
+ * @throws Error with the last reason on timeout; LoginError or RefusedError immediately.
  */
 export async function waitUntil(
   { io: { clock, timers } }: Cluster,
@@ -117,12 +104,12 @@ export async function waitUntil(
   isLong = false,
 ): Promise<void> {
   let startMs = clock.monotonicMs()
-  let said = ''
+  let lastGist = ''
   let last = ''
   for (;;) {
-    const told = await ask().catch(reasonOf)
-    if (told === null) return
-    const why = printable(Buffer.from(told))
+    const reason = await ask().catch(reasonOf)
+    if (reason === null) return
+    const why = printable(Buffer.from(reason))
     if (isLong && why !== last) {
       if (last !== '') say(why)
       startMs = clock.monotonicMs()
@@ -130,11 +117,10 @@ export async function waitUntil(
     }
     const passedMs = clock.monotonicMs() - startMs
     if (passedMs > timeoutMs) throw new Error(`${why} (given up)`)
-    // A reason that differs only in its times and numbers of entries is not written again.
-    const news = why.replace(/[\d.,]+ (ms|s|entries)\b/g, '')
-    if (!isLong && passedMs > SILENT_MS && news !== said) {
+    const gist = withoutProgressCounters(why)
+    if (!isLong && passedMs > QUIET_MS && gist !== lastGist) {
       say(`waiting: ${why}`)
-      said = news
+      lastGist = gist
     }
     await sleep(timers, RETRY_MS)
   }
@@ -147,10 +133,7 @@ function whyNotDone([line = '']: string[]): string | null {
   return DONE.includes(word) ? null : why.join(' ')
 }
 
-/**
- * Asks the leader of each shard.
- * @returns the answers, in the order of the shards.
- */
+/** @returns the reply of each shard's leader, in shard order. */
 export async function askAllLeaders<T>(
   cluster: Cluster,
   request: string,
@@ -164,12 +147,12 @@ export async function askAllLeaders<T>(
   return Promise.all(shards.map((known) => askLeaderOf(cluster, status, known, request, read)))
 }
 
-/** A change that can't be made, however often somebody asks. */
+/** A permanent rejection: retrying the request cannot help. */
 export class RefusedError extends Error {}
 
 type Known = Pick<ShardStatus, 'shard' | 'leader' | 'whyNoLeader' | 'members'>
 
-/** A cluster that is not divided is one shard. */
+/** An unsharded cluster counts as one shard. */
 export async function fetchShards({ io, asked, whom }: Cluster) {
   const status = await fetchStatus(io, asked, whom)
   const { leader, whyNoLeader } = status
@@ -195,11 +178,11 @@ async function askLeaderOf<T>(
   read: (lines: string[]) => T,
 ): Promise<T> {
   const address = leaderAddress(status, known)
-  // Read here, so that a refusal is not taken for a server that did not answer.
+  // Parse afterwards, so that a rejection is not mistaken for an unreachable server.
   return read(await askBalancers(cluster.servers, [address], request, (lines) => lines, 'server'))
 }
 
-/** The reason why nobody has made a change; asking again would not help without a login. */
+/** Returns the message of a retryable error, and rethrows any other error. */
 function reasonOf(error: Error): string {
   if (error instanceof LoginError || error instanceof RefusedError) throw error
   return error.message

@@ -1,27 +1,22 @@
-/**
- * Divides what was heard of a cluster by its shards. Pure.
- *
- * Each part looks like an observation of a cluster of its own, with one leader and one log, so the
- * rules of overview.ts need to know only that.
- */
+/** Splits an observation by shard, so that each part looks like a single Raft group. Pure. */
 import { ALL_HASHES, difference, type HashRange } from '../protocol/cluster/hash-ranges.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import type { Observation } from './observation.ts'
 
 export interface Part {
-  /** null if the cluster is not divided. */
+  /** null in an unsharded cluster. */
   readonly shard: number | null
   readonly observation: Observation
-  /** The hashes of its keys; absent if nobody has told. */
+  /** The hash ranges that the shard owns; absent if no process reported them. */
   readonly ranges?: readonly HashRange[]
 }
 
 export function byShard(observation: Observation): readonly Part[] {
   const { status, told } = observation
-  // Before there is a cluster nobody knows which shard a server will join.
+  // Before bootstrap, servers are not yet assigned to shards.
   if (!status.shards || status.cluster === null) return [{ shard: null, observation }]
   const taken = status.shards.flatMap((known) => rangesIn(told, known) ?? [])
-  // Nobody tells of a shard that is being founded, but the others have all keys then.
+  // A bootstrapping shard reports no ranges; it owns none if the other shards cover all hashes.
   const untold = difference([ALL_HASHES], taken).length === 0 ? [] : undefined
   return status.shards.map((known): Part => {
     const { shard } = known
@@ -31,7 +26,7 @@ export function byShard(observation: Observation): readonly Part[] {
   })
 }
 
-/** What the shard's own leader says of its keys, or else another server, or a load balancer. */
+/** A shard's ranges as reported by its leader, or else by another server or a load balancer. */
 function rangesIn(told: Observation['told'], known: ShardStatus): readonly HashRange[] | undefined {
   const leaderStatus = known.leader === null ? undefined : told.get(known.leader)
   const all = [leaderStatus, ...told.values()].map(
@@ -51,7 +46,7 @@ function statusIn(status: ClusterStatus, known: ShardStatus): ClusterStatus {
   }
 }
 
-/** What the servers of this shard tell of it. A server that has not joined tells of no shards. */
+/** The statuses of this shard's own servers. A server that has not joined reports no shards. */
 function toldIn(told: Observation['told'], known: ShardStatus): Observation['told'] {
   const own = [...told].flatMap(([id, status]) => {
     const theirs = status.shards?.[known.shard]

@@ -3,7 +3,7 @@ import type { Whom } from '../client/balancer-client.ts'
 import type { Address, Io } from '../io/io.ts'
 
 export interface Cluster {
-  /** The load balancers to ask, or one server instead. */
+  /** The load balancers to query, or a single server. */
   readonly asked: readonly Address[]
   readonly whom: Whom
   /** The Io to reach `asked` with. */

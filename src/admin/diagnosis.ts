@@ -104,14 +104,14 @@ function isDataMissing({ shard, status, members, observation }: ObservedShard): 
   return !isKnown && registered.some(({ alive }) => alive)
 }
 
-/** Others report a server as alive for 3 s after its death, so a leader may still be named. */
+/** A dead server is reported as alive for 3 s, so the status may still name it as the leader. */
 function outageWithLeader(observed: ObservedShard): Problem | null {
   const { shard, status } = observed
   const whole = shard === null ? 'the cluster' : `shard ${shard}`
   const { voters, live, missing, spare } = quorumOf(observed)
   const hasKeys = observed.ranges?.length !== 0
   if (voters.length === 1 && !status.isSingle && (spare >= 0 || !hasKeys)) {
-    const text = `no write is taken: ${whole} has one voter and needs two: start another server, with an empty data directory`
+    const text = `writes are refused: ${whole} has one voter and needs two: start another server, with an empty data directory`
     return problem(hasKeys ? 'singleVoter' : 'shardNotReady', text, { shard })
   }
   if (!hasKeys) return null
@@ -166,14 +166,14 @@ function unreachableShard(
   return [problem('shardUnreachable', text, { shard })]
 }
 
-/** The leader of shard 0 makes the plan; a server that is cut off would miss the progress. */
+/** Uses the status of shard 0's leader: a partitioned server would miss the progress. */
 function stalledMigration(observation: Observation, [first]: readonly ObservedShard[]): Problem[] {
   const { moving, stalledMs = 0 } = ownStatusOf(first?.status.leader ?? null, observation) ?? {}
   const text = `the migration has made no progress for ${describeSpan(stalledMs)}: ${moving}`
   return stalledMs < STALLED_MS ? [] : [problem('migrationStalled', text)]
 }
 
-/** While every shard has a leader, unused data is merely that of servers which have left. */
+/** While every shard has a leader, unused data is assumed to belong to removed servers. */
 function unusedData({ status }: Observation, shards: readonly ObservedShard[]): Problem[] {
   const isUsed = (port: number) => status.members.some((each) => each.alive && each.cport === port)
   const ports = status.unusedDataPorts?.filter((port) => !isUsed(port)) ?? []
@@ -199,17 +199,20 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
   for (const fault of faultsOf(member)) add(codeOf(fault), fault.text)
   if (isDiskLow(member) && !problems.some(({ code }) => code === 'diskFull')) {
     const { diskFreeBytes: free, diskKeptBytes: kept } = member
-    add('diskLow', `disk low: ${sizeText(free ?? 0)} free, writes end at ${sizeText(kept ?? 0)}`)
+    add(
+      'diskLow',
+      `disk low: ${sizeText(free ?? 0)} free, writes are refused below ${sizeText(kept ?? 0)}`,
+    )
   }
   const memory = memoryOf(member)
   // Only the leader's limit decides whether a write is accepted.
   if (server === status.leader && isMemoryFull(member)) {
-    const impact = 'reads go on, writes that need room may be refused'
+    const impact = 'reads continue, writes that need space may be refused'
     add('memoryFull', `has reached its memory limit: ${memory?.text}`, { impact })
   } else if (memory?.isNear) add('memoryLow', `is near its memory limit: ${memory.text}`)
   const connections = connectionsOf(member, observation.samples.get(server))
   if (connections?.isNear) {
-    add('connectionsLow', `is near its limit of connections: ${connections.text}`)
+    add('connectionsLow', `is near its connection limit: ${connections.text}`)
   }
   if (member.voter && isFarBehind(member, observation) && !isUnresponsive(member, observation)) {
     add('followerBehind', `is ${describeLag(lag ?? 0, lagBytes)} behind the leader`)
@@ -232,7 +235,7 @@ function codeOf({ code }: HealthCondition): ProblemCode {
   return Object.hasOwn(PROBLEMS, code) ? (code as ProblemCode) : 'unknownCondition'
 }
 
-/** What processes have observed themselves. A condition that several report is one problem. */
+/** Conditions reported by processes. Identical reports are merged into one problem. */
 function reportedProblems(observation: Observation, shards: readonly ObservedShard[]): Problem[] {
   const { status, told, balancers } = observation
   const full = shards.flatMap(({ members, status: { leader } }) => {
@@ -270,7 +273,7 @@ function certificateProblems(observation: Observation): Problem[] {
   })
 }
 
-/** Load balancers that do not answer, or that do not hear a member that is running. */
+/** Unreachable load balancers, and running members that are not registered with one. */
 function balancerProblems(observation: Observation, members: readonly MemberOverview[]): Problem[] {
   const { balancers, answering, samples } = observation
   return balancers.flatMap((balancer) => {
@@ -282,13 +285,13 @@ function balancerProblems(observation: Observation, members: readonly MemberOver
     return unheard.map((member) => {
       const list = samples.get(member.id)?.stats.get('load_balancers')
       const where = list === undefined ? '' : `: it registers with ${list}`
-      const text = `${nameOf(member)} serves, but load balancer ${addressText(balancer)} does not hear it${where}; check its --lb`
+      const text = `${nameOf(member)} is running, but is not registered with load balancer ${addressText(balancer)}${where}; check its --lb`
       return problem('serverUnregistered', text, { server: member.id })
     })
   })
 }
 
-/** Members that others report as alive, but that sent no statistics: one problem for each reason. */
+/** Members that are reported as alive but sent no statistics: one problem per reason. */
 function missingStats({ silences }: Observation, members: readonly MemberOverview[]): Problem[] {
   const missing = members.filter(({ id, alive }) => alive !== false && silences.has(id))
   const reasons = new Map([...silences.values()].map(({ text, code }) => [text, code]))
@@ -298,7 +301,7 @@ function missingStats({ silences }: Observation, members: readonly MemberOvervie
     const ids = those.map(({ id }) => id)
     const server = ids.length === 1 ? (ids[0] ?? null) : null
     const advice = code === 'serverUnreachable' ? startAgain(those) : PROBLEMS[code].advice
-    const text = `no figures of ${ids.join(', ')}: ${why}`
+    const text = `no statistics from ${ids.join(', ')}: ${why}`
     return problem(code, text, { kind: 'figures', server, advice })
   })
 }

@@ -24,7 +24,7 @@ export function differencesOf(
   const versions = byVersion(shards.flatMap(({ members }) => members).filter(isShown))
   const ids = (those: readonly MemberOverview[]) => those.map(({ id }) => id).join(', ')
   const texts = versions.map(([version, those]) => `${ids(those)} ${version}`)
-  const mixed = versions.length < 2 ? [] : [`not all have the same version: ${texts.join('; ')}`]
+  const mixed = versions.length < 2 ? [] : [`versions differ: ${texts.join('; ')}`]
   const general = (text: string): Difference => ({ server: null, text })
   return [...access.map(general), ...limits, ...mixed.map(general)]
 }
@@ -39,13 +39,13 @@ export function accessOf(observation: Observation): NamedAccess[] {
   ].flatMap(([name, access]) => (access ? [{ ...access, name }] : []))
 }
 
-/** @param whole What these members are. */
+/** @param whole How the message refers to these members as a group. */
 function lowerLimits(members: readonly MemberOverview[], whole: string): Difference[] {
   const limitOf = ({ memoryLimitBytes: bytes }: MemberOverview) => bytes || Number.POSITIVE_INFINITY
   const highest = Math.max(...members.map(limitOf))
   const lower = members.filter((member) => limitOf(member) < LOWER_LIMIT_RATIO * highest)
   return lower.map((member): Difference => {
-    const text = `${nameOf(member)} has a lower --memory-limit, ${limitText(limitOf(member))} beside ${limitText(highest)}: while it leads ${whole} takes no more than that`
+    const text = `${nameOf(member)} has a lower --memory-limit, ${limitText(limitOf(member))} instead of ${limitText(highest)}: while it is the leader, that limit applies to ${whole}`
     return { server: member.id, text }
   })
 }

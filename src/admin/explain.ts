@@ -14,7 +14,7 @@ function describe(error: unknown): string {
   }
   switch (code) {
     case 'EADDRINUSE':
-      return `port ${port} of ${address} is in use: stop whoever has it, or choose another port`
+      return `port ${port} of ${address} is in use: stop the process that uses it, or choose another port`
     case 'EADDRNOTAVAIL':
       return `${address} is not an address of this machine: choose one that is, and advertise the other`
     case 'ENOTFOUND':
@@ -22,7 +22,7 @@ function describe(error: unknown): string {
       return `no such host: ${error.message}`
     case 'EMFILE':
     case 'ENFILE':
-      return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or end what has them`
+      return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or stop the processes that hold them`
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
@@ -31,7 +31,7 @@ function describe(error: unknown): string {
     case 'EEXIST':
       return path ? `${path} is not a directory: choose another --data` : error.message
   }
-  // Errors of Node itself have details in further lines.
+  // Node's own errors put details on additional lines.
   const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]
   return first
 }

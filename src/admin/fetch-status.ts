@@ -94,17 +94,14 @@ const STATUS_SHAPE = {
   unusedDataPorts: optional(listOf(isPort, MEMBERS_MAX)),
 }
 
-/** Parses and checks an answer. If the port was mistyped it may come from any program. */
+/** Parses and validates a reply, which may come from any program if the port was mistyped. */
 function readStatus([line = '']: readonly string[], who: string): ClusterStatus {
   const object = parseObject(line)
   if (!hasShape(object, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
   return object as unknown as ClusterStatus
 }
 
-/**
- * Replaces `0.0.0.0` and `::`, which mean that a server listens on all addresses of its machine. It
- * runs on the same machine as the process that answered, so that one's host is right.
- */
+/** A server that reports `0.0.0.0` or `::` runs on the queried host, so substitute that host. */
 function asSeenFrom(host: string, status: ClusterStatus): ClusterStatus {
   const members = status.members.map((member) => {
     return isEveryAddress(member.cip) ? { ...member, cip: host } : member

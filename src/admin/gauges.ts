@@ -1,4 +1,4 @@
-/** How near a server is to its limits. Pure. */
+/** A server's resource usage relative to its limits. Pure. */
 import type { Gauge } from '../page/snapshot.ts'
 import { ITEM_SIZE_MAX } from '../protocol/bounds.ts'
 import { countText, sizeText } from './format.ts'
@@ -39,7 +39,7 @@ export function diskOf(stats: MemberStats): Gauge | null {
   return { text: `${sizeText(used)}, ${sizeText(free)} free`, share, isNear: isDiskLow(stats) }
 }
 
-/** Whether it does not count for writes. Its condition is visible without a login. */
+/** Whether a member is too full to count for writes. The condition is visible without a login. */
 export function isDiskFull({
   diskFreeBytes: free,
   diskKeptBytes: kept,
@@ -49,7 +49,7 @@ export function isDiskFull({
   return isReported || (free !== null && kept !== null && free < kept)
 }
 
-/** Whether its disk may be so full that it does not even follow a leader. */
+/** Whether a member's disk may be too full even to follow a leader. */
 export function mayBeStuck(member: MemberOverview): boolean {
   const { diskFreeBytes: free, diskKeptBytes: kept } = member
   return isDiskFull(member) && (free === null || kept === null || free < kept / 2)

@@ -1,6 +1,6 @@
 /**
- * Derives typed facts from the status of releases 8ffca87 and older, which report only sentences.
- * This is the only file that may parse them. Pure.
+ * Derives typed facts from the status of releases 8ffca87 and older, which report only sentences,
+ * and from leaders' `waiting` replies. This is the only file that may parse them. Pure.
  */
 import type { ConditionCode, HealthCondition, Noted } from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
@@ -37,6 +37,11 @@ export function memberConditions({ note, conditions }: Noted): readonly HealthCo
 export function processConditions(status: ClusterStatus): readonly HealthCondition[] {
   const { conditions, moving: text = '' } = status
   return conditions ?? MIGRATIONS.flatMap(([is, code]) => (is.test(text) ? { code, text } : []))
+}
+
+/** Strips durations and entry counts, so that a `waiting` reason is printed only once. */
+export function withoutProgressCounters(reason: string): string {
+  return reason.replace(/[\d.,]+ (ms|s|entries)\b/g, '')
 }
 
 /** Whether this status came from the expected server, and not from another one at its address. */

@@ -13,7 +13,7 @@ import { fetchStatus } from './fetch-status.ts'
 
 const TIMEOUT_MS = 2_000
 
-/** @throws Error if nobody knows the shard, or if a server with its data is running. */
+/** @throws Error if the shard is unknown, or if a server with its data is running. */
 export async function findLostShard(cluster: Cluster, name: string): Promise<LostShard> {
   const first = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
   const { answers, failure } = await askServers(cluster, first)
@@ -23,14 +23,14 @@ export async function findLostShard(cluster: Cluster, name: string): Promise<Los
   const survivor = survivorOf(lost.group, first, answers)
   if (survivor) {
     throw new Error(
-      `server ${survivor} of shard ${name} lives: stop it, and recover its directory without --lost`,
+      `server ${survivor} of shard ${name} is still running: stop it, and recover its directory without --lost`,
     )
   }
   return { ...lost, isSingle: statuses.some(({ isSingle }) => isSingle) }
 }
 
 interface Answers {
-  /** By the id of the server that was expected at the address. */
+  /** Keyed by the ID of the server that was expected at the address. */
   readonly answers: ReadonlyMap<string, ClusterStatus>
   /** Why one of the running servers did not answer. */
   readonly failure: string | null
@@ -78,7 +78,7 @@ function whyUnknown(
     return `no shard ${name} is known: start the servers of the other shards; store shards lists the shards`
   }
   if (statuses.some(({ cluster }) => cluster !== null)) {
-    return 'the cluster has one shard: without any server it needs store restore'
+    return 'the cluster has one shard: if no server is left, use store restore'
   }
   return 'no server with data has registered: start the servers of the other shards, or use store restore if none is left'
 }

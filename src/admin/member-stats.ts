@@ -1,12 +1,11 @@
-/** Reads what only a server itself knows from its `stats`. Rates need two samples. Pure. */
+/** Extracts a member's statistics from its `stats` reply. Rates need two samples. Pure. */
 
 import { COMMANDS } from '../protocol/commands/table.ts'
 import type { Observation, Sample } from './observation.ts'
 
 export interface MemberStats {
-  /** The version of the program; null if it is too old to tell. */
+  /** The raftcached version; null if the server is too old to report it. */
   readonly version: string | null
-  /** Seconds since the server started. */
   readonly uptimeS: number | null
   readonly items: number | null
   readonly itemBytes: number | null
@@ -15,7 +14,7 @@ export interface MemberStats {
   readonly diskFreeBytes: number | null
   /** Writes are refused when less than this is free; 0 if nothing is reserved. */
   readonly diskKeptBytes: number | null
-  /** The size of the log entries that are not in the keystore file. */
+  /** The size of the log since the last snapshot. */
   readonly logBytes: number | null
   readonly keystoreBytes: number | null
   readonly connections: number | null
@@ -54,10 +53,7 @@ function countOf({ stats }: Sample, name: string): number | null {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : null
 }
 
-/**
- * The rate of requests; null if the server was restarted between the samples, or its counters were
- * reset.
- */
+/** Requests per second; null after a restart or a counter reset between the samples. */
 function rateOf(
   before: Sample | undefined,
   now: Sample | undefined,

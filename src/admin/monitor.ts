@@ -1,8 +1,8 @@
 /**
  * Runs the diagnosis inside a server, for its log and its metrics.
  *
- * The server diagnoses what it knows already, and asks no other process: that needs no login, and
- * works while the network is down. A leader knows the conditions of all members of its shard.
+ * The server uses only local state, so this needs no login and works while the network is down.
+ * A leader knows the conditions of all members of its shard.
  */
 import type { Timers } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
@@ -15,7 +15,7 @@ const CHECK_INTERVAL_MS = 5_000
 /** Further changes are logged at the next checks. */
 const LINES_PER_CHECK_MAX = 10
 
-/** What a server answers to `status` and `stats`. */
+/** A server's replies to `status` and `stats`. */
 export interface OwnState {
   status(): ClusterStatus
   statsReply(words: readonly string[]): unknown

@@ -2,24 +2,20 @@
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 
-/** All answers that an overview is made of. */
 export interface Observation {
-  /**
-   * The status from the first load balancer that answered, or from the server that was asked
-   * instead.
-   */
+  /** From the first load balancer that replied, or from the queried server. */
   readonly status: ClusterStatus
-  /** The answers of the load balancers; empty if a server was asked instead. */
+  /** Empty if a server was queried instead. */
   readonly balancers: readonly BalancerAnswer[]
-  /** The ids of the servers that answered, even if only to refuse a login or TLS. */
+  /** The IDs of the servers that replied, even if only to reject a login or TLS. */
   readonly answering: ReadonlySet<string>
-  /** The `status` that each server gave, by its id. */
+  /** Each server's own `status` reply, by server ID. */
   readonly told: ReadonlyMap<string, ClusterStatus>
-  /** The last sample of each member, by its id. */
+  /** The latest sample of each member, by server ID. */
   readonly samples: ReadonlyMap<string, Sample>
-  /** The samples before those, from which rates are computed. */
+  /** The previous samples, from which rates are computed. */
   readonly before: ReadonlyMap<string, Sample>
-  /** Why a member has no sample although it was asked, by its id. */
+  /** Why a queried member has no sample, by server ID. */
   readonly silences: ReadonlyMap<string, Silence>
 }
 
@@ -30,7 +26,7 @@ export type Silence = HealthCondition<
 export interface BalancerAnswer {
   readonly host: string
   readonly port: number
-  /** Why it did not answer; null if it did. */
+  /** null if the load balancer replied. */
   readonly failure: string | null
   readonly status: ClusterStatus | null
 }

@@ -1,9 +1,6 @@
 /**
- * Asks a cluster for its state: every load balancer, and then all members at once for `stats` and
- * `status`.
- *
- * Members that load balancers take for dead are asked too. One that does not answer within a second
- * is left out. Only if nobody answers `status` is there nothing to show.
+ * Queries every load balancer, and then all members in parallel for `stats` and `status`.
+ * Members reported as dead are queried too; a member that takes over a second is omitted.
  */
 
 import { ask } from '../client/balancer-client.ts'
@@ -16,29 +13,29 @@ import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, Sample, Silence } from './observation.ts'
 import { isMember } from './observed-shard.ts'
 
-const PATIENCE_MS = 1_000
-/** The time between two samples. Over a shorter one the rates would mean little. */
+const TIMEOUT_MS = 1_000
+/** The interval between two samples. A shorter interval would make the rates too noisy. */
 const SAMPLE_MS = 500
 
 type Samples = ReadonlyMap<string, Sample>
 
 /**
- * @param before The last samples, to compute rates from. Without them a second sample is taken.
- * @throws Error if nobody that was to be asked answers.
+ * @param before The previous samples, for rates. Without them a second sample is taken.
+ * @throws Error if no process in `cluster.asked` replies.
  */
 export async function observe(cluster: Cluster, before?: Samples): Promise<Observation> {
   const { status, balancers } = await askAll(cluster)
-  const heard: Heard = {
+  const replies: Replies = {
     answering: new Set(),
     told: new Map(),
     samples: new Map(),
     silences: new Map(),
   }
   const isAsked = (member: MemberStatus) => member.alive !== false || isMember(member)
-  await askServers(cluster, status.members.filter(isAsked), heard)
-  await askServers(cluster, unknownTo(status, heard), heard)
-  if (before) return { status, balancers, ...heard, before }
-  const first = new Map(heard.samples)
+  await askServers(cluster, status.members.filter(isAsked), replies)
+  await askServers(cluster, unknownTo(status, replies), replies)
+  if (before) return { status, balancers, ...replies, before }
+  const first = new Map(replies.samples)
   await sleep(cluster.io.timers, SAMPLE_MS)
   const again = status.members.filter(({ id }) => first.has(id))
   await Promise.all(
@@ -46,28 +43,22 @@ export async function observe(cluster: Cluster, before?: Samples): Promise<Obser
       const sample = await askStats(cluster.servers, member).catch(() => null)
       // Another process may have taken the address in the meantime.
       const isSame = sample?.stats.get('pid') === first.get(member.id)?.stats.get('pid')
-      if (sample && isSame) heard.samples.set(member.id, sample)
+      if (sample && isSame) replies.samples.set(member.id, sample)
     }),
   )
-  return { status, balancers, ...heard, before: first }
+  return { status, balancers, ...replies, before: first }
 }
 
-/**
- * What servers answered, by their ids: which ones did, their `status`, their `stats`, and why
- * others did not.
- */
-interface Heard {
+/** The part of an `Observation` that is filled in as servers reply. */
+interface Replies {
   readonly answering: Set<string>
   readonly told: Map<string, ClusterStatus>
   readonly samples: Map<string, Sample>
   readonly silences: Map<string, Silence>
 }
 
-/**
- * Members that only servers name. A load balancer that was restarted knows only those that register
- * with it.
- */
-function unknownTo({ members }: ClusterStatus, { told }: Heard): MemberStatus[] {
+/** Members that only servers list: a restarted load balancer knows only those that register. */
+function unknownTo({ members }: ClusterStatus, { told }: Replies): MemberStatus[] {
   const known = new Set(members.map(({ id }) => id))
   const named = [...told.values()].flatMap((status) => status.members)
   return named.filter(({ id }) => !known.has(id) && known.add(id))
@@ -75,8 +66,8 @@ function unknownTo({ members }: ClusterStatus, { told }: Heard): MemberStatus[] 
 
 async function askAll({ asked, whom, io }: Cluster) {
   if (whom === 'server') return { status: await fetchStatus(io, asked, whom), balancers: [] }
-  const patienceMs = asked.length > 1 ? PATIENCE_MS : undefined
-  const answers = await Promise.all(asked.map((balancer) => askBalancer(io, balancer, patienceMs)))
+  const timeoutMs = asked.length > 1 ? TIMEOUT_MS : undefined
+  const answers = await Promise.all(asked.map((balancer) => askBalancer(io, balancer, timeoutMs)))
   const status = answers.find((answer) => answer.status !== null)?.status
   if (status) return { status, balancers: answers }
   throw new Error(answers.map(({ failure }) => failure).join('; '))
@@ -85,10 +76,10 @@ async function askAll({ asked, whom, io }: Cluster) {
 async function askBalancer(
   io: Io,
   { host, port }: Address,
-  patienceMs?: number,
+  timeoutMs?: number,
 ): Promise<BalancerAnswer> {
   try {
-    const status = await fetchStatus(io, [{ host, port }], 'load balancer', patienceMs)
+    const status = await fetchStatus(io, [{ host, port }], 'load balancer', timeoutMs)
     return { host, port, failure: null, status }
   } catch (error) {
     return { host, port, failure: explain(error), status: null }
@@ -98,20 +89,20 @@ async function askBalancer(
 async function askServers(
   { servers }: Cluster,
   members: readonly MemberStatus[],
-  { answering, told, samples, silences }: Heard,
+  { answering, told, samples, silences }: Replies,
 ): Promise<void> {
   const askOne = async (member: MemberStatus): Promise<void> => {
     const { id } = member
     try {
       const sample = await askStats(servers, member)
-      const status = await fetchStatus(servers, [addressOf(member)], 'server', PATIENCE_MS)
+      const status = await fetchStatus(servers, [addressOf(member)], 'server', TIMEOUT_MS)
       if (!isStatusOf(member, status)) throw new Error('another server answers at its address')
       answering.add(id)
       told.set(id, status)
       samples.set(id, sample)
     } catch (error) {
       const silence = silenceOf(error)
-      // A refusal does not say who sent it, so it cannot overrule a report that the member is dead.
+      // A rejection does not identify its sender, so it cannot overrule a report of a dead member.
       if (silence.code !== 'serverUnreachable' && member.alive !== false) answering.add(id)
       silences.set(id, silence)
     }
@@ -131,7 +122,7 @@ function silenceOf(error: unknown): Silence {
 }
 
 async function askStats(io: Io, member: MemberStatus): Promise<Sample> {
-  const lines = await ask(io, addressOf(member), 'stats', 'server', PATIENCE_MS)
+  const lines = await ask(io, addressOf(member), 'stats', 'server', TIMEOUT_MS)
   return { atMs: io.clock.monotonicMs(), stats: readStats(lines) }
 }
 
@@ -141,7 +132,7 @@ export function readStats(lines: readonly string[]): ReadonlyMap<string, string>
     const [, name, value] = /^STAT (\S+) (.*)$/.exec(line) ?? []
     if (name !== undefined && value !== undefined) stats.set(name, value)
   }
-  if (stats.size === 0) throw new Error('it tells nothing')
+  if (stats.size === 0) throw new Error('its reply has no statistics')
   return stats
 }
 

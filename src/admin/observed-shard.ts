@@ -1,9 +1,9 @@
 /**
  * Merges the answers of load balancers and servers into one view of each shard. Pure.
  *
- * Lag comes from the leader's `status`: load balancers hear from a follower only once a second, in
- * which a busy leader writes 20,000 entries. If load balancers know no leader, the answering server
- * with the newest log says who leads and who votes.
+ * Lag comes from the leader's `status`: followers report to load balancers only once a second,
+ * during which a busy leader writes 20,000 entries. If load balancers know no leader, the leader
+ * and the voters are taken from the reachable server with the most recent log.
  */
 import { addressText } from '../io/io.ts'
 import {
@@ -26,7 +26,7 @@ export interface ObservedShard {
   /** null in an unsharded cluster. */
   readonly shard: number | null
   readonly observation: Observation
-  /** The status that was asked for, corrected by what the servers report. */
+  /** The queried status, corrected by what the servers report. */
   readonly status: ClusterStatus
   readonly members: readonly MemberOverview[]
   /** The hash ranges that the shard owns; absent if they are unknown. */
@@ -48,19 +48,19 @@ export function observedShards(observation: Observation): ObservedShard[] {
 
 function merge({ shard, observation, ranges }: Part): ObservedShard {
   const newest = newestLog(observation) ?? leaderOfAsked(observation)
-  const status = newest ? asServersTell(observation, newest) : observation.status
+  const status = newest ? correctedStatus(observation, newest) : observation.status
   const leaderStatus = leading(observation.told, status.leader)
   const lastIndex = leaderIndex(status, leaderStatus)
   const members = status.members.map((told): MemberOverview => {
     const known = leaderStatus?.members.find(({ id }) => id === told.id)
     const member = filled(told, known, observation)
     const position = positionOf(member, known)
-    const isMeant = position !== null && lastIndex !== null && isMember(member)
-    const lag = isMeant ? Math.max(0, lastIndex - position) : null
+    const hasLag = position !== null && lastIndex !== null && isMember(member)
+    const lag = hasLag ? Math.max(0, lastIndex - position) : null
     const lagBytes = (known ?? told).lagBytes ?? null
     return { ...member, lastIndex: position, lag, lagBytes, ...statsOf(observation, member.id) }
   })
-  // If no server has the cluster's data, the load balancers' own text says more about what to do.
+  // If no server has the cluster's data, the load balancers' message gives better advice.
   const isLacking = newest !== null && status.leader === null
   const isSingle = [status, leaderStatus, newest].some((one) => one?.isSingle)
   return {
@@ -100,12 +100,12 @@ export function quorumOf({ members, observation }: ObservedShard) {
   return { voters, missing, live, spare: live.length - votesOf(voters).majority }
 }
 
-/** Why a shard has no leader, for people. */
+/** A message that explains why a shard has no leader. */
 export function whyNotLed({
   status: { cluster, leader, whyNoLeader },
 }: ObservedShard): string | null {
   if (leader !== null) return null
-  const why = whyNoLeader ?? 'nobody says why'
+  const why = whyNoLeader ?? 'no reason was reported'
   return cluster === null ? why : why.replaceAll(cluster, withoutShard(cluster))
 }
 
@@ -144,21 +144,21 @@ export function addressOf({ cip, cport }: MemberStatus): string {
   return addressText({ host: cip, port: cport })
 }
 
-/** How a sentence about a member begins. */
+/** The subject of a message about a member. */
 export function nameOf(member: MemberStatus): string {
   return `server ${member.id}, ${addressOf(member)},`
 }
 
-/** The leader's own status; null if it does not lead any more. */
+/** The leader's own status; null if it is no longer the leader. */
 function leading(told: Observation['told'], leader: string | null): ClusterStatus | null {
   const own = leader === null ? undefined : told.get(leader)
   return own?.leader === leader ? own : null
 }
 
 /**
- * Used when no leader is heard: the status of the server whose log goes furthest. That server would
- * win an election, and its configuration is the one that counts.
- * @returns null if a leader is heard, which knows best, or if no server of this cluster answered.
+ * The status of the server with the most recent log. That server would win an election, so its
+ * configuration is authoritative.
+ * @returns null if a leader is known, or if no server of this cluster replied.
  */
 function newestLog({ status, told }: Observation): ClusterStatus | null {
   if (status.leader !== null) return null
@@ -171,7 +171,7 @@ function newestLog({ status, told }: Observation): ClusterStatus | null {
   return newest?.own ?? null
 }
 
-/** A server that was asked may lack the newest configuration, for example while its disk is full. */
+/** The queried server may lack the newest configuration, for example while its disk is full. */
 function leaderOfAsked({ status, balancers, told }: Observation): ClusterStatus | null {
   return balancers.length === 0 ? leading(told, status.leader) : null
 }
@@ -181,10 +181,10 @@ export function selfOf(own: ClusterStatus | undefined, id: string): MemberStatus
 }
 
 /**
- * Corrects the status by that of a server that knows better. Without a leader, load balancers may
- * not know who has a vote, and one of them alone may not hear a leader that exists.
+ * Corrects the status with that of a better-informed server. Without a leader, load balancers may
+ * not know the voters, and a single load balancer may be partitioned from an existing leader.
  */
-function asServersTell({ status, told }: Observation, newest: ClusterStatus): ClusterStatus {
+function correctedStatus({ status, told }: Observation, newest: ClusterStatus): ClusterStatus {
   const members = status.members.map((member) => {
     const known = newest.members.find(({ id }) => id === member.id)
     const reported = isMember(member) ? memberConditions(member) : []
@@ -207,8 +207,8 @@ function leaderIndex(status: ClusterStatus, leaderStatus: ClusterStatus | null):
 }
 
 /**
- * Completes what was heard of a member, from the leader's status and the member's own. If the
- * member was not heard lately, its own comes first. No other fields are added.
+ * Fills in a member's missing fields from the leader's status and the member's own, which takes
+ * precedence unless the member is reported as alive. Unknown fields are dropped.
  */
 function filled(
   heard: MemberStatus,
@@ -249,8 +249,8 @@ function filled(
 }
 
 /**
- * The last entry that a member is known to have. A new leader does not know this yet for a silent
- * server, but that one has at least what it reported as committed.
+ * The last entry that a member is known to have. A new leader does not know this for an
+ * unreachable server, but that server has at least the entries that it reported as committed.
  */
 function positionOf(told: MemberStatus, known: MemberStatus | undefined): number | null {
   if (!known || known.lastIndex === null) return told.lastIndex

@@ -1,4 +1,4 @@
-/** Assembles what `store status --json` and `/v1/status` show. docs/reference/status.md has the fields. Pure. */
+/** Assembles `store status --json` and `/v1/status`; see docs/reference/status.md. Pure. */
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ReadMode, ShardStatus } from '../protocol/cluster/status.ts'
@@ -17,10 +17,10 @@ import { gatesOf, type NamedGate } from './peer-security.ts'
 import type { Problem } from './problems.ts'
 
 export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access'> {
-  /** The cluster keys of servers, by their ids, and of load balancers, and what each has dropped. */
+  /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
   readonly gates: readonly NamedGate[]
   readonly problems: readonly Problem[]
-  /** How servers differ in a way that may be wrong, but need not be. */
+  /** Settings that differ between servers, which may be intentional. */
   readonly differences: readonly Difference[]
   readonly balancers: readonly Omit<BalancerAnswer, 'status'>[]
   /** The sum over all servers that report it. */
@@ -32,13 +32,12 @@ export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'ga
 }
 
 export interface ShardOverview extends Omit<ShardStatus, 'group'> {
-  /** The hashes of its keys. */
   readonly ranges: readonly HashRange[]
   readonly reads: ReadMode | null
   readonly voters: number
   /** How many of its voters answer. */
   readonly votersAlive: number
-  /** How many of those can still fail without an end of its reads and writes. */
+  /** How many more voters can fail before the shard becomes unavailable. */
   readonly mayFail: number
 }
 
@@ -66,7 +65,7 @@ export function overviewOf(observation: Observation): Overview {
   }
 }
 
-/** The members with their shard. The ids of its group are for programs. */
+/** Adds each member's shard, and replaces its internal group ID with the cluster ID. */
 function shownMembers({ shard, members }: ObservedShard): readonly MemberOverview[] {
   if (shard === null) return members
   return members.map((member) => {

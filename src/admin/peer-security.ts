@@ -1,27 +1,27 @@
-/** What `store status` says of cluster keys, and of what members have dropped. Pure. */
+/** Describes cluster keys and dropped peer traffic for `store status`. Pure. */
 
 import { addressText } from '../io/io.ts'
 import { DROP_REASONS, type DropReason, type GateStatus } from '../protocol/cluster/status.ts'
 import type { Observation } from './observation.ts'
 
-/** A server or a load balancer that has told it. */
+/** The peer transport status of a server or load balancer; `gate` is its JSON field name. */
 export interface NamedGate {
   readonly name: string
   readonly gate: GateStatus
 }
 
 /** Old versions do not report it, and have no cluster key. */
-const OPEN_GATE = { keys: [], acceptsPlain: true, dropped: {} }
+const NO_CLUSTER_KEY = { keys: [], acceptsPlain: true, dropped: {} }
 
 export function gatesOf({ told, balancers }: Observation): NamedGate[] {
   const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
   const others = balancers.map((each) => [addressText(each), each.status] as const)
   return [...servers, ...others].flatMap(([name, status]) => {
-    return status ? [{ name, gate: status.gate ?? OPEN_GATE }] : []
+    return status ? [{ name, gate: status.gate ?? NO_CLUSTER_KEY }] : []
   })
 }
 
-/** A line for those that have the same keys, unless nobody has any, and one for each that has dropped something. */
+/** One line per key set, if any process has a key, and one per process that dropped traffic. */
 export function describeGates(all: readonly NamedGate[]): string[] {
   const hasKeys = all.some(({ gate }) => gate.keys.length > 0)
   const texts = hasKeys ? [...new Set(all.map(({ gate }) => describeKeys(gate)))] : []
@@ -45,17 +45,17 @@ function describeDropped({ name, gate: { dropped } }: NamedGate): string[] {
   return counts.length === 0 ? [] : [`dropped by ${name}: ${counts.join(', ')}`]
 }
 
-/** Says who can't hear whom, because of their keys. */
+/** Lists the senders whose traffic is dropped because of a cluster key mismatch. */
 export function unheardSenders(all: readonly NamedGate[]): string[] {
   return [...new Set(all.map(({ gate }) => gate.keys[0]))].flatMap((key) => {
     const senders = all.filter(({ gate }) => gate.keys[0] === key)
     const maySendPlain = senders.every(({ gate }) => gate.acceptsPlain)
-    const deaf = all.filter(({ gate }) => {
+    const rejecting = all.filter(({ gate }) => {
       return !gate.keys.includes(key ?? '') && !(maySendPlain && gate.acceptsPlain)
     })
-    if (deaf.length === 0) return []
+    if (rejecting.length === 0) return []
     const how = key === undefined ? 'without a key' : `with key ${key}`
-    return `what ${namesOf(senders)} sent ${how} is dropped by ${namesOf(deaf)}: give all the same --cluster-key`
+    return `traffic sent by ${namesOf(senders)} ${how} is dropped by ${namesOf(rejecting)}: give all the same --cluster-key`
   })
 }
 

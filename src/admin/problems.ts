@@ -1,15 +1,15 @@
-/** The table of all problems that the diagnosis can name. docs/reference/status.md lists them. Pure. */
+/** Defines every problem that the diagnosis can report; see docs/reference/status.md. Pure. */
 
-/** `critical`: requests fail, or may. `warning`: they are served. `info`: the diagnosis is incomplete. */
+/** `critical`: requests may fail. `warning`: they are served. `info`: incomplete diagnosis. */
 export const SEVERITIES = ['critical', 'warning', 'info'] as const
 export type Severity = (typeof SEVERITIES)[number]
 
 export interface Problem {
   /** The coarse class that scripts used before there were codes. */
   readonly kind: 'noLeader' | 'silent' | 'condition' | 'disk' | 'balancer' | 'figures'
-  /** The server that it is about; null if it is about none, or about several. */
+  /** The affected server; null if there is none, or more than one. */
   readonly server: string | null
-  /** All details, for people. */
+  /** The full human-readable description. */
   readonly text: string
   readonly code: ProblemCode
   readonly severity: Severity
@@ -18,14 +18,14 @@ export interface Problem {
   /** The effect on requests; null if reads and writes are served. */
   readonly impact: string | null
   readonly advice: string
-  /** The shard that it is about; absent if it is about none, or in an unsharded cluster. */
+  /** The affected shard; absent if there is none, or in an unsharded cluster. */
   readonly shard?: number
 }
 
-/** In `summary` and `impact`, `{server}` names the server; `{shard}` and `{keys}` name its shard. */
+/** `summary` and `impact` may contain the placeholders `{server}`, `{shard}` and `{keys}`. */
 interface Definition extends Pick<Problem, 'kind' | 'severity' | 'summary' | 'advice'> {
   readonly impact?: string
-  /** Whether `store status --wait` waits until it is over. */
+  /** Whether `store status --wait` waits until the problem clears. */
   readonly blocksRestart?: boolean
 }
 
@@ -43,7 +43,7 @@ const START_SERVERS = 'Start the missing servers; if they are running, check the
 const AWAIT_ELECTION = 'An election takes a moment. If it lasts, check the network between servers.'
 const READ_LOG = 'Its log says what to do.'
 const RENEW = 'Replace the files of --tls-cert and --tls-key; no restart is needed.'
-const NO_ROOM = 'reads go on, writes that need room are refused'
+const NO_ROOM = 'reads continue, writes that need space are refused'
 
 /** The most serious first. */
 const DEFINITIONS = {
@@ -62,19 +62,19 @@ const DEFINITIONS = {
   noDiskQuorum: {
     ...OUTAGE,
     summary: 'Too few servers{shard} have disk space',
-    impact: 'reads go on, writes{keys} are refused',
+    impact: 'reads continue, writes{keys} are refused',
     advice: ADD_DISK,
   },
   singleVoter: {
     ...OUTAGE,
     summary: 'There is only one voter{shard}',
-    impact: 'reads go on, writes{keys} are refused',
+    impact: 'reads continue, writes{keys} are refused',
     advice: 'Start another server, with an empty data directory.',
   },
   shardRecovering: {
     ...REFUSING,
     summary: 'A recovered shard does not know its keys yet',
-    impact: 'reads and writes of those fail',
+    impact: 'reads and writes of those keys fail',
     advice: 'It has to reach the leaders of all other shards: start them.',
   },
   shardUnreachable: {
@@ -168,7 +168,7 @@ const DEFINITIONS = {
   memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },
   connectionsLow: {
     ...WARNING,
-    summary: '{server} is near its limit of connections',
+    summary: '{server} is near its connection limit',
     advice: 'Raise its --max-connections.',
   },
   followerBehind: {
@@ -178,7 +178,7 @@ const DEFINITIONS = {
   },
   migrationDeclined: {
     ...WARNING,
-    summary: 'A shard declines the keys that move to it',
+    summary: 'A shard is rejecting the keys that migrate to it',
     advice: 'Give it more memory or disk space, or stop the migration.',
   },
   migrationStalled: {
@@ -202,8 +202,8 @@ const DEFINITIONS = {
   connectionsFull: {
     ...WARNING,
     kind: 'figures',
-    summary: 'Not every server takes new connections',
-    impact: 'those that are open go on',
+    summary: 'Not every server accepts new connections',
+    impact: 'open connections are still served',
     advice: 'Find the clients that hold so many, or raise --max-connections.',
   },
   statsUnavailable: {
@@ -233,7 +233,7 @@ export interface Details extends Partial<Omit<Problem, 'code' | 'text' | 'shard'
   readonly shard?: number | null | undefined
 }
 
-/** @param details What it is about, and what differs from the table. */
+/** @param details The affected server or shard, and overrides of the definition. */
 export function problem(code: ProblemCode, text: string, details: Details = {}): Problem {
   const all = { ...PROBLEMS[code], ...details }
   const { kind, severity, advice, server = null, shard = null } = all

@@ -33,7 +33,8 @@ export async function divideKeys(
   }
   const before = await liveCount().catch(() => 0)
   await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, say)
-  const whyNotBack = async () => ((await liveCount()) < before ? 'servers join their shards' : null)
+  const whyNotBack = async () =>
+    (await liveCount()) < before ? 'servers are joining their shards' : null
   await waitUntil(cluster, whyNotBack, JOINING_MS, say).catch(() => {}) // some may have died
 }
 
@@ -58,7 +59,7 @@ export function describeMove(observation: Observation, count: number): string {
     movedBytes += share * (counts?.itemBytes ?? 0)
     movedWidth += width - staying
   }
-  if (movedWidth === 0 && shards.length === count) return 'every key is where it shall be'
+  if (movedWidth === 0 && shards.length === count) return 'no keys need to move'
   const seconds = Math.ceil(Math.max(movedKeys / KEYS_PER_SECOND, movedBytes / BYTES_PER_SECOND))
   const keys = Math.round(movedKeys).toLocaleString('en-US')
   const mebibytes = Math.ceil(movedBytes / 2 ** 20).toLocaleString('en-US')
@@ -71,8 +72,8 @@ export function describeMove(observation: Observation, count: number): string {
   })
   const ends = shards
     .slice(count)
-    .map(({ shard }) => `  shard ${shard} ends, and its servers join the others`)
-  // The leader is about to refuse it.
+    .map(({ shard }) => `  shard ${shard} is removed, and its servers join the others`)
+  // The leader will reject this request, so omit the details.
   const areTooFew = least < (isSingle ? 1 : 2)
   return areTooFew ? head : [head, ...parts, ...ends].join('\n')
 }

@@ -14,9 +14,8 @@ import {
 import { PROBLEMS } from './problems.ts'
 
 /**
- * Why no server may be stopped now, for example to restart it; null if any one may be. Only what
- * the voters themselves report counts: other servers take one that has just ended, or that still
- * reads its data, for alive.
+ * Why no server may be stopped now; null if any single server may be. Only the voters' own reports
+ * count, because peers still report a server as alive just after it exits or while it loads data.
  */
 export function whyNoneMayStop(observation: Observation): string | null {
   // Missing statistics matter only for voters, which are checked below.
@@ -36,21 +35,20 @@ function whyNoneMayStopIn({ observation, status, members }: ObservedShard): stri
   const isComing = (member: MemberOverview) =>
     !member.voter && member.alive === true && [null, cluster].includes(member.cluster)
   const next = status.isSingle ? undefined : members.find(isComing)
-  // If one of two voters stops, writes pause. If no third one is about to join, that can't be
-  // avoided.
+  // Writes pause if one of two voters stops. That is avoidable only if a third is about to join.
   if (next && voters.length < 3) return `server ${next.id} is about to become the third voter`
   for (const voter of voters) {
     const { id, lag } = voter
     const name = nameOf(voter)
     const own = observation.told.get(id)
-    if (!own) return `${name} does not tell how it is: ${observation.silences.get(id)?.text}`
+    if (!own) return `${name} did not report its status: ${observation.silences.get(id)?.text}`
     if (own.leader !== leader) {
       return `${name} does not follow the leader: ${own.whyNoLeader ?? `it follows ${own.leader}`}`
     }
-    // The member itself knows of a damaged log a moment before its leader.
+    // The member detects a corrupt log shortly before its leader learns of it.
     const note = selfOf(own, id)?.note
     if (note) return `${name} ${note}`
-    if (lag === null) return `how far ${name} is behind the leader is not known`
+    if (lag === null) return `the replication lag of ${name} is unknown`
     if (isLagging(voter)) return `${name} is ${describeLag(lag, voter.lagBytes)} behind the leader`
   }
   return null

@@ -10,7 +10,7 @@ export function describeVotes({
 }: Pick<ShardOverview, 'voters' | 'votersAlive' | 'mayFail'>): string {
   const those = `${voters} ${voters === 1 ? 'voter' : 'voters'}`
   const answering =
-    alive === voters ? '' : `, of them ${alive} ${alive === 1 ? 'answers' : 'answer'}`
+    alive === voters ? '' : `, of which ${alive} ${alive === 1 ? 'answers' : 'answer'}`
   const isMajority = 2 * alive > voters
   const left = isMajority
     ? `${mayFail === 0 ? 'none' : mayFail} may fail`

@@ -1,13 +1,12 @@
-/** `store hand-over`: asks a leader to let another voter lead, until one does. */
+/** Asks a leader to transfer leadership, and waits until another voter is the leader. */
 
 import { changeShardOf, fetchShards, ofNewVersion, RefusedError } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 
 /**
- * @param id The server that shall not lead; without it the one that leads now.
- * @param say Takes lines about what is waited for.
- * @returns what came of it, for people.
- * @throws Error with the reason why no other server leads.
+ * @param id The server that should give up leadership; by default the current leader.
+ * @param say Receives progress messages.
+ * @returns a message that describes the outcome.
  */
 export async function handOver(
   cluster: Cluster,
@@ -23,7 +22,8 @@ export async function handOver(
   if (!known) throw new RefusedError(`no server ${id} is known: see store status for the ids`)
   const { shard, leader, whyNoLeader } = known
   if (leader === null) throw new RefusedError(`no leader: ${whyNoLeader}`)
-  if (id !== undefined && id !== leader) return `server ${id} does not lead; server ${leader} does`
+  if (id !== undefined && id !== leader)
+    return `server ${id} is not the leader; server ${leader} is`
   await changeShardOf(cluster, leader, ofNewVersion(`hand-over ${leader}`), timeoutMs, say)
   const next = (await fetchShards(cluster)).shards[shard]?.leader
   return `server ${leader} has handed over${next ? ` to server ${next}` : ''}`

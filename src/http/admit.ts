@@ -1,13 +1,13 @@
-/** Gives a request to its route if it is of a user who has the right to it. */
+/** Authenticates and authorizes a request before passing it to its route. */
 import { whyNotAllowed } from '../auth/permissions.ts'
 import type { Credentials, Users, Verdict } from '../auth/users.ts'
 import type { Address, Timers } from '../io/io.ts'
 import type { Call, Headers } from './call.ts'
 import type { Route } from './routes.ts'
 
-/** A wrong password is answered so late. */
+/** Delay before a wrong password is rejected. */
 const REFUSAL_MS = 300
-/** It makes browsers open a dialog. A page that has a form of its own says so by `X-Requested-With`. */
+/** Opens the browser's login dialog. A page with its own form opts out with `X-Requested-With`. */
 const ASK: Headers = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UTF-8"']
 
 export interface Login {
@@ -20,13 +20,13 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
   const { authorization } = request.headers
   const ask = 'x-requested-with' in request.headers ? [] : ASK
   if (authorization === undefined) {
-    return call.fail('login', 'a user of the --auth-file is needed', ask)
+    return call.fail('login', 'authentication required: log in as a user from --auth-file', ask)
   }
   const credentials = credentialsIn(authorization)
   const { remoteAddress: host = '', remotePort: port = 0 } = request.socket
   const decide = (verdict: Verdict) => {
     if (verdict === 'busy') {
-      const why = 'too many passwords wait to be checked: try again'
+      const why = 'too many password checks are pending: try again'
       return call.fail('busy', why, ['Retry-After', '1'])
     }
     if (verdict === 'wrong') {
@@ -41,7 +41,7 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
   }
   const checked = credentials ? login.users.check(credentials) : 'wrong'
   if (!(checked instanceof Promise)) return decide(checked)
-  request.pause() // its body stays until the route can read it
+  request.pause() // hold the body until the route can read it
   void checked.then((verdict) => {
     decide(verdict)
     request.resume()

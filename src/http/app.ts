@@ -1,4 +1,4 @@
-/** Puts the HTTP port together: for a server, and for a load balancer. */
+/** Assembles the HTTP API of a server or a load balancer. */
 
 import type { Cluster } from '../admin/cluster.ts'
 import { explain } from '../admin/explain.ts'
@@ -29,28 +29,28 @@ import { OPENAPI } from './openapi.ts'
 import type { Route } from './routes.ts'
 import { shared } from './shared.ts'
 
-/** From the port for clients to that for HTTP, where no port is typed. */
+/** Offset of the default HTTP port from the client port. */
 export const PORT_STEP = 1_000
 export const BALANCER_PORT = 8_000
-/** An observation is shown to everybody who asks for so long. */
+/** How long an observation is cached for all callers. */
 const SHARED_MS = 500
-/** Rates are computed from an earlier observation if it is no older. */
+/** Maximum age of the earlier observation from which rates are computed. */
 const SAMPLE_AGE_MS = 15_000
 
 export interface HttpFlags {
-  /** 0 for none. */
+  /** 0 disables HTTP. */
   readonly hport?: number
   readonly httpHost?: readonly string[]
 }
 
 interface Parts {
-  /** Reaches the clients' ports of the cluster. */
+  /** Connects to the cluster's client ports. */
   readonly io: Io
   readonly tls?: ServerTls | undefined
   readonly logger: Logger
   readonly events: EventLog
   readonly pageFiles: PageFiles
-  /** Where clients connect. */
+  /** This process's client port. */
   readonly client: Address
   readonly flags: HttpFlags
   readonly httpConnectionsMax: number
@@ -60,7 +60,7 @@ export interface ServerParts extends Parts {
   readonly clientMemoryBytes: number | undefined
 }
 
-/** Serves HTTP beside a server. */
+/** Starts HTTP for a server, and stops the server if that fails. */
 export async function withHttp(server: Server, parts: ServerParts) {
   try {
     const front = await serveHttp(server, parts)
@@ -79,7 +79,7 @@ export async function withHttp(server: Server, parts: ServerParts) {
   }
 }
 
-/** The same for a load balancer, which has no keys and sends those who ask for one to a server. */
+/** The same for a load balancer, which stores no keys and redirects key requests to a server. */
 export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { io, client, events } = parts
   const clusterFor = (): Cluster => {
@@ -116,18 +116,18 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   }
 }
 
-/** @returns null if the port was not typed and is taken, or there shall be none. */
+/** @returns null if HTTP is disabled, or if the default port is in use. */
 function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null> {
   return listen(parts, parts.client.port + PORT_STEP, frontOf(server, parts))
 }
 
-/** What a server answers over HTTP, and to whom. */
+/** A server's routes and access rules. */
 export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const { io, client, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
   const { gateway } = server
   const replies = new Map<number, number>()
   const { users } = gateway
-  /** A server may know only hashes of passwords, so it asks the others as the user who has asked it. */
+  /** A server may have only password hashes, so it queries its peers with the caller's login. */
   const clusterFor = ({ login }: Call): Cluster => {
     const servers = withLogin(io, login)
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
@@ -178,26 +178,29 @@ export function serverRoutes(options: ServerRoutesOptions): Route[] {
 
 export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
 
-/** @param usualPort The port where none is typed. */
+/** @param defaultPort Used without `--hport`. */
 async function listen(
   parts: Parts,
-  usualPort: number,
+  defaultPort: number,
   rest: FrontParts,
 ): Promise<HttpFront | null> {
   const { io, tls, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
-  const { hport: port = usualPort } = flags
+  const { hport: port = defaultPort } = flags
   if (port === 0) return null
   const address = { host: client.host, port }
   try {
     return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
   } catch (error) {
     if (flags.hport !== undefined) throw error
-    logger.warn({}, `no HTTP: ${explain(error)}; --hport chooses one, 0 none`)
+    logger.warn(
+      {},
+      `HTTP is disabled: ${explain(error)}; set --hport to another port, or to 0 for none`,
+    )
     return null
   }
 }
 
-/** Shared, so that nobody makes a server ask all others all the time. */
+/** Cached, so that clients cannot make a server query all its peers continuously. */
 function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
   const observed = shared<Observation, Call>({
     clock,
@@ -208,7 +211,7 @@ function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
   return { observed, status: async (call: Call) => overviewOf(await observed(call)) }
 }
 
-/** Where this process reaches its own port. */
+/** The address at which this process can connect to its own port. */
 function reachable({ host, port }: Address): Address {
   return { host: isEveryAddress(host) ? 'localhost' : host, port }
 }

@@ -1,10 +1,10 @@
 /**
- * Bounds the memory that all clients take with bodies that come in, or with replies that they have not
- * taken. Nobody waits for room: who finds none is told to try again.
+ * Limits the memory used by all request bodies, or by all unsent replies. A request that does not
+ * fit is rejected with a retryable error instead of waiting.
  */
 
-/** So much is always allowed, and not counted. */
-const LITTLE_BYTES = 16 * 1024
+/** Sizes up to this are always allowed and not counted. */
+const UNCOUNTED_BYTES = 16 * 1024
 
 export class Budget {
   readonly #limitBytes: number
@@ -18,7 +18,7 @@ export class Budget {
     return this.#bytes
   }
 
-  /** Whether so much is used that nobody may hold memory without moving. */
+  /** Whether usage is high enough to disconnect stalled clients that hold memory. */
   get isScarce(): boolean {
     return 2 * this.#bytes > this.#limitBytes
   }
@@ -27,13 +27,13 @@ export class Budget {
     this.#bytes += bytes
   }
 
-  /** One alone may go beyond the limit, which may be less than a single value. */
+  /** A sole user may exceed the limit, which can be smaller than a single value. */
   hasRoom(bytes: number, ownBytes: number): boolean {
     return this.#bytes === ownBytes || this.#bytes - ownBytes + bytes <= this.#limitBytes
   }
 }
 
-/** What one body or reply takes. */
+/** The memory reserved for one body or reply. */
 export class Share {
   readonly #budget: Budget
   #bytes = 0
@@ -43,13 +43,13 @@ export class Share {
   }
 
   mayGrow(bytes: number): boolean {
-    return bytes <= LITTLE_BYTES || this.#budget.hasRoom(bytes, this.#bytes)
+    return bytes <= UNCOUNTED_BYTES || this.#budget.hasRoom(bytes, this.#bytes)
   }
 
-  /** @returns false if there is no room for so much; then it takes what it took. */
+  /** @returns false if `bytes` does not fit; the reservation is then unchanged. */
   grow(bytes: number): boolean {
     if (!this.mayGrow(bytes)) return false
-    if (bytes > LITTLE_BYTES) this.#set(bytes)
+    if (bytes > UNCOUNTED_BYTES) this.#set(bytes)
     return true
   }
 

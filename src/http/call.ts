@@ -8,38 +8,35 @@ import type { ClientState } from '../server/requests/writes.ts'
 import { type Budget, Share } from './budget.ts'
 import { type Failure, statusOf } from './failures.ts'
 
-/** Names and values, one after the other. */
+/** Alternating header names and values. */
 export type Headers = readonly string[]
 
-/** What a whole server may hold of bodies and replies under way. */
+/** Server-wide memory limits for in-flight bodies and replies. */
 export interface Budgets {
   readonly bodies: Budget
   readonly replies: Budget
 }
 
-/** While memory is scarce, who holds some and moves no byte for so long is disconnected. */
-const HOLD_UP_MS = 10_000
-/** Shorter replies are not counted: a connection has one at a time. */
-const LITTLE_BYTES = 2 * 1024
-/**
- * So many pieces of a body are put together as they come. Each takes hundreds of bytes, and a client may
- * send a byte at a time.
- */
-const PIECES_MAX = 256
+/** While memory is scarce, a client that holds memory is disconnected after this idle time. */
+const STALL_TIMEOUT_MS = 10_000
+/** Shorter replies are not counted, because a connection has only one at a time. */
+const UNCOUNTED_BYTES = 2 * 1024
+/** Chunks are merged at this count: each costs hundreds of bytes, even if it holds one byte. */
+const CHUNKS_MAX = 256
 const JSON_HEADERS: Headers = ['Content-Type', 'application/json; charset=utf-8']
 const NO_QUERY = new URLSearchParams()
 
 export class Call {
   readonly request: HttpRequest
   readonly response: HttpResponse
-  /** The state of its connection, which the store knows its clients by. */
+  /** Per-connection state, by which the store identifies the client. */
   readonly client: ClientState
-  /** What stands in the path in the place of the route's parameter, one character for each byte. */
+  /** The decoded path parameter, as latin1. */
   readonly parameter: string
   readonly query: URLSearchParams
-  /** Who asks; null where nobody has to log in. */
+  /** The authenticated user; null if no login is required. */
   user: User | null = null
-  /** What that user has logged in with, as latin1 text. */
+  /** The user's credentials, as latin1. */
   credentials: Credentials | null = null
   readonly #common: Headers
   readonly #budgets: Budgets
@@ -55,7 +52,7 @@ export class Call {
       readonly query: string
       readonly common: Headers
       readonly budgets: Budgets
-      /** Whether the connection ends behind the reply. */
+      /** Whether the connection closes after the reply. */
       readonly isLast: () => boolean
     },
   ) {
@@ -71,23 +68,22 @@ export class Call {
     this.#isAwaitingContinue = request.headers.expect !== undefined && request.httpVersion === '1.1'
   }
 
-  /** The credentials as the library takes them, to ask other servers in that user's name. */
+  /** The credentials in the client library's form, to query other servers as this user. */
   get login(): Credentials | null {
     const { credentials } = this
     return credentials && { user: textOf(credentials.user), password: textOf(credentials.password) }
   }
 
-  /** Whether it came over TLS. */
   get scheme(): 'http' | 'https' {
     return 'encrypted' in this.request.socket ? 'https' : 'http'
   }
 
-  /** By which the client knows this machine. */
+  /** The name by which the client addressed this machine. */
   get host(): string {
     return hostOf(this.request.headers.host ?? 'localhost')
   }
 
-  /** Answers that the user has no right to this. @param why As latin1 text. */
+  /** Replies that permission is denied. @param why As latin1. */
   deny(why: string): void {
     this.fail('denied', textOf(why))
   }
@@ -97,7 +93,7 @@ export class Call {
     return Array.isArray(value) ? value.join(', ') : value
   }
 
-  /** Whether the client has gone, so that nobody reads the reply. */
+  /** Whether the client has disconnected. */
   get isGone(): boolean {
     return this.response.destroyed
   }
@@ -106,24 +102,24 @@ export class Call {
     const { response } = this
     if (response.destroyed) return
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length
-    if (this.request.method !== 'HEAD' && length > LITTLE_BYTES) {
+    if (this.request.method !== 'HEAD' && length > UNCOUNTED_BYTES) {
       const share = new Share(this.#budgets.replies)
       if (!share.grow(length)) return this.#failBusy()
       response.once('close', () => share.end())
-      this.#hurry(this.#budgets.replies)
+      this.#shortenTimeout(this.#budgets.replies)
     }
     const all = [...this.#common, ...headers]
     if (status !== 204 && status !== 304) all.push('Content-Length', String(length))
-    // Whether the body will come, which nobody has asked for, is up to the client.
+    // Without `100 Continue` the client may or may not send the body, so close the connection.
     if (this.#isAwaitingContinue || this.#isLast()) all.push('Connection', 'close')
     response.writeHead(status, all)
     if (length === 0) response.end()
-    else if (typeof body === 'string' || length > LITTLE_BYTES) response.end(body)
-    else response.end(body.toString('latin1'), 'latin1') // leaves in one piece with its head
+    else if (typeof body === 'string' || length > UNCOUNTED_BYTES) response.end(body)
+    else response.end(body.toString('latin1'), 'latin1') // sent in one write with the head
   }
 
   #failBusy(): void {
-    this.fail('busy', 'too much is under way: try again', ['Retry-After', '1'])
+    this.fail('busy', 'too much data is in flight: try again', ['Retry-After', '1'])
   }
 
   json(value: unknown, status = 200, headers: Headers = []): void {
@@ -135,8 +131,8 @@ export class Call {
   }
 
   /**
-   * Reads the body, unless it is too long or there is no memory for it: then that is answered, and
-   * `done` is not called. The memory counts as taken until `done` returns.
+   * Reads the body. If it is too long or does not fit in memory, replies with an error and does not
+   * call `done`. The memory stays reserved until `done` returns.
    */
   body(bytesMax: number, done: (body: Buffer) => void): void {
     const { request, response } = this
@@ -147,7 +143,7 @@ export class Call {
     if (announcedBytes > bytesMax) return tooLarge()
     if (!share.mayGrow(announcedBytes)) return this.#failBusy()
     const chunks: Buffer[] = []
-    /** How many of them are put together of others. */
+    /** How many leading chunks are the result of a merge. */
     let joinedCount = 0
     let bytes = 0
     let isOver = false
@@ -163,9 +159,9 @@ export class Call {
       bytes += chunk.length
       if (bytes > bytesMax) return end(tooLarge)
       if (!share.grow(bytes)) return end(() => this.#failBusy())
-      this.#hurry(budget)
+      this.#shortenTimeout(budget)
       chunks.push(chunk)
-      if (chunks.length - joinedCount === PIECES_MAX) {
+      if (chunks.length - joinedCount === CHUNKS_MAX) {
         chunks.push(Buffer.concat(chunks.splice(joinedCount)))
         joinedCount++
       }
@@ -177,8 +173,8 @@ export class Call {
     request.once('close', () => end(() => {}))
   }
 
-  #hurry(budget: Budget): void {
-    if (budget.isScarce) this.request.socket.setTimeout(HOLD_UP_MS)
+  #shortenTimeout(budget: Budget): void {
+    if (budget.isScarce) this.request.socket.setTimeout(STALL_TIMEOUT_MS)
   }
 }
 

@@ -1,4 +1,4 @@
-/** Closes the routes that would need a login, while a server that lacks its users serves no client. */
+/** Disables the routes that need a login while the server rejects clients for lack of users. */
 import type { Route } from './routes.ts'
 
 export function unlessRefused(routes: readonly Route[], whyRefused: () => string | null): Route[] {

@@ -1,4 +1,4 @@
-/** Remembers what a process has logged lately: elections, members, disks, refusals. */
+/** Retains a process's recent log messages for `/v1/events` and the web page. */
 import type { Clock } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Route } from './routes.ts'
@@ -15,7 +15,7 @@ export interface Event {
   readonly text: string
 }
 
-/** A logger that passes everything on to another one. */
+/** Records each message and forwards it to another logger. */
 export class EventLog implements Logger {
   readonly #logger: Logger
   readonly #clock: Clock
@@ -46,7 +46,7 @@ export class EventLog implements Logger {
     this.#logger.error(fields, message)
   }
 
-  /** The newest events behind the one with this number, in their order. */
+  /** The newest `limit` events after event `number`, oldest first. */
   after(number: number, limit: number): readonly Event[] {
     return this.#events.filter((event) => event.number > number).slice(-limit)
   }
@@ -68,7 +68,7 @@ export function eventRoute(events: EventLog): Route {
       const after = Number(call.query.get('after') ?? 0)
       const limit = Number(call.query.get('limit') ?? EVENTS_MAX)
       if (!(after >= 0 && limit >= 1)) {
-        return call.fail('invalid', 'after= is the number of an event, limit= how many')
+        return call.fail('invalid', 'after= must be an event number, and limit= at least 1')
       }
       call.json({ events: events.after(after, Math.min(limit, EVENTS_MAX)) })
     },

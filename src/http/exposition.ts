@@ -15,17 +15,17 @@ export class Exposition {
     return this.#text
   }
 
-  /** @param value undefined if it is not known: then the metric is left out. */
+  /** An undefined value omits the metric. */
   gauge(name: string, help: string, value: number | boolean | undefined): void {
     if (value !== undefined) this.add('gauge', name, help, [[{}, Number(value)]])
   }
 
-  /** @param value undefined if it is not known: then the metric is left out. */
+  /** An undefined value omits the metric. */
   counter(name: string, help: string, value: number | undefined): void {
     if (value !== undefined) this.add('counter', name, help, [[{}, value]])
   }
 
-  /** All samples of a metric, which is left out if it has none. */
+  /** A metric without samples is omitted. */
   add(type: 'gauge' | 'counter', name: string, help: string, samples: readonly Sample[]): void {
     if (samples.length === 0) return
     this.#begin(type, name, help)

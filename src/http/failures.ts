@@ -1,7 +1,4 @@
-/**
- * How a request fails: a code that stays what it is from version to version, and the status that goes
- * with it. The codes are those of the client library where it has the same (docs/reference/errors.md).
- */
+/** Stable error codes and their HTTP statuses; see docs/reference/errors.md for shared codes. */
 export const FAILURES = {
   invalid: 400,
   login: 401,

@@ -1,12 +1,11 @@
 /**
- * Takes HTTP requests, decides who may ask, and gives each to its route.
+ * Accepts HTTP requests, checks access, and dispatches them to routes.
  *
- * Requests of one connection are answered one after the other: a pipelined one begins when the reply
- * to the one before it is complete, so that they take effect in their order.
+ * A pipelined request starts only when the previous reply is complete, so the requests of a
+ * connection take effect in order.
  *
- * A web page in somebody's browser can send requests to any address that the browser reaches. So only
- * hosts that this server is known by are served, which keeps out pages whose own name leads here, and
- * requests from other origins only where those are servers of the same cluster.
+ * Any web page can send requests to addresses that its browser can reach. So unknown `Host` names
+ * are rejected, which prevents DNS rebinding, and so are origins outside this cluster.
  */
 
 import {
@@ -29,25 +28,25 @@ import { splitTarget } from './key-paths.ts'
 import { checkHead } from './request-head.ts'
 import { decodePath, findRoute, methodsFor, type Route } from './routes.ts'
 
-/** So many pipelined requests may wait on a connection; then it is not read from. */
+/** A connection is paused when this many pipelined requests are queued. */
 const PIPELINED_MAX = 32
-/** So much may their heads take in memory, and one head more; and a string about so much besides its text. */
+/** Memory limit for queued request heads (one more may exceed it), and the overhead per string. */
 const HEADS_BYTES_MAX = 32 * 1024
 const STRING_BYTES = 50
-/** So many of them begin in one turn of the event loop, of all connections. */
-const BEGUN_MAX = 16
-/** How long a stop waits for requests that are under way, and how often it looks. */
+/** Pipelined requests started per event loop turn, across all connections. */
+const STARTS_PER_TURN_MAX = 16
+/** How long shutdown waits for in-flight requests, and how often it polls. */
 const DRAIN_MS = 1_000
 const DRAIN_STEP_MS = 50
-/** For browsers: what is served is data, whatever it looks like. */
+/** Keeps browsers from caching a reply or interpreting it as another content type. */
 const COMMON: Headers = ['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store']
 const ALLOWED_HEADERS = 'Authorization, Content-Type, If-Match, If-None-Match, Raftcached-Flags'
 const EXPOSED_HEADERS = 'ETag, Expires, Raftcached-Flags, Raftcached-Next'
 const ORIGIN_AGE_S = '600'
 const BROKEN: Readonly<Record<BrokenHow, string>> = {
-  invalid: 'this is no request of HTTP/1.1',
+  invalid: 'the request is not valid HTTP/1.1',
   longHead: 'the path and the headers are too long together',
-  slow: 'the request did not come in time',
+  slow: 'the request was not received in time',
 }
 const NO_PATH = 'there is no such path'
 
@@ -55,18 +54,18 @@ export interface FrontOptions {
   readonly timers: Timers
   readonly address: Address
   readonly connectionsMax: number
-  /** Absent: clients speak no TLS. */
+  /** Absent if TLS is disabled. */
   readonly tls?: ServerTls | undefined
   readonly routes: readonly Route[]
-  /** How many bytes of bodies and replies may be under way. */
+  /** Memory limit for in-flight bodies and replies. */
   readonly memoryBytes: number
-  /** Names besides IP addresses and `localhost` under which this process is reached. */
+  /** Accepted `Host` names, in addition to IP addresses and `localhost`. */
   readonly hosts: () => readonly string[]
-  /** Addresses (`host:port`) of the other HTTP ports of this cluster, for one who has asked this host. */
+  /** The `host:port` of the cluster's other HTTP ports, as seen by a client of host `asked`. */
   readonly origins: (asked: string) => readonly string[]
   /** Counts replies by their status. */
   readonly replies?: Map<number, number>
-  /** Absent: everybody may ask. */
+  /** Absent if no login is required. */
   readonly login?: Login | undefined
 }
 
@@ -75,22 +74,22 @@ interface Exchange {
   readonly response: HttpResponse
 }
 
-/** A connection: its requests, in order. */
-class Lane {
+/** The ordered requests of one connection. */
+class Pipeline {
   readonly client = new ClientState()
   current: Exchange | null = null
   readonly waiting: Exchange[] = []
-  /** Whether the next one that waits begins soon. */
-  isBetween = false
-  /** Set once something came that is no request: it is answered behind all requests before it. */
+  /** Whether the next queued request is scheduled to start. */
+  isScheduled = false
+  /** Set on malformed input, which is answered after all earlier requests. */
   brokenBy: BrokenHow | null = null
 
-  /** Whether a request that comes now has to wait. */
+  /** Whether a new request must be queued. */
   get isOpen(): boolean {
-    return this.isBetween || (this.current !== null && !this.current.response.closed)
+    return this.isScheduled || (this.current !== null && !this.current.response.closed)
   }
 
-  /** Bodies that wait are in nobody's budget, so there is no more than what was read at once. */
+  /** Queued bodies count toward no budget, so reading pauses as soon as there is one. */
   get isFull(): boolean {
     return (
       this.waiting.length >= PIPELINED_MAX ||
@@ -102,10 +101,10 @@ class Lane {
 
 export class HttpFront {
   readonly #options: FrontOptions
-  readonly #lanes = new WeakMap<HttpSocket, Lane>()
+  readonly #pipelines = new WeakMap<HttpSocket, Pipeline>()
   readonly #budgets: Budgets
-  /** Connections whose next pipelined request is to begin. */
-  readonly #between: (() => void)[] = []
+  /** Callbacks that start the next pipelined request of a connection. */
+  readonly #scheduled: (() => void)[] = []
   #listener: HttpListener | null = null
   #isStopping = false
   #drained: Promise<void> | null = null
@@ -117,7 +116,7 @@ export class HttpFront {
     this.#budgets = { bodies: new Budget(half), replies: new Budget(half) }
   }
 
-  /** @throws Error if the port is taken. */
+  /** @throws Error if the port is in use. */
   static async start(options: FrontOptions): Promise<HttpFront> {
     const front = new HttpFront(options)
     const { address, connectionsMax } = options
@@ -127,7 +126,7 @@ export class HttpFront {
       {
         onRequest: (request, response) => front.#accept({ request, response }),
         onAnswered: (request, response) => front.#answered({ request, response }),
-        isFull: (socket) => front.#lanes.get(socket)?.isFull ?? false,
+        isFull: (socket) => front.#pipelines.get(socket)?.isFull ?? false,
         onBroken: (socket, how) => front.#break(socket, how),
       },
       options.tls,
@@ -139,16 +138,13 @@ export class HttpFront {
     return this.#options.address
   }
 
-  /**
-   * Takes no more connections, and ends each once its requests are answered.
-   * @returns when all have ended, or after a second.
-   */
+  /** Stops accepting connections and closes each once it is idle. Waits at most one second. */
   drain(): Promise<void> {
     this.#drained ??= this.#drain()
     return this.#drained
   }
 
-  /** Drains, and ends what is left. */
+  /** Drains, and then closes the remaining connections. */
   async stop(): Promise<void> {
     await this.drain()
     this.#listener?.destroy()
@@ -173,76 +169,76 @@ export class HttpFront {
     }
   }
 
-  #laneOf(socket: HttpSocket): Lane {
-    let lane = this.#lanes.get(socket)
-    if (!lane) {
-      lane = new Lane()
-      this.#lanes.set(socket, lane)
+  #pipelineOf(socket: HttpSocket): Pipeline {
+    let pipeline = this.#pipelines.get(socket)
+    if (!pipeline) {
+      pipeline = new Pipeline()
+      this.#pipelines.set(socket, pipeline)
     }
-    return lane
+    return pipeline
   }
 
   #accept(exchange: Exchange): void {
     const { socket } = exchange.request
-    const lane = this.#laneOf(socket)
+    const pipeline = this.#pipelineOf(socket)
     if (!socket.writable) return
-    if (!lane.isOpen) return this.#begin(exchange, lane)
-    lane.waiting.push(exchange)
+    if (!pipeline.isOpen) return this.#begin(exchange, pipeline)
+    pipeline.waiting.push(exchange)
   }
 
   #answered({ request, response }: Exchange): void {
     if (response.headersSent) this.#count(response.statusCode)
     const { socket } = request
-    const lane = this.#laneOf(socket)
-    if (lane.current?.response !== response) return // it waits, and its client has gone
-    if (lane.waiting.length === 0) return this.#goOn(lane, socket)
-    // In a later turn: those with much to ask leave the others, and Raft, their time.
-    lane.isBetween = true
-    this.#between.push(() => {
-      lane.isBetween = false
-      this.#goOn(lane, socket)
+    const pipeline = this.#pipelineOf(socket)
+    if (pipeline.current?.response !== response) return // still queued; its client disconnected
+    if (pipeline.waiting.length === 0) return this.#startNext(pipeline, socket)
+    // Yield, so that a busy connection does not starve other clients or Raft.
+    pipeline.isScheduled = true
+    this.#scheduled.push(() => {
+      pipeline.isScheduled = false
+      this.#startNext(pipeline, socket)
     })
-    if (this.#between.length === 1) this.#options.timers.soon(() => this.#beginSome())
+    if (this.#scheduled.length === 1) this.#options.timers.soon(() => this.#beginSome())
   }
 
-  #begin(exchange: Exchange, lane: Lane): void {
-    lane.current = exchange
-    this.#handle(exchange, lane)
+  #begin(exchange: Exchange, pipeline: Pipeline): void {
+    pipeline.current = exchange
+    this.#handle(exchange, pipeline)
     const { request } = exchange
-    // Nobody reads its body, which Node would keep in pieces until the reply has left.
+    // Discard an unread body, which Node would buffer until the reply is sent.
     if (request.readableFlowing === null && hasBody(request)) request.resume()
   }
 
-  /** The rest keeps its place until the next turn of the event loop. */
+  /** Starts a batch of requests; the rest stay queued until the next event loop turn. */
   #beginSome(): void {
-    const some = this.#between.slice(0, BEGUN_MAX)
-    for (const goOn of some) goOn()
-    this.#between.splice(0, some.length)
-    if (this.#between.length > 0) this.#options.timers.soon(() => this.#beginSome())
+    const some = this.#scheduled.slice(0, STARTS_PER_TURN_MAX)
+    for (const startNext of some) startNext()
+    this.#scheduled.splice(0, some.length)
+    if (this.#scheduled.length > 0) this.#options.timers.soon(() => this.#beginSome())
   }
 
-  /** Begins the next pipelined request, as the one before it is answered. */
-  #goOn(lane: Lane, socket: HttpSocket): void {
-    // Requests behind a reply that closes the connection must not take effect (RFC 9112, 9.6).
-    if (!socket.writable) return void lane.waiting.splice(0)
-    const next = lane.waiting.shift()
-    if (lane.brokenBy && !next?.request.complete) {
-      return answerBroken(socket, lane.brokenBy)
+  /** Starts the next pipelined request after the previous reply. */
+  #startNext(pipeline: Pipeline, socket: HttpSocket): void {
+    // Requests after a reply that closes the connection must not take effect (RFC 9112, 9.6).
+    if (!socket.writable) return void pipeline.waiting.splice(0)
+    const next = pipeline.waiting.shift()
+    if (pipeline.brokenBy && !next?.request.complete) {
+      return answerBroken(socket, pipeline.brokenBy)
     }
     if (!next) return
-    this.#begin(next, lane)
+    this.#begin(next, pipeline)
     socket.resume()
   }
 
   #break(socket: HttpSocket, how: BrokenHow): void {
-    const lane = this.#laneOf(socket)
-    if (lane.brokenBy) return
-    lane.brokenBy = how
-    const { current } = lane
-    if (!lane.isOpen || !current?.request.complete) answerBroken(socket, how, current?.response)
+    const pipeline = this.#pipelineOf(socket)
+    if (pipeline.brokenBy) return
+    pipeline.brokenBy = how
+    const { current } = pipeline
+    if (!pipeline.isOpen || !current?.request.complete) answerBroken(socket, how, current?.response)
   }
 
-  #handle({ request, response }: Exchange, lane: Lane): void {
+  #handle({ request, response }: Exchange, pipeline: Pipeline): void {
     const refusal = checkHead(request)
     const { url = '/', method = 'GET' } = request
     const { path, query } = splitTarget(url)
@@ -252,8 +248,9 @@ export class HttpFront {
     const common = typeof origin === 'string' ? [...COMMON, ...allowing(origin)] : COMMON
     const make = () =>
       new Call(request, response, {
-        ...{ client: lane.client, parameter: parameter ?? '', query, common },
-        isLast: () => refusal?.isLast === true || (this.#isStopping && lane.waiting.length === 0),
+        ...{ client: pipeline.client, parameter: parameter ?? '', query, common },
+        isLast: () =>
+          refusal?.isLast === true || (this.#isStopping && pipeline.waiting.length === 0),
         budgets: this.#budgets,
       })
     const fail = (failure: Failure, why: string, headers?: Headers) =>
@@ -261,9 +258,9 @@ export class HttpFront {
 
     if (refusal) return fail(refusal.failure, refusal.why, refusal.headers)
     if (!this.#isKnownHost(request.headers.host)) {
-      return fail('host', 'this server is not known by that name: --http-host allows it')
+      return fail('host', 'unknown name in the Host header: allow it with --http-host')
     }
-    if (origin === false) return fail('forbidden', 'pages of other origins may not ask here')
+    if (origin === false) return fail('forbidden', 'requests from this origin are not allowed')
     if (method === 'OPTIONS') {
       if (url === '*') return make().reply(204)
       const methods = methodsFor(this.#options.routes, path).join(', ')
@@ -273,11 +270,14 @@ export class HttpFront {
     if (!found) {
       const methods = methodsFor(this.#options.routes, path)
       if (methods.length === 0) return fail('notFound', NO_PATH)
-      return fail('method', `this path takes ${methods.join(', ')}`, ['Allow', methods.join(', ')])
+      return fail('method', `this path supports only ${methods.join(', ')}`, [
+        'Allow',
+        methods.join(', '),
+      ])
     }
     if (parameter === null) return fail('invalid', 'a % in the path needs two hexadecimal digits')
-    const strange = strangeParameter(found.route, query)
-    if (strange !== undefined) return fail('invalid', `there is no parameter ${strange} here`)
+    const unknown = unknownParameter(found.route, query)
+    if (unknown !== undefined) return fail('invalid', `there is no parameter ${unknown} here`)
     const { login, timers } = this.#options
     if (!login || found.route.isOpen) return found.route.handle(make())
     admit(make(), found.route, login, timers)
@@ -297,7 +297,7 @@ export class HttpFront {
     return isAmong(host, known) || isAmong(host.replace(/\.$/, ''), known)
   }
 
-  /** @returns the other origin that asks and may; null if none does; false if it may not. */
+  /** @returns the origin of an allowed cross-origin request; null if same-origin; else false. */
   #originOf({ headers }: HttpRequest): string | null | false {
     const { origin, host = '' } = headers
     if (origin === undefined) return null
@@ -307,13 +307,13 @@ export class HttpFront {
   }
 }
 
-/** @param name In small letters. */
+/** @param name In lower case. */
 function isAmong(name: string, known: readonly string[]): boolean {
   return known.some((each) => each.toLowerCase() === name)
 }
 
-/** A name that is written wrong must not be passed over: a value would stay for ever, for example. */
-function strangeParameter({ query: known }: Route, query: string): string | undefined {
+/** Unknown parameters are errors: with a misspelled `ttl`, a value would never expire. */
+function unknownParameter({ query: known }: Route, query: string): string | undefined {
   if (!known || query === '') return undefined
   return [...new URLSearchParams(query).keys()].find((name) => !known.includes(name))
 }
@@ -331,7 +331,7 @@ function headBytes(exchanges: readonly Exchange[]): number {
   return bytes
 }
 
-/** @param response To the request that is broken itself, if it has got that far. */
+/** @param response The response to the malformed request, if one was created. */
 function answerBroken(socket: HttpSocket, how: BrokenHow, response?: HttpResponse): void {
   const isLate = response?.headersSent && !response.closed
   if (socket.writable && !isLate) {

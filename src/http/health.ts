@@ -1,4 +1,4 @@
-/** Health, for whoever starts and stops processes; and the status of the cluster, for people. */
+/** The liveness and readiness probes, and `/v1/status`. */
 
 import { asError } from '../io/io.ts'
 import { readerOf } from '../server/requests/reads.ts'
@@ -8,7 +8,6 @@ import type { Route } from './routes.ts'
 
 const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
 
-/** The process runs and answers. */
 export const LIVE: Route = {
   method: 'GET',
   path: '/livez',
@@ -16,7 +15,7 @@ export const LIVE: Route = {
   handle: (call) => call.reply(200, TEXT, 'ok\n'),
 }
 
-/** Whether this server can make a linearizable read. */
+/** A server is ready if it can serve a linearizable read. */
 export function readyRoute(store: ClientStore): Route {
   return ready((call) => {
     store.barrier(readerOf((why) => answerReady(call, why), call.client))
@@ -27,7 +26,7 @@ export function ready(handle: (call: Call) => void): Route {
   return { method: 'GET', path: '/readyz', isOpen: true, handle }
 }
 
-/** @param why Why it is not ready; null if it is. */
+/** @param why Why the process is not ready; null if it is. */
 export function answerReady(call: Call, why: string | null): void {
   if (why === null) call.reply(200, TEXT, 'ok\n')
   else call.fail('notRead', why)

@@ -1,9 +1,8 @@
 /**
  * Lists keys, a page at a time.
  *
- * The cursor is the last key that was looked at: nothing is held between two pages, and it fits any
- * server. A page is made in small steps, between which others have their turn; where few keys match it
- * ends after a while with those that were found, and the next one goes on.
+ * The cursor is the last key scanned, so it needs no state and works on any server. A page is built
+ * in small steps that yield to other work. If few keys match, a partial page is returned in time.
  */
 import type { Clock, Timers } from '../io/io.ts'
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
@@ -16,12 +15,12 @@ import { KEYS_PATH, keyReference } from './key-paths.ts'
 import { KEY_LIST_PATH } from './keys.ts'
 import { decodePath, type Route } from './routes.ts'
 
-const LIMIT = { usual: 100, max: 1_000 } as const
-/** So many items are looked at in one step. */
-const STEP_LOOKS = 128
-/** In between the others have the processor: a list is never urgent. */
-const REST_MS = 1
-/** How long a page that is not full is worked on. */
+const LIMIT = { default: 100, max: 1_000 } as const
+/** Items scanned per step. */
+const STEP_ITEMS = 128
+/** Pause between steps, because listing has low priority. */
+const PAUSE_MS = 1
+/** Time limit for filling a page. */
 const PAGE_MS = 1_000
 
 export interface KeyListOptions {
@@ -35,7 +34,7 @@ interface Page {
   readonly prefix: string
   readonly limit: number
   readonly isText: boolean
-  /** Whether what is out of date will do. */
+  /** Whether stale results are acceptable. */
   readonly isLocal: boolean
   readonly untilMs: number
   readonly lines: string[]
@@ -48,7 +47,7 @@ export function keyListRoute(options: KeyListOptions): Route {
 
 function list(call: Call, options: KeyListOptions): void {
   const { store, clock } = options
-  const limit = Number(call.query.get('limit') ?? LIMIT.usual)
+  const limit = Number(call.query.get('limit') ?? LIMIT.default)
   if (!(Number.isInteger(limit) && limit >= 1 && limit <= LIMIT.max)) {
     return call.fail('invalid', `limit= takes a number from 1 to ${LIMIT.max}`)
   }
@@ -56,23 +55,23 @@ function list(call: Call, options: KeyListOptions): void {
   if (prefix === null) return call.fail('invalid', 'a % needs two hexadecimal digits')
   const cursor = call.query.get('after')
   const after = cursor ? Buffer.from(cursor, 'base64url').toString('latin1') : null
-  // One that is too long for a key can't be told to other shards.
+  // A cursor longer than a key cannot be sent to other shards.
   const isTooLong = after !== null && after.length > KEY_BYTES_MAX
   if (isTooLong && store.isDivided) {
-    return call.fail('invalid', 'after= takes what a page had as next')
+    return call.fail('invalid', 'after= must be the next value of a previous page')
   }
   const isLocal = call.query.get('read') === 'local'
   const begin = () => {
     const isText = prefersText(call.header('accept') ?? '')
     const untilMs = clock.monotonicMs() + PAGE_MS
-    goOn(call, { prefix, limit, isText, isLocal, untilMs, lines: [] }, after, options)
+    scan(call, { prefix, limit, isText, isLocal, untilMs, lines: [] }, after, options)
   }
   if (isLocal) return begin()
   const done = (why: string | null) => (why === null ? begin() : call.fail('notRead', why))
   store.barrier(readerOf(done, call.client))
 }
 
-/** Whether `Accept` gives text a higher weight than JSON, or the same weight and the first place. */
+/** Whether `Accept` weights text above JSON, or weights them equally and lists text first. */
 function prefersText(accept: string): boolean {
   const ranges = accept.toLowerCase().replace(/[ \t]/g, '').split(',')
   const weightOf = (...bySpecificity: string[]): number => {
@@ -86,14 +85,14 @@ function prefersText(accept: string): boolean {
   return text > json || (text > 0 && text === json && /^text\/plain\b/.test(ranges[0] ?? ''))
 }
 
-/** Looks at some more items, behind the key `after`. */
-function goOn(call: Call, page: Page, after: string | null, options: KeyListOptions): void {
+/** Scans the next items after the key `after`. */
+function scan(call: Call, page: Page, after: string | null, options: KeyListOptions): void {
   if (call.isGone) return
   const lists = options.lists()
   const take = (part: ListedPart | string) => takePart(call, page, part, lists, options)
   if (lists.ofAllShards) {
-    lists.ofAllShards({ after, looksMax: STEP_LOOKS, isLocal: page.isLocal }, take)
-  } else take(lists.itemsAfter(after, STEP_LOOKS) ?? 'this server belongs to no cluster')
+    lists.ofAllShards({ after, looksMax: STEP_ITEMS, isLocal: page.isLocal }, take)
+  } else take(lists.itemsAfter(after, STEP_ITEMS) ?? 'this server belongs to no cluster')
 }
 
 function takePart(
@@ -117,13 +116,13 @@ function takePart(
     if (lines.length === limit) return answer(call, page, key)
   }
   if (part.last === null) return answer(call, page, null)
-  // The cursor shows a key, so it has to be one that this user may see.
+  // The cursor reveals a key, so it must be a key that this user may see.
   const cursor = own === '' ? part.last : lastOwn
   if (cursor !== null && clock.monotonicMs() > page.untilMs) return answer(call, page, cursor)
-  timers.after(REST_MS, () => goOn(call, page, part.last, options))
+  timers.after(PAUSE_MS, () => scan(call, page, part.last, options))
 }
 
-/** @param last The key behind which the next page begins; null if there is none. */
+/** @param last The key after which the next page begins; null on the last page. */
 function answer(call: Call, { isText, lines }: Page, last: string | null): void {
   const next = last === null ? null : Buffer.from(last, 'latin1').toString('base64url')
   if (!isText) {
@@ -154,7 +153,7 @@ function textOf(key: string): string | null {
   return Buffer.from(text).equals(bytes) ? text : null
 }
 
-/** A parameter as bytes, one character for each; null if it is not encoded well. */
+/** A query parameter, decoded to latin1; null if its percent-encoding is invalid. */
 function queryBytes(url = '', name: string): string | null {
   const query = url.slice(url.indexOf('?') + 1)
   const value = query.split('&').find((part) => part.startsWith(`${name}=`)) ?? ''

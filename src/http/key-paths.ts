@@ -9,7 +9,7 @@ import { encodePath } from './routes.ts'
 
 export const KEYS_PATH = '/v1/keys/'
 
-/** @param key One character for each byte. */
+/** @param key As latin1. */
 export function hasDotSegment(key: string): boolean {
   return /(^|\/)\.\.?(\/|$)/.test(key)
 }

@@ -1,4 +1,4 @@
-/** The routes under `/v1/keys/`: what clients do with a key. */
+/** The routes under `/v1/keys/`, which read and write single keys. */
 
 import { whyNotOwn } from '../auth/permissions.ts'
 import { httpDate } from '../io/http.ts'
@@ -30,18 +30,18 @@ const KEY_PATH = `${KEYS_PATH}{key}`
 export const KEY_LIST_PATH = '/v1/keys'
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE'] as const
 const CHANGES = ['incr', 'decr', 'append', 'prepend']
-const WHICH_CHANGE = 'say one of ?incr=1, ?decr=1, ?append and ?prepend'
+const WHICH_CHANGE = 'specify one of ?incr=1, ?decr=1, ?append and ?prepend'
 const NO_KEY = 'there is no such key'
 const OTHER_VERSION = 'the key has another version'
 const KEY_EXISTS = 'the key exists'
-/** How often a write with preconditions is tried while other clients keep changing its key. */
+/** Attempts of a conditional write while other clients keep changing its key. */
 const ATTEMPTS_MAX = 10
 
 export interface KeysOptions {
   readonly store: ClientStore
-  /** By this machine's clock. */
+  /** This machine's clock. */
   readonly wallMs: () => number
-  /** By the clocks by which the cluster takes expiry times. */
+  /** The cluster's clock, against which expiry times are interpreted. */
   readonly unixMs: () => number
 }
 
@@ -52,8 +52,10 @@ export function keyRoutes(options: KeysOptions): Route[] {
     const why = call.user && whyNotOwn(call.user, call.parameter)
     if (why) return call.deny(why)
     if (fitsCommand(call.parameter)) return handle(call)
-    const most = needsBase64(call.parameter) ? '186, as this one has a blank or a line end' : '250'
-    call.fail('invalid', `a key has up to ${most} bytes`)
+    const most = needsBase64(call.parameter)
+      ? '186 bytes if it contains a space or line break'
+      : '250 bytes'
+    call.fail('invalid', `a key is limited to ${most}`)
   }
   return [
     { method: 'GET', path, query: ['read'], handle: withKey((call) => keys.get(call)) },
@@ -64,13 +66,13 @@ export function keyRoutes(options: KeysOptions): Route[] {
 }
 
 /**
- * The same paths where there are no keys: they lead on to a server.
- * @param origin Returns the `host:port` of one that answers HTTP; null if there is none.
+ * The key routes of a load balancer, which redirect to a server.
+ * @param origin Returns the HTTP `host:port` of a server; null if none is known.
  */
 export function redirects(origin: (asked: string) => string | null): Route[] {
   const handle = (call: Call) => {
     const to = origin(call.host)
-    if (to === null) return call.fail('notRead', 'no server is known that answers HTTP')
+    if (to === null) return call.fail('notRead', 'no known server has an HTTP port')
     call.reply(307, ['Location', `${call.scheme}://${to}${redirectTarget(call)}`])
   }
   const routes = METHODS.map((method) => ({ method, path: KEY_PATH, handle }))
@@ -134,7 +136,7 @@ class Keys {
     const exptime = this.#exptimeOf(call)
     if (exptime === null) return
     const flags = canonicalFlags(call.header(FLAGS_HEADER.toLowerCase()) ?? '0')
-    if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} is a number of 32 bits`)
+    if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} must be a 32-bit number`)
     call.body(this.#store.itemSizeMax, (body) => {
       this.#writeIf(call, (condition) => {
         const unique = 'unique' in condition ? [condition.unique] : []
@@ -156,7 +158,7 @@ class Keys {
       if (delta === null) continue
       const number = canonicalUint64(delta)
       if (number !== null) return this.#line(call, verb, number)
-      return call.fail('invalid', `${verb}= takes a whole number from 0 on, below 2^64`)
+      return call.fail('invalid', `${verb}= must be an integer from 0 to 2^64 - 1`)
     }
     const verb = (['append', 'prepend'] as const).find((name) => call.query.has(name))
     if (!verb) return call.fail('invalid', WHICH_CHANGE)
@@ -173,13 +175,13 @@ class Keys {
     )
   }
 
-  /** @returns null if what was asked for is no time; then that is answered. */
+  /** @returns null, after replying with an error, if `ttl` is invalid. */
   #exptimeOf(call: Call): string | null {
     const ttl = call.query.get('ttl')
     if (ttl === null) return '0'
     const seconds = Number(ttl)
     if (!/^\d+$/.test(ttl) || seconds < 1 || seconds > TTL_S_MAX) {
-      call.fail('invalid', 'ttl= takes seconds from 1 on; without it the key stays')
+      call.fail('invalid', 'ttl= must be 1 or more seconds; omit it for no expiry')
       return null
     }
     if (seconds <= RELATIVE_EXPTIME_MAX) return String(seconds)
@@ -229,15 +231,12 @@ class Keys {
     })
   }
 
-  /**
-   * An append is not stored if there is no such key, or the value would get too long.
-   * @param answer Says that there is no such key.
-   */
+  /** A failed append means a missing key, which `answer` reports, or a value that is too long. */
   #answerNotJoined(call: Call, answer: () => void): void {
     const store = this.#store
     const done = (items: Items | string) => {
       if (typeof items === 'string' || !items.get(call.parameter)) return answer()
-      call.fail('tooLarge', 'the value would get longer than the cluster takes')
+      call.fail('tooLarge', 'the value would exceed the item size limit')
     }
     const items = store.localView.itemsFor(call.parameter)
     if (items) done(items)
@@ -291,7 +290,7 @@ function verbFor(condition: Condition): StoreVerb {
   return ({ none: 'set', exists: 'replace', absent: 'add' } as const)[condition.kind]
 }
 
-/** The option of a command that does nothing if the item has another version. */
+/** The command option that makes a write conditional on the item's CAS unique. */
 function comparing(condition: Condition): string[] {
   return 'unique' in condition ? [`compare=${condition.unique}`] : []
 }

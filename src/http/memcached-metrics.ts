@@ -1,9 +1,7 @@
 /**
- * What memcached counts too, under the names that Prometheus' memcached_exporter gives it, so that
- * dashboards and alerts made for that work here.
- *
- * In: replies to `stats`, as the exporter reads them. What these lack is left out. Counters begin
- * anew after `stats reset`, as memcached's do; Prometheus takes that for a restart.
+ * Exports memcached's statistics under the names used by Prometheus' memcached_exporter, so that
+ * existing dashboards and alerts work. Statistics missing from the `stats` replies are omitted.
+ * As in memcached, `stats reset` resets the counters, which Prometheus treats as a restart.
  *
  * Source: pkg/exporter/exporter.go of github.com/prometheus/memcached_exporter.
  */
@@ -12,7 +10,7 @@ import type { Exposition, Sample } from './exposition.ts'
 export type StatsReply = (words: readonly string[]) => string | Iterator<string, unknown>
 
 type Row = readonly [stat: string, type: 'gauge' | 'counter', name: string, help: string]
-type Figures = ReadonlyMap<string, string>
+type Stats = ReadonlyMap<string, string>
 
 const GENERAL: readonly Row[] = [
   // The exporter's type is counter, but `promtool check metrics` wants other names for counters.
@@ -50,7 +48,7 @@ const GENERAL: readonly Row[] = [
   ['store_no_memory', 'counter', 'item_no_memory_total', 'Values rejected for lack of space.'],
 ]
 
-/** Of each slab class, from `stats items` and `stats slabs`. */
+/** Per slab class, from `stats items` and `stats slabs`. */
 const SLABS: readonly Row[] = [
   ['number', 'gauge', 'current_items', 'Items in this class.'],
   ['age', 'gauge', 'items_age_seconds', 'Age of the oldest item in this class.'],
@@ -71,8 +69,8 @@ const SLABS: readonly Row[] = [
 const COMMANDS = 'Requests by command and outcome.'
 
 export function writeMemcached(out: Exposition, reply: StatsReply): void {
-  const slabs = figuresOf(reply(['slabs']))
-  const general = new Map([...slabs, ...figuresOf(reply([]))])
+  const slabs = parseStats(reply(['slabs']))
+  const general = new Map([...slabs, ...parseStats(reply([]))])
   out.gauge('memcached_up', 'Whether this server is up.', 1)
   const version = general.get('version')
   if (version !== undefined) {
@@ -87,54 +85,54 @@ export function writeMemcached(out: Exposition, reply: StatsReply): void {
     ...commands(general, ['cas_misses', 'cas_hits', 'cas_badval']),
     ...sample(general, 'cmd_flush', { command: 'flush', status: 'hit' }),
   ])
-  writeSlabs(out, byClass([...figuresOf(reply(['items'])), ...slabs]))
+  writeSlabs(out, byClass([...parseStats(reply(['items'])), ...slabs]))
 }
 
-function writeSlabs(out: Exposition, classes: ReadonlyMap<string, Figures>): void {
+function writeSlabs(out: Exposition, classes: ReadonlyMap<string, Stats>): void {
   for (const [stat, type, name, help] of SLABS) {
-    const samples = [...classes].flatMap(([slab, figures]) => sample(figures, stat, { slab }))
+    const samples = [...classes].flatMap(([slab, stats]) => sample(stats, stat, { slab }))
     out.add(type, `memcached_slab_${name}`, help, samples)
   }
-  const all = [...classes].flatMap(([slab, figures]) =>
-    commands(figures, ['cas_hits', 'cas_badval'], { slab }),
+  const all = [...classes].flatMap(([slab, stats]) =>
+    commands(stats, ['cas_hits', 'cas_badval'], { slab }),
   )
   out.add('counter', 'memcached_slab_commands_total', `${COMMANDS.slice(0, -1)}, by class.`, all)
 }
 
 /** @param casStats What `cmd_set` counts besides plain sets. */
-function commands(figures: Figures, casStats: readonly string[], labels = {}): Sample[] {
+function commands(stats: Stats, casStats: readonly string[], labels = {}): Sample[] {
   const samples = ['get', 'delete', 'incr', 'decr', 'cas', 'touch'].flatMap((command) => [
-    ...sample(figures, `${command}_hits`, { ...labels, command, status: 'hit' }),
-    ...sample(figures, `${command}_misses`, { ...labels, command, status: 'miss' }),
+    ...sample(stats, `${command}_hits`, { ...labels, command, status: 'hit' }),
+    ...sample(stats, `${command}_misses`, { ...labels, command, status: 'miss' }),
   ])
-  samples.push(...sample(figures, 'cas_badval', { ...labels, command: 'cas', status: 'badval' }))
-  const cas = casStats.reduce((sum, stat) => sum + Number(figures.get(stat)), 0)
-  for (const [set, count] of sample(figures, 'cmd_set', { ...labels, command: 'set' })) {
+  samples.push(...sample(stats, 'cas_badval', { ...labels, command: 'cas', status: 'badval' }))
+  const cas = casStats.reduce((sum, stat) => sum + Number(stats.get(stat)), 0)
+  for (const [set, count] of sample(stats, 'cmd_set', { ...labels, command: 'set' })) {
     if (!Number.isNaN(cas)) samples.push([{ ...set, status: 'hit' }, count - cas])
   }
   return samples
 }
 
-/** @returns one sample, or none if this figure is not there. */
-function sample(figures: Figures, stat: string, labels: Sample[0]): Sample[] {
-  const value = figures.get(stat)
+/** @returns one sample, or none if the statistic is missing. */
+function sample(stats: Stats, stat: string, labels: Sample[0]): Sample[] {
+  const value = stats.get(stat)
   return value === undefined ? [] : [[labels, Number(value)]]
 }
 
-/** Only replies about connections come in parts. */
-function figuresOf(reply: ReturnType<StatsReply>): Map<string, string> {
+/** Only replies about connections are streamed, and those are not needed here. */
+function parseStats(reply: ReturnType<StatsReply>): Map<string, string> {
   const lines = typeof reply === 'string' ? reply.matchAll(/^STAT (\S+) (.*)\r$/gm) : []
   return new Map([...lines].map(([, name = '', value = '']) => [name, value]))
 }
 
-/** Takes figures such as `items:1:number` and `1:used_chunks` by the number of their class. */
-function byClass(all: readonly (readonly [string, string])[]): Map<string, Figures> {
+/** Groups statistics such as `items:1:number` and `1:used_chunks` by slab class. */
+function byClass(all: readonly (readonly [string, string])[]): Map<string, Stats> {
   const classes = new Map<string, Map<string, string>>()
   for (const [name, value] of all) {
     const [, slab, stat] = /^(?:items:)?(\d+):(\w+)$/.exec(name) ?? []
     if (slab === undefined || stat === undefined) continue
-    const figures = classes.get(slab) ?? new Map<string, string>()
-    classes.set(slab, figures.set(stat, value))
+    const stats = classes.get(slab) ?? new Map<string, string>()
+    classes.set(slab, stats.set(stat, value))
   }
   return classes
 }

@@ -20,19 +20,17 @@ export interface MetricsSource {
   readonly node: Replica | null
 }
 
-/** @param text Returns the current metrics. */
 export function metricsRoute(text: () => string): Route {
   return { method: 'GET', path: '/metrics', handle: (call) => call.reply(200, FORMAT, text()) }
 }
 
-/** What a load balancer knows of servers. */
 export interface BalancerFacts {
   readonly gate: Gate
-  /** Those that it hears. */
+  /** The servers that report to this load balancer. */
   readonly servers: readonly unknown[]
   /** null if each shard has a leader. */
   readonly whyNoLeader: string | null
-  /** undefined if there is one. */
+  /** undefined in an unsharded cluster. */
   readonly shards: readonly Pick<ShardStatus, 'shard' | 'leader'>[] | undefined
 }
 
@@ -56,7 +54,7 @@ export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: Bala
   return out.text
 }
 
-/** @param replies How many replies of this HTTP port had each status. */
+/** @param replies Reply counts of this HTTP port, by status. */
 export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, number>): string {
   const out = new Exposition()
   const { node, version } = source

@@ -1,4 +1,4 @@
-/** The description of all routes that a server has, in OpenAPI's format. */
+/** Serves the OpenAPI description of a server's routes. */
 import document from './openapi.json' with { type: 'json' }
 import type { Route } from './routes.ts'
 

@@ -1,16 +1,16 @@
-/** Lets all who ask at about the same time have one answer. */
+/** Coalesces concurrent requests for a value, and caches the result briefly. */
 import type { Clock } from '../io/io.ts'
 
 export interface SharedOptions<T, Asker> {
   readonly clock: Clock
-  /** So long an answer is given again. */
+  /** How long a result is cached. */
   readonly forMs: number
-  /** So long it is given to the next `make`. */
+  /** How long a result is passed to the next `make` as `before`. */
   readonly rememberedMs: number
   readonly make: (before: T | null, asker: Asker) => Promise<T>
 }
 
-/** At most one answer is being made at any time: who asks meanwhile gets that one. */
+/** At most one `make` runs at a time; concurrent callers share its result. */
 export function shared<T, Asker = void>({
   clock,
   forMs,

@@ -1,4 +1,4 @@
-/** The dialog that says what a change of the cluster will do, and makes it if that is wanted. */
+/** The dialog that previews a cluster change and applies it on confirmation. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
 import { jsonOf, messageOf, outcomeOf } from './replies.ts'
 import type { Preview } from './snapshot.ts'
@@ -8,20 +8,20 @@ import type { Watch } from './watch.ts'
 import { sentence } from './words.ts'
 
 const TITLES: Readonly<Record<string, string>> = {
-  'hand-over': 'Hand over',
+  'hand-over': 'Transfer leadership',
   remove: 'Remove',
   reshard: 'Reshard',
-  'stop-move': 'Stop the move',
+  'stop-move': 'Stop migration',
 }
-/** While something is in the way, the dialog asks so often whether it still is. */
+/** How often the preview is refreshed while the change is not possible. */
 const AGAIN_MS = 2_000
-const OUTCOMES = { done: 'Done.', never: 'Not done.', unknown: 'Not known whether it is done.' }
+const OUTCOMES = { done: 'Done.', never: 'Not done.', unknown: 'Outcome unknown.' }
 
 export function setUpChanges(sources: Sources, watch: Watch): void {
   const dialog = byId<HTMLDialogElement>('change')
   const count = byId<HTMLInputElement>('count')
   const confirm = byId<HTMLButtonElement>('confirm')
-  /** What the dialog is about. A reply about anything before it is dropped. */
+  /** The change being shown. Replies about earlier changes are ignored. */
   let shown = { name: '', server: '', path: '' }
 
   const preview = async (name: string, server: string) => {
@@ -30,17 +30,17 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     shown = own
     confirm.disabled = true
     if (!count.validity.valid) return draw('effects', `A cluster has 1 to ${count.max} shards.`)
-    draw('effects', 'Asking what this would do…')
+    draw('effects', 'Loading preview…')
     await explain(own)
   }
 
   const explain = async (own: typeof shown) => {
     const reply = await sources.request(own.path)
     if (shown !== own) return
-    const told = reply.status === 200 ? jsonOf<Preview>(reply) : null
-    if (!told || told.obstacle !== null) {
+    const result = reply.status === 200 ? jsonOf<Preview>(reply) : null
+    if (!result || result.obstacle !== null) {
       setTimeout(() => shown === own && dialog.open && explain(own), AGAIN_MS)
-      const why = sentence(told?.obstacle ?? messageOf(reply))
+      const why = sentence(result?.obstacle ?? messageOf(reply))
       return draw(
         'effects',
         tag('p', {}, tag('strong', { class: 'never' }, 'Not possible now. '), why),
@@ -51,9 +51,9 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
       tag(
         'ul',
         {},
-        told.effects.map((effect) => tag('li', {}, effect)),
+        result.effects.map((effect) => tag('li', {}, effect)),
       ),
-      tag('p', { class: 'dim' }, 'At a terminal: ', tag('code', {}, told.command)),
+      tag('p', { class: 'dim' }, 'At a terminal: ', tag('code', {}, result.command)),
     )
     confirm.disabled = false
   }
@@ -81,7 +81,7 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     show('count-field', false)
     draw('cancel', 'Close')
     byId('cancel').focus()
-    draw('effects', 'Under way. It goes on if this is closed.')
+    draw('effects', 'In progress. The change continues if you close this dialog.')
     const reply = await sources.request(
       `${own.path}&id=${crypto.getRandomValues(new Uint32Array(2)).join('-')}`,
       { method: 'POST' },

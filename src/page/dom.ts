@@ -1,7 +1,4 @@
-/**
- * Draws trees into the document. Only what differs is changed, so the focus, a selection and the place
- * of a screen reader stay where they are while figures change.
- */
+/** Renders trees into the DOM. Patching preserves focus, selection and screen reader position. */
 import { flatten, type Tag, type Tree } from './tree.ts'
 
 const SVG = 'http://www.w3.org/2000/svg'
@@ -27,7 +24,7 @@ export function onSubmit(id: string, handle: () => void): void {
   })
 }
 
-/** Calls back for clicks on buttons that have this attribute, now or later, with its value. */
+/** Handles clicks on any current or future button with this attribute, passing its value. */
 export function onButton(attribute: string, handle: (value: string) => void): void {
   document.addEventListener('click', ({ target }) => {
     const value = (target as Element).closest('button')?.getAttribute(attribute)
@@ -35,7 +32,7 @@ export function onButton(attribute: string, handle: (value: string) => void): vo
   })
 }
 
-/** When a button that has the focus goes, also behind its dialog, the title of its section gets it. */
+/** Moves focus to the section title when the focused button disappears, even behind a dialog. */
 export function keepFocus(): void {
   let last: { element: Element; title: HTMLElement } | null = null
   document.addEventListener('focusin', ({ target }) => {
@@ -44,7 +41,7 @@ export function keepFocus(): void {
     if (!element.closest('dialog')) last = title ? { element, title } : null
   })
   new MutationObserver(() => {
-    // Behind an open dialog nothing takes the focus.
+    // While a dialog is open, elements behind it cannot receive focus.
     if (last && (!last.element.isConnected || last.element.closest('[hidden]')))
       last.title.focus({ preventScroll: true })
   }).observe(document.body, { subtree: true, childList: true, attributeFilter: ['hidden', 'open'] })

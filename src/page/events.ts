@@ -1,4 +1,4 @@
-/** The list of what servers have logged, the newest first. Pure. */
+/** Renders the servers' log events, newest first. Pure. */
 import { nameOf } from './history.ts'
 import type { Snapshot } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
@@ -6,7 +6,7 @@ import { timeText } from './words.ts'
 
 const SHOWN_MAX = 200
 
-/** @param search Words, all of which an event has to have. */
+/** @param search Words that an event must all contain. */
 export function eventList({ events, atMs: nowMs }: Snapshot, search: string): Tree {
   const words = search.toLowerCase().split(/\s+/)
   const found = events.filter(({ atMs, server, address, level, text }) => {
@@ -15,7 +15,7 @@ export function eventList({ events, atMs: nowMs }: Snapshot, search: string): Tr
   })
   const note = (text: string) => tag('li', { class: 'dim' }, text)
   if (found.length === 0)
-    return note(events.length === 0 ? 'No server has told any.' : 'No event has these words.')
+    return note(events.length === 0 ? 'No events reported.' : 'No matching events.')
   const lines = found.slice(-SHOWN_MAX).map((event) => {
     const { atMs, server, address, level, text } = event
     const time = `${timeText(atMs, nowMs)}.${String(Math.floor(atMs) % 1_000).padStart(3, '0')}`
@@ -33,6 +33,6 @@ export function eventList({ events, atMs: nowMs }: Snapshot, search: string): Tr
   })
   return [
     lines.reverse(),
-    found.length > SHOWN_MAX && note(`A search finds ${found.length - SHOWN_MAX} older ones too.`),
+    found.length > SHOWN_MAX && note(`Search to see ${found.length - SHOWN_MAX} older events.`),
   ]
 }

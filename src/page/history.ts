@@ -1,17 +1,14 @@
-/**
- * Adds each snapshot to those before it, within bounds. So what a server has told stays on the page
- * when that server dies. Pure.
- */
+/** Merges snapshots into a bounded history, so that a dead server's data stays visible. Pure. */
 import type { ClusterEvent, Second, Shard, Snapshot } from './snapshot.ts'
 
 const SECONDS_MAX = 15 * 60
 const EVENTS_MAX = 1_000
-/** The picture of a young cluster shows less time. */
+/** The selectable time spans; a short history uses a shorter span. */
 const SPANS_S = [30, 60, 120, 300, SECONDS_MAX]
-/** With more between two clocks, their seconds can't be laid over each other. */
+/** With more clock skew than this, per-second counts cannot be merged. */
 const SKEW_MS = 3_000
 
-/** @param passedMs Between the two, by the browser's clock. */
+/** @param passedMs The time between the two snapshots, by the browser's clock. */
 export function merged(before: Snapshot | null, next: Snapshot, passedMs: number): Snapshot {
   // A load balancer that has just started knows no cluster.
   const cluster = next.cluster ?? before?.cluster ?? null
@@ -19,7 +16,7 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
   const isSameClock = Math.abs(next.atMs - before.atMs - passedMs) < SKEW_MS
   const seconds = new Map(isSameClock ? before.requests.map((second) => [second[0], second]) : [])
   for (const second of next.requests) {
-    // The smaller sum lacks a server.
+    // The smaller sum is missing a server.
     const known = seconds.get(second[0])
     if (!known || sumOf(known) < sumOf(second)) seconds.set(second[0], second)
   }
@@ -37,14 +34,14 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
   }
 }
 
-/** With what servers have told that answer no more. */
+/** Fills in what servers reported before they became unreachable. */
 function completed(shard: Shard, before: Shard | undefined): Shard {
-  const reigns = shard.reigns.map((reign) => {
+  const reigns = shard.reigns.map((period) => {
     const known = before?.reigns.find(
-      ({ term, leader }) => term === reign.term && leader === reign.leader,
+      ({ term, leader }) => term === period.term && leader === period.leader,
     )
-    const isVague = reign.gapMs === null || reign.seenBy !== undefined
-    return known && known.gapMs !== null && isVague ? { ...known, untilMs: reign.untilMs } : reign
+    const isVague = period.gapMs === null || period.seenBy !== undefined
+    return known && known.gapMs !== null && isVague ? { ...known, untilMs: period.untilMs } : period
   })
   const servers = shard.servers.map((server) => {
     const known = before?.servers.find(({ id }) => id === server.id)
@@ -63,19 +60,19 @@ export function nameOf({ address, atMs, number }: ClusterEvent): string {
   return `${address} ${atMs} ${number}`
 }
 
-/** Whether a server gives figures that did not before: its past has to be asked for. */
+/** Whether a server has started reporting statistics, so that its history must be fetched. */
 export function hasNewcomer(before: Snapshot, next: Snapshot): boolean {
-  const telling = ({ shards }: Snapshot) =>
+  const reporting = ({ shards }: Snapshot) =>
     shards.flatMap(({ servers }) => servers.flatMap(({ id, memory }) => (memory ? [id] : [])))
-  const known = telling(before)
-  return telling(next).some((id) => !known.includes(id))
+  const known = reporting(before)
+  return reporting(next).some((id) => !known.includes(id))
 }
 
-/** The time that lanes and chart show. */
+/** The time span shown by the lanes and the chart. */
 export interface Period {
   readonly nowMs: number
   readonly spanMs: number
-  /** From 0 at its beginning to 1, now. */
+  /** Maps a time to a position, from 0 (start) to 1 (now). */
   readonly placeOf: (atMs: number) => number
 }
 

@@ -1,4 +1,4 @@
-/** Reads and saves one key, over the routes that every HTTP client has. Draws nothing. */
+/** Reads and saves one key through the public HTTP API. Does not touch the DOM. */
 import { messageOf, outcomeOf, type Reply } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { areSame, type Bytes } from './values.ts'
@@ -21,7 +21,7 @@ export interface Item {
 export interface Saved {
   readonly outcome: ReturnType<typeof outcomeOf>
   readonly text: string
-  /** What the key has now, if that is known. */
+  /** The key's current item, if known. */
   readonly now?: Item
 }
 
@@ -35,7 +35,7 @@ function withParameter(path: string, parameter: string): string {
   return `${path}${path.includes('?') ? '&' : '?'}${parameter}`
 }
 
-/** Without a leader it takes what the server has. */
+/** Falls back to a local, possibly stale read if there is no leader. */
 export async function read(asker: Asker, path: string): Promise<Reply & { isLocal: boolean }> {
   const reply = await asker.request(path)
   if (reply.status === 503) {
@@ -45,7 +45,7 @@ export async function read(asker: Asker, path: string): Promise<Reply & { isLoca
   return { ...reply, isLocal: false }
 }
 
-/** @param listed The key's path in a list. @returns a text for people where it can't be read. */
+/** @param listed The key's path from a listing. @returns an error message if the read fails. */
 export async function readItem(asker: Asker, listed: string): Promise<Item | string> {
   // Servers of earlier versions list paths with dot segments.
   const path = keyPath(listed.slice(KEYS_PATH.length))
@@ -68,7 +68,7 @@ export function expiryIn(headers: Headers): number | null {
   return expires === null ? null : Date.parse(expires)
 }
 
-/** Stores the value only if the key still has that item's version. Flags and expiry stay. */
+/** Stores the value only if the key still has the item's version. Preserves flags and expiry. */
 export async function saveItem(
   asker: Asker,
   item: Item,
@@ -76,7 +76,7 @@ export async function saveItem(
   clock: { readonly nowMs: number },
 ): Promise<Saved> {
   const { path, etag, flags } = item
-  // A touch changes the expiry and leaves the version.
+  // Read again, because a touch changes the expiry but not the version.
   const before = await readConfirmed(asker, path)
   if (typeof before === 'string') return { outcome: 'never', text: before }
   if (before.etag !== etag) return compared(before, value)
@@ -94,7 +94,7 @@ export async function saveItem(
   const why = sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
   if (outcome === 'unknown') return notKnown(why)
   if (reply.status !== 412) return { outcome, text: why }
-  // Browsers repeat a request whose connection breaks, so the other version may be this save's.
+  // Browsers retry a request whose connection breaks, so this save may have caused the conflict.
   const now = await readConfirmed(asker, path)
   return typeof now === 'string' ? notKnown(why) : compared(now, value)
 }
@@ -106,11 +106,11 @@ async function readConfirmed(asker: Asker, path: string): Promise<Item | string>
 function notKnown(why: string): Saved {
   return {
     outcome: 'unknown',
-    text: `${why} It may have been stored, or may be yet. To save again is safe.`,
+    text: `${why} The value may have been stored, or may still be. It is safe to save again.`,
   }
 }
 
-/** For a key that has another version than the one that was read. */
+/** The outcome for a key whose version changed after it was read. */
 function compared(now: Item, value: Bytes): Saved {
   if (areSame(now.value, value))
     return { outcome: 'done', text: 'The key has this value already.', now }

@@ -1,4 +1,4 @@
-/** The dialog that shows a value, and saves it. What somebody has typed is never dropped unasked. */
+/** The dialog that shows and saves a value. Edits are never discarded without confirmation. */
 import { byId, draw, onSubmit, show } from './dom.ts'
 import { type Item, LOCAL_NOTE, readItem, saveItem } from './items.ts'
 import { whyOnlyReading } from './replies.ts'
@@ -8,7 +8,7 @@ import { areSame, type Bytes, bytesOf, type Form, isText, shownAs } from './valu
 import type { Watch } from './watch.ts'
 import { counted, spanText, timeText } from './words.ts'
 
-const OUTCOMES = { done: 'Stored.', never: 'Never stored.', unknown: 'Not known.' }
+const OUTCOMES = { done: 'Stored.', never: 'Never stored.', unknown: 'Outcome unknown.' }
 const NO_BYTES = 'Write each byte as two hexadecimal digits, such as 0a.'
 
 interface Key {
@@ -23,10 +23,10 @@ export class KeyEditor {
   readonly #watch: Watch
   readonly #dialog = byId<HTMLDialogElement>('item')
   readonly #field = byId<HTMLTextAreaElement>('value')
-  /** A reply about any other is dropped. */
+  /** The open key. Replies about any other key are ignored. */
   #key: Key | null = null
   #item: Item | null = null
-  /** null while the field has something that is no value. */
+  /** null while the field's content is invalid. */
   #typed: Bytes | null = null
   #form: Form = 'text'
   #isSaving = false
@@ -71,7 +71,7 @@ export class KeyEditor {
     show('item-body', true)
   }
 
-  /** The login has ended. What was typed stays in sight, so that it can be copied. */
+  /** Called when the login ends. Unsaved edits stay visible, so that they can be copied. */
   closeIfUnchanged(): void {
     if (!this.#isChanged) this.#dialog.close()
   }
@@ -121,7 +121,7 @@ export class KeyEditor {
   async #save(): Promise<void> {
     const key = this.#key
     if (!this.#item) return
-    if (this.#isSaving) return draw('outcome', 'The save before is still under way.')
+    if (this.#isSaving) return draw('outcome', 'The previous save is still in progress.')
     if (!this.#typed) return draw('outcome', NO_BYTES)
     const sent = this.#typed
     this.#isSaving = true
@@ -130,14 +130,14 @@ export class KeyEditor {
     this.#isSaving = false
     if (this.#key !== key) return
     const doubt =
-      outcome === 'never' && this.#isInDoubt && ' Of the save before it that is not known.'
+      outcome === 'never' && this.#isInDoubt && ' The outcome of the previous save is unknown.'
     if (outcome !== 'never') this.#isInDoubt = outcome === 'unknown'
     const rest = this.#typed !== sent && ' What you have typed since is not saved.'
     draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text, doubt, rest)
     if (!now) return
     this.#take(now)
     this.#showTheirs(outcome === 'done' ? null : now)
-    // Or the same key, pressed twice, would save over what nobody has looked at.
+    // Otherwise a second key press would overwrite a value that the user has not seen.
     if (outcome !== 'done') byId('theirs').focus()
   }
 
@@ -146,7 +146,7 @@ export class KeyEditor {
   }
 
   #mayDrop(): boolean {
-    return !this.#isChanged || confirm('Drop what you have typed?')
+    return !this.#isChanged || confirm('Discard your changes?')
   }
 }
 

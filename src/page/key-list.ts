@@ -1,4 +1,4 @@
-/** Finds keys by their beginning, a page at a time. */
+/** Finds keys by prefix, a page at a time. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
 import { expiryIn, type Item, KEYS_PATH, keyPath, LOCAL_NOTE, read } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
@@ -9,7 +9,7 @@ import type { Watch } from './watch.ts'
 import { counted, countText, sentence, timeText } from './words.ts'
 
 const PAGE_KEYS = 50
-/** Where few keys match a server answers after a second with none. So often it is asked on. */
+/** Requests per page: if few keys match, a server returns a partial page after a second. */
 const REQUESTS_MAX = 10
 
 interface Listed {
@@ -35,18 +35,18 @@ async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   }
 }
 
-/** A key with bytes that can't be seen would look like another one. */
+/** Encodes a key with invisible characters, which would otherwise look like another key. */
 function nameOf({ key, path }: Listed): string {
   return key === null || /[\p{Cc}\p{Cf}]|^\s|\s$/u.test(key)
     ? `${path.slice(KEYS_PATH.length)} (encoded)`
     : key
 }
 
-/** @returns what forgets the keys that were found. */
+/** @returns a function that clears the results. */
 export function setUpKeys(sources: Sources, watch: Watch): () => void {
   const editor = new KeyEditor(sources, watch)
   let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
-  /** The last one whose search has ended: the next begins behind keys that were shown. */
+  /** The last completed search. The next page may start only after keys that were shown. */
   let drawn = page
 
   const drawKeys = () => {
@@ -74,7 +74,7 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
     const own: typeof page = { prefix, keys: [], next: after }
     page = own
     draw('key-note', 'Searching…')
-    // Among millions of keys a search takes long to come to the one that was typed in full.
+    // Look up an exact match first: a scan of millions of keys would be slow to reach it.
     const exact = prefix === '' || after ? null : await lookUp(sources, prefix)
     if (page !== own) return
     if (exact) own.keys.push(exact)

@@ -1,15 +1,15 @@
-/** Shows who led when: a lane for each server, and the same in words. Pure. */
+/** Renders the leader history as a timeline lane per server, and as text. Pure. */
 import type { Period } from './history.ts'
 import type { Reign, ServerRow, Shard } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { countText, percent, spanText, timeText } from './words.ts'
 
-/** So much of a lane the label of a gap needs. */
+/** The fraction of a lane that a gap's label needs. */
 const LABEL_SHARE = 0.22
-/** What is shorter is drawn so long. */
+/** The minimum width of a bar. */
 const SHARE_MIN = 0.005
 
-export function lane(server: ServerRow, reigns: readonly Reign[], period: Period): Tree {
+export function lane(server: ServerRow, leaders: readonly Reign[], period: Period): Tree {
   const { nowMs, placeOf } = period
   const bar = (kind: string, height: number, fromMs: number, untilMs = nowMs) => {
     const end = placeOf(untilMs)
@@ -17,7 +17,7 @@ export function lane(server: ServerRow, reigns: readonly Reign[], period: Period
     const place = { x: percent(end - width), width: percent(width), y: (24 - height) / 2, height }
     return end > 0 && tag('rect', { class: kind, ...place })
   }
-  const own = reigns.filter(({ leader }) => leader === server.id)
+  const own = leaders.filter(({ leader }) => leader === server.id)
   const silentMs = Math.max(server.heardMs ?? 0, own.at(-1)?.untilMs ?? 0) || nowMs
   const labels = own.map(({ fromMs, gapMs }, at) => {
     const place = placeOf(fromMs)
@@ -32,7 +32,7 @@ export function lane(server: ServerRow, reigns: readonly Reign[], period: Period
     ...own.map(({ fromMs, untilMs }) => {
       const from = timeText(fromMs, nowMs)
       return untilMs === null
-        ? `leads since ${from}`
+        ? `leader since ${from}`
         : `led from ${from} to ${timeText(untilMs, nowMs)}`
     }),
     ...(server.isSilent ? ['does not answer'] : []),
@@ -52,7 +52,7 @@ export function lane(server: ServerRow, reigns: readonly Reign[], period: Period
   )
 }
 
-/** A line for each change of the leader, the newest first. */
+/** One line per leader change, newest first. */
 export function changesOfLeader({ reigns, leader }: Shard, nowMs: number): Tree[] {
   const line = (atMs: number, ...parts: Tree[]) =>
     tag('li', {}, tag('time', {}, timeText(atMs, nowMs)), ' ', parts)
@@ -70,6 +70,6 @@ export function changesOfLeader({ reigns, leader }: Shard, nowMs: number): Tree[
   })
   const untilMs = reigns.at(-1)?.untilMs
   if (leader === null && untilMs)
-    lines.push(line(untilMs, 'nobody leads since then, for ', gap(nowMs - untilMs)))
+    lines.push(line(untilMs, 'no leader since then, for ', gap(nowMs - untilMs)))
   return lines.filter(Boolean).reverse()
 }

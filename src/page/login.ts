@@ -1,4 +1,4 @@
-/** The form to log in with. Whether a login is right shows with the next look at the cluster. */
+/** The login form. Credentials are verified by the next poll. */
 import { byId, draw, onSubmit, show } from './dom.ts'
 import { whyOnlyReading } from './replies.ts'
 import type { Sources } from './sources.ts'
@@ -6,7 +6,7 @@ import type { Watch } from './watch.ts'
 
 const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
 
-/** @returns what has to be called after each look. */
+/** @returns a function to call after each poll. */
 export function setUpLogin(sources: Sources, watch: Watch): () => void {
   const user = byId<HTMLInputElement>('user')
   const password = byId<HTMLInputElement>('password')
@@ -18,7 +18,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
     watch.wake()
   })
   byId('logout').addEventListener('click', () => {
-    // Its server may take long to answer.
+    // Hide the page at once, because the reload may be slow.
     sources.authorization = null
     document.body.hidden = true
     location.replace(`//${sources.current}/`)
@@ -45,7 +45,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
         'who',
         user.value && `${user.value}: `,
         MAY[right],
-        !!access?.prefix && `; has ${access.prefix}*`,
+        !!access?.prefix && `; limited to ${access.prefix}*`,
       )
     else draw('who', access ? whyOnlyReading(access) : null)
   }

@@ -1,4 +1,4 @@
-/** Starts the page, and draws it anew after each look at the cluster. */
+/** Starts the page and redraws it after each poll. */
 import { setUpChanges } from './changes.ts'
 import { byId, draw, keepFocus, show } from './dom.ts'
 import { eventList } from './events.ts'
@@ -17,7 +17,7 @@ import { timeText } from './words.ts'
 
 const MARKS = { well: '✓', warn: '!', down: '✕', unknown: '?' }
 
-/** Those that the content security policy lets this page ask. */
+/** The servers that the content security policy allows this page to query. */
 const others = document.body.dataset.addresses?.split(' ').filter(Boolean) ?? []
 const sources = new Sources(location.host, others, send)
 const watch = new Watch(sources, drawAll)
@@ -28,7 +28,7 @@ const search = byId<HTMLInputElement>('search')
 function drawAll(): void {
   const { snapshot, state } = watch
   drawVerdict()
-  // First, as the form can't take the focus behind a dialog.
+  // Close the editor first: the login form cannot receive focus behind a dialog.
   if (state === 'login' && snapshot) forgetKeys()
   drawLogin()
   show('cluster', snapshot !== null && state !== 'login')
@@ -38,16 +38,16 @@ function drawAll(): void {
 
 function drawVerdict(): void {
   const { snapshot, state } = watch
-  if (state === 'login') return say('unknown', 'Log in to see how the cluster is.')
+  if (state === 'login') return say('unknown', 'Log in to see the cluster status.')
   if (state === 'lost' || !snapshot) {
     const addresses = [...new Set([...sources.addresses, ...(snapshot?.addresses ?? [])])]
     const refusals = [...sources.refusals].map(([address, why]) => `${address} says: ${why}`)
-    const what = refusals.length > 0 ? 'can tell how the cluster is' : 'answers this page'
+    const what = refusals.length > 0 ? 'can report the cluster status' : 'answers this page'
     return say(
       'unknown',
-      `No server ${what}: whether reads and writes go on is not known.`,
+      `No server ${what}: it is unknown whether reads and writes are served.`,
       snapshot &&
-        tag('p', {}, tag('strong', {}, `What is below is of ${timeText(snapshot.atMs)}.`)),
+        tag('p', {}, tag('strong', {}, `The data below is from ${timeText(snapshot.atMs)}.`)),
       tag(
         'p',
         {},
@@ -90,13 +90,13 @@ function link(address: string, text: string): Tree {
 function drawCluster(snapshot: Snapshot): void {
   const { cluster, from, atMs, access, addresses, move } = snapshot
   const period = periodOf(snapshot)
-  const teller = from === null ? 'the load balancer' : `server ${from}`
+  const sourceName = from === null ? 'the load balancer' : `server ${from}`
   const hasNew = addresses.some((address) => !sources.addresses.includes(address))
   draw(
     'source',
     `cluster ${cluster ?? '(none yet)'} · ${timeText(atMs)} from `,
-    sources.current === location.host ? teller : link(sources.current, teller),
-    hasNew && [' · ', link(sources.current, 'load again'), ' to let this page use new servers'],
+    sources.current === location.host ? sourceName : link(sources.current, sourceName),
+    hasNew && [' · ', link(sources.current, 'reload'), ' to let this page use new servers'],
   )
   draw('servers', serversTable(snapshot, period))
   draw('requests', requestsChart(snapshot.requests, period))

@@ -1,9 +1,9 @@
-/** What the reply to a request means. Pure. */
+/** Interprets HTTP replies. Pure. */
 import type { Access } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
 export interface Reply {
-  /** 0 where none came. */
+  /** 0 if no reply was received. */
   readonly status: number
   readonly headers: Headers
   readonly body: Bytes
@@ -11,7 +11,7 @@ export interface Reply {
 
 export const NO_REPLY: Reply = { status: 0, headers: new Headers(), body: new Uint8Array() }
 
-/** For a request that was not sent, as a server would have refused it. */
+/** Stands in for a request that was never sent, in the form of a server's rejection. */
 export const NO_SERVER: Reply = {
   ...NO_REPLY,
   status: 503,
@@ -29,11 +29,11 @@ export function jsonOf<T>({ body }: Reply): T | null {
 }
 
 export function messageOf(reply: Reply): string {
-  if (reply.status === 0) return 'no reply came'
+  if (reply.status === 0) return 'no reply was received'
   return jsonOf<{ message?: string }>(reply)?.message ?? `the reply has status ${reply.status}`
 }
 
-/** Only a refusal says that nothing has happened: an error of a proxy does not. */
+/** Only a rejection proves that a request had no effect; a proxy error does not. */
 export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
   if (reply.status >= 200 && reply.status < 300) return 'done'
   if (reply.status >= 400 && reply.status < 500) return 'never'
@@ -43,8 +43,8 @@ export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
 
 /** Why keys can't be changed; null if they can. */
 export function whyOnlyReading({ right }: Access): string | null {
-  if (right === 'noUsers') return 'For reading only: the servers have no users (--auth-file).'
+  if (right === 'noUsers') return 'Read-only: the servers have no users (--auth-file).'
   if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'
-  return right === 'read' ? 'For reading only: this user may not write.' : null
+  return right === 'read' ? 'Read-only: this user may not write.' : null
 }

@@ -1,4 +1,4 @@
-/** The chart of requests a second. Pure. */
+/** The chart of requests per second. Pure. */
 import type { Period } from './history.ts'
 import type { Second } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
@@ -13,7 +13,7 @@ const SERIES = [
 export function requestsChart(all: readonly Second[], { nowMs, spanMs, placeOf }: Period): Tree {
   const seconds = all.filter(([atS]) => 1_000 * atS >= nowMs - spanMs)
   const last = seconds.at(-1)
-  if (!last) return tag('p', { class: 'dim' }, 'No server has told its requests.')
+  if (!last) return tag('p', { class: 'dim' }, 'No server has reported request counts.')
   const most = Math.max(...seconds.flatMap((second) => second.slice(1)))
   const top = roundedUp(most)
   const xOf = ([atS]: Second) => (100 * placeOf(1_000 * atS)).toFixed(2)
@@ -22,7 +22,7 @@ export function requestsChart(all: readonly Second[], { nowMs, spanMs, placeOf }
     const points = seconds.map((second) => `${xOf(second)},${yOf(second[at])}`)
     return tag('polyline', { class: name, points: points.join(' ') })
   })
-  // Strokes of some height: one error among thousands of requests has to be seen.
+  // A minimum height keeps one error visible among thousands of requests.
   const failed = seconds.filter((second) => second[3] > 0)
   const strokes = failed.map(
     (second) => `M${xOf(second)} 100V${yOf(Math.max(second[3], top / 10))}`,

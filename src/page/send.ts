@@ -1,9 +1,9 @@
-/** Sends one request, with the scheme of the page itself. It never throws. */
+/** Sends one request, using the page's own scheme. Never throws. */
 import { NO_REPLY } from './replies.ts'
 import type { Send } from './sources.ts'
 
 export const send: Send = async (address, path, question, timeoutMs) => {
-  // Without it a 401 of the page's own origin would open the browser's dialog beside the page's form.
+  // Without this header, a same-origin 401 would open the browser's own login dialog.
   const own = address === location.host ? { 'x-requested-with': 'page' } : {}
   const abort = new AbortController()
   const timer = setTimeout(() => abort.abort(), timeoutMs)

@@ -9,7 +9,7 @@ interface Column {
   readonly title: string
   readonly hint: string
   readonly kind: 'number' | 'gauge'
-  /** null for what is not known. */
+  /** Returns null if the value is unknown. */
   readonly cell: (server: ServerRow) => Tree
 }
 
@@ -20,7 +20,7 @@ const COLUMNS: readonly Column[] = [
       lag === null ? null : tag('span', { class: isBehind ? 'near' : '' }, countText(lag)),
   },
   {
-    ...{ title: 'Sync', kind: 'number', hint: 'Mean time of its latest syncs of the log' },
+    ...{ title: 'Sync', kind: 'number', hint: 'Mean latency of recent log syncs' },
     cell: ({ syncMs: ms }) =>
       ms === null ? null : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`,
   },
@@ -29,15 +29,15 @@ const COLUMNS: readonly Column[] = [
     cell: ({ requestsPerSecond: rate }) => (rate === null ? null : `${countText(rate)}/s`),
   },
   {
-    ...{ title: 'Memory', kind: 'gauge', hint: 'What its items count, and --memory-limit' },
+    ...{ title: 'Memory', kind: 'gauge', hint: 'Memory used by items, and --memory-limit' },
     cell: ({ memory }) => gauge(memory),
   },
   {
-    ...{ title: 'Disk', kind: 'gauge', hint: 'Its data, and free space; writes end at a full bar' },
+    ...{ title: 'Disk', kind: 'gauge', hint: 'Used and free space; writes fail at a full bar' },
     cell: ({ disk }) => gauge(disk),
   },
   {
-    ...{ title: 'Connections', kind: 'gauge', hint: 'Of clients, and --max-connections' },
+    ...{ title: 'Connections', kind: 'gauge', hint: 'Client connections, and --max-connections' },
     cell: ({ connections }) => gauge(connections),
   },
 ]
@@ -49,7 +49,7 @@ export function serversTable({ shards, access }: Snapshot, period: Period): Tree
   const heads = [
     head({}, 'Server'),
     head({}, 'Role'),
-    head({ class: 'time' }, `Who led, last ${spanText(period.spanMs)} `, tag('span', {}, 'now')),
+    head({ class: 'time' }, `Leadership, last ${spanText(period.spanMs)} `, tag('span', {}, 'now')),
     ...COLUMNS.map(({ title, hint, kind }) => head({ class: kind, title: hint }, title)),
     ...(mayChange ? [head({}, tag('span', { class: 'unseen' }, 'Changes'))] : []),
   ]
@@ -58,8 +58,7 @@ export function serversTable({ shards, access }: Snapshot, period: Period): Tree
     const changes = changesOfLeader(shard, period.nowMs)
     const about = [
       tag('p', {}, tag('strong', {}, title), ' ', shard.membership),
-      changes.length > 0 &&
-        tag('ul', { 'aria-label': 'Changes of the leader', tabindex: 0 }, changes),
+      changes.length > 0 && tag('ul', { 'aria-label': 'Leader changes', tabindex: 0 }, changes),
     ]
     return tag(
       'tbody',
@@ -104,7 +103,7 @@ function row(
       tag(
         'td',
         { class: 'changes' },
-        id === leader && button('hand-over', 'Hand over'),
+        id === leader && button('hand-over', 'Transfer leadership'),
         isMember && button('remove', 'Remove'),
       ),
   )

@@ -1,17 +1,17 @@
-/** Shows which shard has which hashes, and the ranges that move. Pure. */
+/** Renders the hash ranges that each shard owns, and those that are migrating. Pure. */
 import type { Range, Snapshot } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { counted, percent } from './words.ts'
 
 const HASHES = 2 ** 32
-/** As many as page.css has. */
+/** The number of shard colours in page.css. */
 const COLOURS = 4
-/** So much of the bar a label needs. */
+/** The fraction of the bar that a label needs. */
 const LABEL_SHARE = 0.05
 
 export function shardsMap({ shards, move }: Snapshot): Tree {
   const colour = (shard: number) => `shard-${shard % COLOURS}`
-  const piece = (range: Range, shard: number, y: number, height: number, word: string) => {
+  const segment = (range: Range, shard: number, y: number, height: number, word: string) => {
     const [x, width] = [range[0] / HASHES, shareOf([range])]
     const text = width > 4 * LABEL_SHARE ? `${word} ${shard}` : `${shard}`
     return [
@@ -25,8 +25,8 @@ export function shardsMap({ shards, move }: Snapshot): Tree {
   const bar = tag(
     'svg',
     { class: 'map', height: parts.length > 0 ? 48 : 28, 'aria-hidden': 'true' },
-    shards.map(({ shard, ranges }) => ranges.map((range) => piece(range, shard, 0, 28, 'shard'))),
-    parts.map(({ range, to }) => piece(range, to, 28, 20, 'to shard')),
+    shards.map(({ shard, ranges }) => ranges.map((range) => segment(range, shard, 0, 28, 'shard'))),
+    parts.map(({ range, to }) => segment(range, to, 28, 20, 'to shard')),
   )
   const owners = shards.map(({ shard, ranges, items, leader }) => {
     const keys = items === null ? '' : `, ${counted(items, 'key')}`
@@ -54,10 +54,10 @@ export function shardsMap({ shards, move }: Snapshot): Tree {
       ? tag(
           'p',
           {},
-          tag('strong', {}, move.isStopped ? 'The move is stopped: ' : 'Keys move: '),
+          tag('strong', {}, move.isStopped ? 'Migration stopped: ' : 'Migrating: '),
           `${move.text}.`,
         )
-      : tag('p', { class: 'dim' }, 'No keys move.'),
+      : tag('p', { class: 'dim' }, 'No migration is in progress.'),
     ways.length > 0 && tag('ul', { class: 'dim' }, ways),
   ]
 }

@@ -1,32 +1,32 @@
 /**
- * What servers tell the page: types only. Times are Unix milliseconds by the clock of the process
- * that answers. A page stays open over an upgrade, so fields may be added and none may change.
+ * The JSON that servers send to the page. Times are Unix milliseconds on the sender's clock.
+ * A page stays open across an upgrade, so fields may be added but never changed.
  */
 
 export interface Snapshot {
   readonly atMs: number
   readonly cluster: string | null
-  /** The server that answers; null for a load balancer. */
+  /** The ID of the sending server; null for a load balancer. */
   readonly from: string | null
   readonly access: Access
-  /** Where servers answer HTTP, as `host:port`. */
+  /** The HTTP `host:port` of each server. */
   readonly addresses: readonly string[]
   readonly verdict: Verdict
-  /** A cluster that is not divided has one. */
+  /** An unsharded cluster has one entry. */
   readonly shards: readonly Shard[]
   readonly move: Move | null
   readonly requests: readonly Second[]
   readonly events: readonly ClusterEvent[]
 }
 
-/** What the one who asks may do. */
+/** The caller's permissions. */
 export interface Access {
   /**
-   * `noUsers`: nobody can log in. A load balancer also says `login` where servers have users, and
-   * `unknown` where none answers.
+   * The user's role, or `noUsers` if logins are disabled. A load balancer reports `login` if the
+   * servers have users, and `unknown` if no server is reachable.
    */
   readonly right: 'noUsers' | 'login' | 'unknown' | 'read' | 'write' | 'admin'
-  /** What the user's keys begin with. */
+  /** The key prefix that the user is limited to. */
   readonly prefix: string
 }
 
@@ -34,23 +34,23 @@ export type Tone = 'well' | 'warn' | 'down'
 
 export interface Verdict {
   readonly tone: Tone
-  /** What is wrong, and whether reads and writes go on. */
+  /** The main problem, and whether reads and writes are served. */
   readonly sentence: string
-  /** Whether another server may fail now. */
+  /** How many more server failures the cluster tolerates. */
   readonly margin: string
   readonly advice: string | null
-  /** All that is wrong, the worst first. */
+  /** All problems, the most serious first. */
   readonly details: readonly string[]
 }
 
 export interface Shard {
   readonly shard: number
   readonly leader: string | null
-  /** Its voters, and what is being done about members. */
+  /** Describes the voters and any membership change in progress. */
   readonly membership: string
   readonly items: number | null
   readonly ranges: readonly Range[]
-  /** The oldest first. */
+  /** The leader history, oldest first; `reigns` is its serialized name. */
   readonly reigns: readonly Reign[]
   readonly servers: readonly ServerRow[]
 }
@@ -62,15 +62,15 @@ export interface Reign {
   readonly term: number
   readonly leader: string
   readonly fromMs: number
-  /** null while it lasts. */
+  /** null for the current leader. */
   readonly untilMs: number | null
-  /** How long nobody led before it; null if no server that answers has seen both ends of that. */
+  /** The leaderless time before this period; null if no reachable server saw both ends of it. */
   readonly gapMs: number | null
-  /** Who saw that gap, if the leader can't tell itself. That server may have been cut off. */
+  /** The server that measured the gap, if not the leader. It may have been partitioned. */
   readonly seenBy?: string
 }
 
-/** What is not known is null. */
+/** Unknown values are null. */
 export interface ServerRow {
   readonly id: string
   readonly address: string
@@ -88,7 +88,7 @@ export interface ServerRow {
   readonly requestsPerSecond: number | null
 }
 
-/** How near something is to its limit. */
+/** Resource usage relative to a limit. */
 export interface Gauge {
   readonly text: string
   /** From 0 to 1; null where there is no limit. */
@@ -99,9 +99,9 @@ export interface Gauge {
 export interface Move {
   readonly text: string
   readonly isStopped: boolean
-  /** How many shards there shall be; 0 if no server has told. */
+  /** The target shard count; 0 if no server reported it. */
   readonly count: number
-  /** What still has to move. */
+  /** The ranges that have yet to migrate. */
   readonly parts: readonly { readonly range: Range; readonly from: number; readonly to: number }[]
 }
 
@@ -109,21 +109,21 @@ export interface Move {
 export type Second = readonly [atS: number, reads: number, writes: number, errors: number]
 
 export interface ClusterEvent {
-  /** By the clock of its own process, as in that one's log. */
+  /** On the clock of the process that logged the event, as in its log. */
   readonly atMs: number
   readonly number: number
   readonly server: string
-  /** Stays the same when a server changes shards, and so its id. */
+  /** Unlike the server ID, the address stays the same when a server changes shards. */
   readonly address: string
   readonly level: 'info' | 'warn' | 'error'
   readonly text: string
 }
 
-/** What a change of the cluster would do. */
+/** The effects that a cluster change would have. */
 export interface Preview {
   readonly effects: readonly string[]
-  /** Why it can't be made now. */
+  /** Why the change is not possible now. */
   readonly obstacle: string | null
-  /** The same at a terminal. */
+  /** The equivalent `store` command. */
   readonly command: string
 }

@@ -1,18 +1,15 @@
-/**
- * Chooses whom the page asks: the process that served it, and another server when that one does not
- * answer. It stays with one that does. Sends nothing itself.
- */
+/** Chooses the process to query: the one that served the page, with sticky failover to others. */
 import { jsonOf, messageOf, NO_SERVER, type Reply } from './replies.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
-/** A server waits a second or two for others that hang. */
+/** Allows for a server that waits a second or two for unresponsive peers. */
 const LOOK_MS = 5_000
-/** Longer than servers try to make a change. */
+/** Longer than the servers' timeout for a change. */
 const REQUEST_MS = 30_000
-/** So many are asked in one look. */
+/** The most processes queried per poll. */
 const TRIES_MAX = 3
-/** Of answers: the page goes where it gets a better one. */
+/** Ranks replies: the page switches to a process that gives a better one. */
 const WORTH = { nothing: 0, noFigures: 1, login: 2, outage: 3, enough: 4 } as const
 
 export interface Question {
@@ -28,18 +25,18 @@ export type Send = (
   timeoutMs: number,
 ) => Promise<Reply>
 
-/** `login`: a server wants one, or another one. */
+/** `login`: the server requires a login, or rejected the current one. */
 export type Look = Snapshot | 'login' | null
 
 export class Sources {
-  /** The page's own first. */
+  /** The page's own address comes first. */
   readonly addresses: readonly string[]
-  /** The header `Authorization`. It is nowhere but here, so it is gone with the page. */
+  /** The `Authorization` header. It is stored only here, so closing the page discards it. */
   authorization: string | null = null
-  /** What servers have said in place of a snapshot since the last one came, by their addresses. */
+  /** Error messages received since the last snapshot, by address. */
   readonly refusals = new Map<string, string>()
   readonly #send: Send
-  /** Who answered at an address when it was last asked; null for a load balancer. */
+  /** The server ID last seen at each address; null for a load balancer. */
   readonly #ids = new Map<string, string | null>()
   #current: string
   #turn = 0
@@ -55,28 +52,25 @@ export class Sources {
     return this.#current
   }
 
-  /** @returns null if none of those that were asked answers; the next look asks others. */
+  /** @returns null if no queried process replies; the next poll tries others. */
   async look(isAll: boolean): Promise<Look> {
     let best = await this.#lookAt(this.#current, isAll)
     if (best === 'login') return best
     const others = this.addresses.filter((address) => address !== this.#current)
-    // One that sees an outage may itself be cut off, so it gets a second opinion.
+    // A server that reports an outage may itself be partitioned, so query a second one.
     const tries = Math.min(others.length, this.#worthOf(best) < WORTH.outage ? TRIES_MAX - 1 : 1)
     for (let left = tries; left > 0 && this.#worthOf(best) < WORTH.enough; left--) {
       const address = others[this.#turn++ % others.length] ?? ''
       const other = await this.#lookAt(address, isAll)
       if (this.#worthOf(other) <= this.#worthOf(best)) continue
       best = other
-      // One that refuses the login may have other users, or be of another cluster.
+      // A server that rejects the login may have other users or belong to another cluster.
       if (best !== 'login') this.#current = address
     }
     return best
   }
 
-  /**
-   * Sends a request to a server, once.
-   * @param notTo The id of one that shall not be asked, as it is about to stop.
-   */
+  /** Sends a request once. @param notTo The ID of a server to avoid, as it is about to stop. */
   async request(path: string, question: Question = {}, notTo?: string): Promise<Reply> {
     const isFit = (address: string) => {
       const id = this.#ids.get(address)
@@ -84,7 +78,7 @@ export class Sources {
     }
     const all = [this.#current, ...this.addresses]
     for (const address of new Set([...all.filter(isFit), ...all])) {
-      // The current one has just answered. Any other may be dead, and leave the outcome unknown.
+      // The current server just replied. Another may be dead, leaving the outcome unknown.
       const isKnown = address === this.#current && this.#ids.has(address)
       if (!isKnown) await this.#lookAt(address, false)
       if (isFit(address)) return this.#ask(address, path, question, REQUEST_MS)
@@ -102,7 +96,7 @@ export class Sources {
 
   async #lookAt(address: string, isAll: boolean): Promise<Look> {
     const reply = await this.#ask(address, `/v1/overview${isAll ? '?history' : ''}`, {}, LOOK_MS)
-    // A silent load balancer stays one, so that it gets no password. It never asks for a login.
+    // Remember an unreachable load balancer, so that it gets no password. It never replies 401.
     if (this.#ids.get(address) !== null || reply.status === 401) this.#ids.delete(address)
     if (reply.status > 401) this.refusals.set(address, messageOf(reply))
     else this.refusals.delete(address)

@@ -6,10 +6,10 @@ export interface Tag {
   readonly children: readonly (Tag | string)[]
 }
 
-/** What is null or false is left out. */
+/** null and false render nothing. */
 export type Tree = Tag | string | null | false | readonly Tree[]
 
-/** @param attributes `data-key` tells an element from its siblings, so that it stays when they change. */
+/** @param attributes `data-key` identifies an element among its siblings across renders. */
 export function tag(name: string, attributes: Tag['attributes'], ...children: Tree[]): Tag {
   return { name, attributes, children: flatten(children) }
 }

@@ -1,4 +1,4 @@
-/** A value as text, JSON or bytes, and back. What is shown for editing comes back byte for byte. Pure. */
+/** Converts a value to and from text, JSON or hex. Editable forms round-trip exactly. Pure. */
 
 export type Form = 'text' | 'json' | 'bytes'
 export type Bytes = Uint8Array<ArrayBuffer>
@@ -39,7 +39,7 @@ export function bytesOf(form: Form, text: string): Bytes | null {
   return Uint8Array.from(text.match(/\S\S/g) ?? [], (pair) => Number.parseInt(pair, 16))
 }
 
-/** Whether it is UTF-8 that a text field leaves as it is: one turns CR into LF. */
+/** Whether the value is UTF-8 that a text field preserves; a text field turns CR into LF. */
 export function isText(value: Bytes): boolean {
   if (value.some((byte) => byte < 32 && byte !== 9 && byte !== 10)) return false
   try {
@@ -71,7 +71,7 @@ function isJson(text: string): boolean {
   }
 }
 
-/** By tokens: to parse it and write it again would round long numbers. */
+/** Works on tokens, because parsing and reserializing would round large numbers. */
 function indented(json: string): string {
   let depth = 0
   const newLine = () => `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`

@@ -1,18 +1,18 @@
-/** Looks at the cluster again and again, one look at a time, and keeps what it has seen. */
+/** Polls the cluster, one request at a time, and accumulates the history. */
 import { hasNewcomer, merged } from './history.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 
 const PAUSE_MS = 1_000
-/** A tab that nobody sees still tells in its title how the cluster is. */
+/** A hidden tab keeps polling, because its title shows the cluster's health. */
 const HIDDEN_PAUSE_MS = 5_000
-/** A snapshot has the last ten seconds: after a longer silence all history is asked for. */
-const NEWS_MS = 8_000
-/** What is older is no longer shown as the present, also while a look is still under way. */
+/** A snapshot covers ten seconds, so the full history is fetched after a longer gap. */
+const INCREMENT_MS = 8_000
+/** The data is marked stale when a poll takes longer than this. */
 const OVERDUE_MS = 8_000
 
 export class Watch {
-  /** The newest one, with the history of those before it. */
+  /** The latest snapshot, merged with the history of earlier ones. */
   snapshot: Snapshot | null = null
   state: 'live' | 'lost' | 'login' = 'lost'
   readonly #sources: Sources
@@ -27,7 +27,7 @@ export class Watch {
     this.#onChange = onChange
   }
 
-  /** By the cluster's clock: the browser's may be wrong. */
+  /** On the cluster's clock, because the browser's clock may be wrong. */
   get nowMs(): number {
     return (this.snapshot?.atMs ?? 0) + Date.now() - this.#heardMs
   }
@@ -39,14 +39,14 @@ export class Watch {
       if (this.#isWoken) continue
       await new Promise<void>((resolve) => {
         this.#endPause = resolve
-        // Nothing changes before somebody logs in.
+        // Polling pauses until the user logs in.
         if (this.state !== 'login')
           setTimeout(resolve, document.hidden ? HIDDEN_PAUSE_MS : PAUSE_MS)
       })
     }
   }
 
-  /** Looks again at once. */
+  /** Polls again immediately. */
   wake(): void {
     this.#isWoken = true
     this.#endPause()
@@ -54,11 +54,11 @@ export class Watch {
 
   async #look(): Promise<void> {
     const { authorization } = this.#sources
-    const isAll = this.#wantsHistory || Date.now() - this.#heardMs > NEWS_MS
+    const isAll = this.#wantsHistory || Date.now() - this.#heardMs > INCREMENT_MS
     const overdue = setTimeout(() => this.#become('lost'), OVERDUE_MS)
     const look = await this.#sources.look(isAll)
     clearTimeout(overdue)
-    if (authorization !== this.#sources.authorization) return // it says nothing about the new login
+    if (authorization !== this.#sources.authorization) return // the reply is for the old login
     if (look === null || look === 'login') return this.#become(look ?? 'lost')
     this.#wantsHistory = !isAll && this.snapshot !== null && hasNewcomer(this.snapshot, look)
     this.snapshot = merged(this.snapshot, look, Date.now() - this.#heardMs)

@@ -1,4 +1,4 @@
-/** Numbers and times as people read them. Pure. */
+/** Formats numbers and times for display. Pure. */
 
 export function countText(count: number): string {
   return Math.round(count).toLocaleString('en-US')
@@ -16,7 +16,7 @@ export function spanText(ms: number): string {
   return hours < 48 ? `${hours} h` : `${Math.floor(hours / 24)} days`
 }
 
-/** In the reader's time zone; with the day unless that is the one of `nowMs`. */
+/** In the local time zone; includes the date unless it is the date of `nowMs`. */
 export function timeText(atMs: number, nowMs = atMs): string {
   const at = new Date(atMs)
   const day = at.toDateString()
@@ -24,12 +24,12 @@ export function timeText(atMs: number, nowMs = atMs): string {
   return day === new Date(nowMs).toDateString() ? time : `${day.slice(4)} ${time}`
 }
 
-/** A place or a length in a picture. */
+/** An SVG position or length. */
 export function percent(share: number): string {
   return `${(100 * Math.min(1, Math.max(0, share))).toFixed(2)}%`
 }
 
-/** Makes a sentence of a server's message. */
+/** Capitalizes a server's message and ends it with a period. */
 export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, '')}.`
 }

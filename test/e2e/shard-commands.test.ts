@@ -53,7 +53,7 @@ test('a load balancer and a server tell the same of all shards', async () => {
 test('too many shards are refused at once, and so is giving up one that lives', async () => {
   await expect(store('shards', '4', '--timeout', '5000')).rejects.toThrow(/: start \d more\n/)
   const lost = ['--lost', '1', '--data', `${cluster.directory}/anew`, '--force']
-  await expect(store('recover', ...lost)).rejects.toThrow(/ of shard 1 lives: /)
+  await expect(store('recover', ...lost)).rejects.toThrow(/ of shard 1 is still running: /)
 })
 
 test('--put and --get name the leader of the shard that has the key', async () => {
@@ -122,7 +122,7 @@ test('a shard without a majority is named, and the other one goes on', {
     ...{ code: 1, stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/) },
   })
   await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
-    ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 has not: /m) },
+    ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 is pending: /m) },
   })
   expect(await store('shards')).toMatch(/\nshard 1: .* nobody leads\n! no leader: 1 of 3 /)
   for (const server of victims) cluster.startServer(server)

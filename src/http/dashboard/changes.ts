@@ -1,8 +1,6 @@
 /**
- * The routes that change the cluster: a `GET` says what a change would do, and a `POST` makes it.
- *
- * Leaders are asked as `store` asks them, with the caller's own login. So nobody can do more here
- * than at a terminal.
+ * Routes that change the cluster: `GET` previews a change and `POST` applies it. Requests go to the
+ * leaders with the caller's own login, so they grant no more than the `store` command does.
  */
 
 import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
@@ -22,19 +20,19 @@ import { type Change, previewOf } from './previews.ts'
 const PATH = '/v1/changes/{change}'
 const QUERY = ['server', 'count', 'id']
 const TIMEOUT_MS = 15_000
-const WHICH = `say hand-over?server=ID, remove?server=ID, reshard?count=1 to ${SHARDS_MAX}, or stop-move`
+const WHICH = `specify hand-over?server=ID, remove?server=ID, reshard?count=1 to ${SHARDS_MAX}, or stop-move`
 
 export interface ChangesOptions {
-  /** The cluster as this caller reaches it. */
+  /** Connects to the cluster with the caller's login. */
   readonly clusterFor: (call: Call) => Cluster
   readonly observed: (call: Call) => Promise<Observation>
-  /** How the keys are to be divided, as far as this server knows. */
+  /** The latest resharding plan known to this server. */
   readonly plan: () => Recent['plan']
   readonly log: (text: string) => void
 }
 
 interface Outcome {
-  /** Absent if the change is made. */
+  /** Absent on success. */
   readonly failure?: Failure
   readonly message: string
 }
@@ -56,11 +54,11 @@ export function changeRoutes(options: ChangesOptions): Route[] {
         'changes need a login: start the servers with --auth-file, or use the store command',
       )
     }
-    // A browser repeats a request by itself if its connection breaks.
+    // Deduplicate: a browser retries a request automatically if its connection breaks.
     const { url = '' } = call.request
     if (!call.query.has('id') || last?.url !== url) {
       if (isBusy)
-        return call.fail('busy', 'another change is under way: try again', ['Retry-After', '1'])
+        return call.fail('busy', 'another change is in progress: try again', ['Retry-After', '1'])
       last = { url, outcome: attempt(options.clusterFor(call), textOf(call.user.name), change) }
     }
     const { failure, message } = await last.outcome
@@ -73,11 +71,11 @@ export function changeRoutes(options: ChangesOptions): Route[] {
     try {
       const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
       if (obstacle !== null) return { failure: 'condition', message: obstacle }
-      options.log(`user ${user} asks over HTTP for: ${command}`)
+      options.log(`user ${user} requested over HTTP: ${command}`)
       isAsked = true
       return { message: await make(change, cluster, options) }
     } catch (error) {
-      // A leader goes on with what it was asked for, also if it lets nobody in afterwards.
+      // A leader continues a requested change even if it rejects later connections.
       const failure = error instanceof RefusedError ? 'condition' : isAsked ? 'unknown' : 'busy'
       return { failure, message: (error as Error).message }
     } finally {
@@ -104,7 +102,7 @@ function changeOf({ parameter: name, query }: Call): Change | null {
   return name === 'reshard' && isCount ? { name, count } : null
 }
 
-/** @returns what came of it, for people. */
+/** @returns a message that describes the outcome. */
 async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions): Promise<string> {
   const quiet = () => {}
   switch (change.name) {
@@ -121,16 +119,16 @@ async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions):
       return `server ${change.server} is out of the cluster`
     case 'stop-move':
       await waitUntil(cluster, () => askFirstShard(cluster, 'shard-count stop'), TIMEOUT_MS, quiet)
-      return 'no more keys move'
+      return 'the migration is stopped'
     case 'reshard': {
-      // A move may take hours: the reply waits only until the cluster has the plan.
+      // A migration may take hours, so wait only until the plan is committed.
       const ask = async () => {
         const why = await askFirstShard(cluster, `shard-count ${change.count}`)
         const { isHeld = true, firsts = [] } = plan() ?? {}
         return !isHeld && `${firsts}` === `${equalFirsts(change.count)}` ? null : why
       }
       await waitUntil(cluster, ask, TIMEOUT_MS, quiet)
-      return 'the cluster has the plan, and moves the keys by itself'
+      return 'resharding has started; keys migrate in the background'
     }
   }
 }

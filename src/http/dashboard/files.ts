@@ -16,7 +16,7 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Addresses come from the network, and go into a header and into HTML. */
 const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
 
-/** @param addresses Returns `host:port` of the servers at which the page may go on. */
+/** @param addresses Returns the `host:port` of the servers that the page may fail over to. */
 export function fileRoutes(
   files: PageFiles,
   addresses: (call: Call) => readonly string[],
@@ -41,8 +41,8 @@ export function fileRoutes(
 }
 
 /**
- * An address without a scheme has that of the page. A policy can't name an IPv6 address, or a host
- * with `_`: for those it names the port.
+ * An address without a scheme inherits the page's scheme. A content security policy cannot name an
+ * IPv6 address or a host with `_`, so for those it allows the port on any host.
  */
 export function policyFor(addresses: readonly string[]): string {
   const sources = new Set(addresses.map((address) => address.replace(/^.*[[_].*:/, '*:')))
@@ -60,7 +60,7 @@ export function policyFor(addresses: readonly string[]): string {
   ].join('; ')
 }
 
-/** Answers with a text, compressed if the client takes that. */
+/** Replies with text, compressed if the client accepts gzip. */
 export function replyPacked(call: Call, type: string, text: string, headers: Headers = []): void {
   const all = ['Content-Type', `${type}; charset=utf-8`, ...headers]
   const packed = gzipIfAccepted(text, call.header('accept-encoding'))

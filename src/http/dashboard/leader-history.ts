@@ -1,23 +1,24 @@
 /**
- * Puts together who led a shard when, from what each of its servers has seen. Pure.
+ * Merges the leader histories of a shard's servers. Pure.
  *
- * A gap lasts from the last word of one leader to the first of the next. Both ends are always read
- * from the clock of one server, so clocks that differ do not change it.
+ * A gap runs from the last message of one leader to the first message of the next. Both ends are
+ * read from the same server's clock, so clock skew does not affect it.
  */
 import type { Reign } from '../../page/snapshot.ts'
 import { REIGNS_MAX, type SeenReign } from '../../protocol/cluster/recent.ts'
 
 export interface Witness {
   readonly id: string
-  /** When it answered. */
+  /** When the server replied. */
   readonly atMs: number
+  /** The server's leader history, under its serialized name. */
   readonly reigns: readonly SeenReign[]
 }
 
-/** @param present Who leads now. */
+/** @param present The current leader. */
 export function reignsOf(witnesses: readonly Witness[], present: string | null): Reign[] {
   const sightings = witnesses.flatMap(({ id, atMs, reigns }) =>
-    reigns.map((reign, at) => ({ ...reign, id, atMs, before: reigns[at - 1] })),
+    reigns.map((period, at) => ({ ...period, id, atMs, before: reigns[at - 1] })),
   )
   const terms = [...new Set(sightings.map(({ term }) => term))].sort((a, b) => a - b)
   const all = terms.map((term, at) => {
@@ -27,7 +28,7 @@ export function reignsOf(witnesses: readonly Witness[], present: string | null):
       if (!before || before.term !== terms[at - 1]) return []
       return [{ id, ms: Math.max(0, before.lastMsAgo - firstMsAgo), hasLed: id === before.leader }]
     })
-    // Only the new leader was surely there. The old one has a later last word, if it handed over.
+    // Only the new leader was certainly connected. After a transfer, the old one saw a shorter gap.
     const isSure = gaps.some(({ id }) => id === leader)
     const [gap] = gaps
       .filter(({ id, hasLed }) => !isSure || id === leader || hasLed)
@@ -41,10 +42,10 @@ export function reignsOf(witnesses: readonly Witness[], present: string | null):
       ...(gap && !isSure ? { seenBy: gap.id } : {}),
     }
   })
-  const ended = all.map((reign, at): Reign => {
+  const ended = all.map((period, at): Reign => {
     const next = all[at + 1]
-    if (!next) return reign.leader === present ? { ...reign, untilMs: null } : reign
-    return { ...reign, untilMs: Math.min(reign.untilMs, next.fromMs - (next.gapMs ?? 0)) }
+    if (!next) return period.leader === present ? { ...period, untilMs: null } : period
+    return { ...period, untilMs: Math.min(period.untilMs, next.fromMs - (next.gapMs ?? 0)) }
   })
   return ended.slice(-REIGNS_MAX)
 }

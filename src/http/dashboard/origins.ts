@@ -1,8 +1,8 @@
 /**
- * Which web pages are the cluster's own: those from an HTTP port of one of its processes. Pure.
+ * Tracks the allowed origins: the HTTP ports of the cluster's own processes. Pure.
  *
- * A page outlives the process that served it, so a port is remembered after that has gone; not for
- * ever, as another program may get its address.
+ * A page outlives the process that served it, so a port is remembered after the process exits.
+ * It expires eventually, because another program may reuse the address.
  */
 
 import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
@@ -14,7 +14,7 @@ const PORTS_MAX = 256
 const LOOPBACK = ['127.0.0.1', '::1', 'localhost']
 
 export class Origins {
-  /** The one that was heard of last is last. */
+  /** Ordered from least to most recently seen. */
   readonly #ports = new Map<string, { readonly address: Address; readonly atMs: number }>()
 
   see(addresses: readonly Address[], nowMs: number): void {
@@ -28,7 +28,7 @@ export class Origins {
     }
   }
 
-  /** @param names Further names of the cluster's machines. @returns `host:port` of each. */
+  /** @param names Additional host names of the cluster. @returns each origin as `host:port`. */
   all(names: readonly string[], asked = 'localhost'): string[] {
     const addresses = [...this.#ports.values()].map(({ address }) => address)
     return seenFrom(asked, addresses).flatMap(({ host, port }) => {
@@ -38,24 +38,24 @@ export class Origins {
   }
 }
 
-/** Processes that tell `0.0.0.0`, as those of `store up` may, are on the machine that was asked. */
+/** A process that reports `0.0.0.0`, as under `store up`, runs on the queried host. */
 export function seenFrom(asked: string, addresses: readonly Address[]): Address[] {
   return addresses.map(({ host, port }) => ({ host: isEveryAddress(host) ? asked : host, port }))
 }
 
-/** Where servers answer HTTP. */
+/** The HTTP addresses of servers. */
 export function httpOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): Address[] {
   return servers.flatMap(({ cip, hport }) => (hport ? [{ host: cip, port: hport }] : []))
 }
 
-/** The same for the servers of all shards that load balancers have told of. */
+/** The HTTP addresses of all servers, in any shard, that load balancers have reported. */
 export function serversToldBy(balancers: readonly HeardBalancer[]): Address[] {
   return httpOf(
     balancers.flatMap(({ said }) => [...(said?.servers ?? []), ...(said?.neighbours ?? [])]),
   )
 }
 
-/** @param ownHost Under which clients know this machine. */
+/** @param ownHost The name by which clients know this machine. */
 export function httpOfBalancers(balancers: readonly HeardBalancer[], ownHost: string): Address[] {
   return balancers.flatMap(({ address, said }) => {
     if (!said?.http) return []

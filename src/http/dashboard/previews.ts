@@ -1,4 +1,4 @@
-/** Spells out what a change of the cluster would do, or why it can't be made. Pure. */
+/** Describes the effects of a cluster change, or why it is not possible. Pure. */
 
 import { isDiskFull, mayBeStuck } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
@@ -15,7 +15,7 @@ export type Change =
   | { readonly name: 'reshard'; readonly count: number }
   | { readonly name: 'stop-move' }
 
-/** What it does, or the one reason why it can't. */
+/** The list of effects, or the reason why the change is not possible. */
 type Effects = readonly string[] | string
 
 export function previewOf(change: Change, observation: Observation): Preview {
@@ -25,7 +25,7 @@ export function previewOf(change: Change, observation: Observation): Preview {
       : { effects, obstacle: null, command }
   switch (change.name) {
     case 'hand-over':
-      return preview(`store hand-over ${change.server}`, handingOver(change.server, observation))
+      return preview(`store hand-over ${change.server}`, transferring(change.server, observation))
     case 'remove':
       return preview(`store remove ${change.server}`, removing(change.server, observation))
     case 'reshard':
@@ -35,18 +35,18 @@ export function previewOf(change: Change, observation: Observation): Preview {
   }
 }
 
-/** Alive is who answered just now: others take a server for alive until 3 s after its death. */
+/** Only servers that just replied count as alive: peers report a dead server as alive for 3 s. */
 function membersOf(observation: Observation) {
   const members = overviewOf(observation).members.filter(isMember)
   return members.map((member) => ({ ...member, alive: observation.answering.has(member.id) }))
 }
 
-/** A server and the others of its shard; or why nothing can be done about it. */
-function placeOf(id: string, observation: Observation) {
+/** A server and the other members of its shard, or the reason why it cannot be changed. */
+function membershipOf(id: string, observation: Observation) {
   const shard = shardsOf(observation).find(({ members }) => members.includes(id))
   const members = membersOf(observation).filter((one) => shard?.members.includes(one.id))
   const self = members.find((member) => member.id === id)
-  if (!shard || !self) return `Server ${id} is no member.`
+  if (!shard || !self) return `Server ${id} is not a member.`
   if (shard.leader === null) return `That needs a leader: ${shard.whyNoLeader}.`
   if (!observation.answering.has(shard.leader)) {
     return `That needs a leader: server ${shard.leader} does not answer.`
@@ -54,47 +54,50 @@ function placeOf(id: string, observation: Observation) {
   return { self, leader: shard.leader, others: members.filter((member) => member !== self) }
 }
 
-function handingOver(id: string, observation: Observation): Effects {
-  const place = placeOf(id, observation)
-  if (typeof place === 'string') return place
-  if (place.leader !== id) return `Server ${id} does not lead; server ${place.leader} does.`
-  const live = place.others.filter(({ voter, alive }) => voter && alive)
-  if (live.length === 0) return 'No other voter answers that could lead.'
+function transferring(id: string, observation: Observation): Effects {
+  const membership = membershipOf(id, observation)
+  if (typeof membership === 'string') return membership
+  if (membership.leader !== id)
+    return `Server ${id} is not the leader; server ${membership.leader} is.`
+  const live = membership.others.filter(({ voter, alive }) => voter && alive)
+  if (live.length === 0) return 'No other voter is reachable to become the leader.'
   if (live.every(isDiskFull)) return 'No other voter has the disk space to lead.'
-  const well = live.filter((one) => faultsOf(one).length === 0 && !isDiskFull(one))
-  const heirs = (well.length > 0 ? well : live).map((heir) => heir.id)
+  const healthy = live.filter((one) => faultsOf(one).length === 0 && !isDiskFull(one))
+  const successors = (healthy.length > 0 ? healthy : live).map((successor) => successor.id)
   return [
-    `Server ${id} brings ${heirs.join(' or ')} up to date, and lets it lead.`,
+    `Server ${id} brings ${successors.join(' or ')} up to date and transfers leadership to it.`,
     'Requests wait for the new leader meanwhile. No acknowledged write is lost.',
     `Server ${id} stays a voter, and may be elected again.`,
   ]
 }
 
 function removing(id: string, observation: Observation): Effects {
-  const place = placeOf(id, observation)
-  if (typeof place === 'string') return place
-  const { self, leader, others } = place
+  const membership = membershipOf(id, observation)
+  if (typeof membership === 'string') return membership
+  const { self, leader, others } = membership
   if (self.voter && overviewOf(observation).isSingle) {
     return `Server ${id} is the only voter for its keys, and with single copies no other takes its place.`
   }
   const able = others.filter((one) => one.alive && !mayBeStuck(one))
-  const heir = self.voter ? able.find(({ voter }) => !voter) : undefined
+  const successor = self.voter ? able.find(({ voter }) => !voter) : undefined
   const before = votesOf(others)
-  if (self.voter && !heir && before.voters < 3) {
+  if (self.voter && !successor && before.voters < 3) {
     return `Removing it would leave ${before.voters} ${before.voters === 1 ? 'voter' : 'voters'}. Start another server first, which then takes its place.`
   }
   if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
   if (votesOf(able).alive < before.majority) {
     return 'The other voters alone would have no live majority with disk space.'
   }
-  const full = others.filter((one) => (one.voter || one === heir) && one.alive && isDiskFull(one))
+  const full = others.filter(
+    (one) => (one.voter || one === successor) && one.alive && isDiskFull(one),
+  )
   const { voters, alive, majority, mayFail } = votesOf(
-    others.map((one) => (one === heir ? { ...one, voter: true } : one)),
+    others.map((one) => (one === successor ? { ...one, voter: true } : one)),
   )
   return [
-    ...(leader === id ? [`Server ${id} leads, so it hands over first.`] : []),
+    ...(leader === id ? [`Server ${id} is the leader, so it transfers leadership first.`] : []),
     `Server ${id}, ${addressText({ host: self.cip, port: self.cport })}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
-    ...(heir ? ['A server that stands by gets a vote in its place.'] : []),
+    ...(successor ? ['A standby server is promoted to voter in its place.'] : []),
     `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
     ...full.map((one) => `Server ${one.id} is out of disk space, so it does not count for writes.`),
     ...(alive - full.length < majority
@@ -115,24 +118,24 @@ function resharding(count: number, observation: Observation): Effects {
     return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`
   }
   const lines = describeMove(observation, count).split(/\n */)
-  const isFrail = !isSingle && live < 3 * count
+  const isFragile = !isSingle && live < 3 * count
   return [
     ...lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`),
     ...(count === shards.length ? [] : ['Servers change shards as needed, and get new ids there.']),
-    ...(isFrail
+    ...(isFragile
       ? [
           `A shard with two servers stops when one of them fails; ${3 * count} servers would give each three.`,
         ]
       : []),
-    'Reads and writes go on. So does the move if this page is closed; it can be stopped.',
+    'Reads and writes continue. The migration keeps running if you close this page, and can be stopped.',
   ]
 }
 
 function stopping(observation: Observation): Effects {
-  if (movingIn(observation) === null) return 'No keys move.'
+  if (movingIn(observation) === null) return 'No migration is in progress.'
   return [
-    'The piece that is on its way arrives; then no more keys move.',
+    'The batch in flight completes; then the migration stops.',
     'Keys that have moved stay where they are, and all can be used. Shards may be unequal.',
-    'To reshard again goes on with the move, or takes it back.',
+    'Reshard again to resume or reverse the migration.',
   ]
 }

@@ -1,7 +1,4 @@
-/**
- * Keeps the record with which a server answers `stats recent`, whether or not a page is open: one
- * that is opened after a mishap shows it.
- */
+/** Records the history for `stats recent`, so that a page opened after an incident shows it. */
 
 import { READS, WRITES } from '../../admin/member-stats.ts'
 import { addressText, type Io } from '../../io/io.ts'
@@ -16,10 +13,10 @@ import { newestPlan } from '../../server/shards/migration/planner.ts'
 import type { EventLog } from '../events.ts'
 import { type Counters, Seconds } from './seconds.ts'
 
-/** So far back goes an answer for a page that has all that came before. */
-const NEWS_S = 10
+/** How far back an incremental reply goes. */
+const INCREMENT_S = 10
 
-/** Goes on until the server stops. @param onSecond Called each second as well. */
+/** Runs until the server stops. @param onSecond Called once per second. */
 export function keepRecord(
   server: Server,
   { clock, timers }: Io,
@@ -31,7 +28,7 @@ export function keepRecord(
     if (server.isStopped) return
     seconds.count(clock.monotonicMs(), countersOf(server))
     onSecond()
-    // At full seconds, so that those of all servers can be added up.
+    // Align to whole seconds, so that the counts of all servers can be summed.
     timers.after(1_000 - (clock.wallMs() % 1_000), count)
   }
   count()
@@ -39,7 +36,7 @@ export function keepRecord(
     const nowMs = clock.monotonicMs()
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
-      ...seconds.last(isAll ? SECONDS_MAX : NEWS_S, nowMs),
+      ...seconds.last(isAll ? SECONDS_MAX : INCREMENT_S, nowMs),
       refusals: server.node?.tally.recentRefusals(nowMs) ?? [],
       reigns: server.node?.info.reigns.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
@@ -50,7 +47,9 @@ export function keepRecord(
 }
 
 export function recentEvents(events: EventLog, isAll: boolean, wallMs: number): LoggedEvent[] {
-  return events.after(0, EVENTS_MAX).filter(({ atMs }) => isAll || wallMs - atMs < 1_000 * NEWS_S)
+  return events
+    .after(0, EVENTS_MAX)
+    .filter(({ atMs }) => isAll || wallMs - atMs < 1_000 * INCREMENT_S)
 }
 
 export function planOf({ shards }: Server): Recent['plan'] {

@@ -1,4 +1,4 @@
-/** Puts together what the web page needs of an HTTP port: of a server's, and of a load balancer's. */
+/** Assembles the web page's routes for a server or a load balancer. */
 
 import { ofNewVersion } from '../../admin/ask-leader.ts'
 import type { Cluster } from '../../admin/cluster.ts'
@@ -22,30 +22,30 @@ import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './ori
 import { keepRecord, planOf, recentEvents } from './record.ts'
 import { snapshotOf, type Told } from './snapshot.ts'
 
-/** So long all open pages get the same snapshot. */
+/** How long a snapshot is cached for all open pages. */
 const SHARED_MS = 500
-const PATIENCE_MS = 1_000
+const TIMEOUT_MS = 1_000
 
 interface PageParts {
   readonly io: Io
   readonly events: EventLog
   readonly pageFiles: PageFiles
-  /** The cluster as this caller reaches it. */
+  /** Connects to the cluster with the caller's login. */
   readonly clusterFor: (call: Call) => Cluster
   readonly observed: (call: Call) => Promise<Observation>
 }
 
 /** What differs between a server and a load balancer. */
-interface Teller {
+interface PageHost {
   readonly id: () => string | null
-  /** Where servers answer HTTP. */
+  /** The HTTP addresses of the servers. */
   readonly servers: () => readonly Address[]
   readonly ownEvents: (isAll: boolean) => readonly ClusterEvent[]
   /** Whether this process has left a shard for another one. */
   readonly hasMoved?: () => boolean
 }
 
-/** Also begins the server's record, which the pages of all others show too. */
+/** Also starts recording this server's history, which other servers' pages show too. */
 export function pageOfServer(server: Server, parts: PageParts) {
   const { io, events } = parts
   const origins = new Origins()
@@ -68,7 +68,7 @@ export function pageOfServer(server: Server, parts: PageParts) {
   return { routes, origins: originsNow }
 }
 
-/** It has no users, so its page asks servers for keys and changes. */
+/** A load balancer has no users, so its page sends key requests and changes to servers. */
 export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageParts): Route[] {
   const own = { server: 'balancer', address: addressText(client) }
   const ownEvents = (isAll: boolean) =>
@@ -81,35 +81,40 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 
 export function pageRoutes(
   { io: { clock }, pageFiles, clusterFor, observed }: Omit<PageParts, 'events'>,
-  teller: Teller,
+  pageHost: PageHost,
 ): Route[] {
   const addresses = ({ host }: Call) => [
-    ...new Set(seenFrom(host, teller.servers()).map(addressText)),
+    ...new Set(seenFrom(host, pageHost.servers()).map(addressText)),
   ]
   const sharing = (isAll: boolean) => {
     const make = async (_: unknown, call: Call) => {
       const observation = await observed(call)
-      // It would take its own ignorance for an outage. The page asks others.
-      if (lacksVoters(observation) && teller.hasMoved?.()) {
-        throw new Error('this server changes shards, and does not know all voters yet')
+      // An incomplete view would look like an outage. Fail, so that the page tries another server.
+      if (lacksVoters(observation) && pageHost.hasMoved?.()) {
+        throw new Error('this server is changing shards and does not know all voters yet')
       }
       const records = await askRecords(clusterFor(call).servers, observation, isAll)
       const heard = {
         atMs: clock.wallMs(),
         observation,
         records,
-        ownEvents: teller.ownEvents(isAll),
+        ownEvents: pageHost.ownEvents(isAll),
       }
       return { snapshot: snapshotOf(heard), observation }
     }
     return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
   }
-  const [all, news] = [sharing(true), sharing(false)]
+  const [all, incremental] = [sharing(true), sharing(false)]
   const handle = async (call: Call) => {
     try {
-      const { snapshot, observation } = await (call.query.has('history') ? all : news)(call)
+      const { snapshot, observation } = await (call.query.has('history') ? all : incremental)(call)
       const access = accessOf(call, observation)
-      const whole: Snapshot = { ...snapshot, from: teller.id(), access, addresses: addresses(call) }
+      const whole: Snapshot = {
+        ...snapshot,
+        from: pageHost.id(),
+        access,
+        addresses: addresses(call),
+      }
       replyPacked(call, 'application/json', JSON.stringify(whole))
     } catch (error) {
       call.fail('notRead', (error as Error).message)
@@ -131,12 +136,12 @@ function accessOf({ user }: Call, observation: Observation): Access {
   return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }
 }
 
-/** Asks the servers that have just answered. One that has gone since, or is older, is left out. */
+/** Queries the servers that just replied, omitting any that has since failed or is too old. */
 async function askRecords(io: Io, observation: Observation, isAll: boolean): Promise<Told[]> {
   const request = ofNewVersion(isAll ? 'stats recent all' : 'stats recent')
   const members = overviewOf(observation).members.filter(({ id }) => observation.told.has(id))
   const records = members.map(async ({ id, cip: host, cport: port }) => {
-    const lines = await ask(io, { host, port }, request, 'server', PATIENCE_MS).catch(() => [])
+    const lines = await ask(io, { host, port }, request, 'server', TIMEOUT_MS).catch(() => [])
     const recent = readRecent(lines)
     return recent
       ? [{ ...recent, id, address: addressText({ host, port }), atMs: io.clock.wallMs() }]

@@ -1,11 +1,11 @@
-/** Turns a server's counters into what happened in each of the last seconds. Pure. */
+/** Converts a server's cumulative counters into per-second counts. Pure. */
 import { type Recent, type Requests, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
 
-/** Since the start of the server, or since they were reset. */
+/** Totals since startup or the last reset. */
 export interface Counters {
   readonly reads: number
   readonly writes: number
-  /** By their reason. */
+  /** Keyed by reason. */
   readonly refused: Readonly<Record<string, number>>
   readonly syncs: number
   readonly syncS: number
@@ -21,7 +21,7 @@ export class Seconds {
     this.#countedMs = nowMs
   }
 
-  /** To be called each second. After a longer pause the requests are spread over its seconds. */
+  /** Call once per second. After a longer pause, requests are spread evenly over the pause. */
   count(nowMs: number, now: Counters): void {
     const seconds = Math.round((nowMs - this.#countedMs) / 1_000)
     if (seconds < 1) return
@@ -52,7 +52,7 @@ export class Seconds {
   }
 }
 
-/** A counter that has become smaller began anew. */
+/** A counter that decreased was reset. */
 function growth(before: number, now: number): number {
   return now < before ? now : now - before
 }

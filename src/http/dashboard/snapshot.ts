@@ -1,4 +1,4 @@
-/** Computes what the page shows, from what `store status` hears and from servers' records. Pure. */
+/** Computes the page's data from an observation and the servers' recent history. Pure. */
 
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
@@ -18,12 +18,12 @@ import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
 import { reignsOf } from './leader-history.ts'
 import { verdictOf } from './verdict.ts'
 
-/** Of all servers together. */
+/** The limit for all servers combined. */
 const EVENTS_MAX = 300
-/** By so long after a second has ended every server has counted it. */
+/** Every server has counted a second by this long after it ends. */
 const COUNTED_MS = 500
 
-/** A server's record, and when it came. */
+/** A server's `stats recent` reply, and when it arrived. */
 export interface Told extends Recent {
   readonly id: string
   readonly address: string
@@ -34,7 +34,7 @@ export interface Heard {
   readonly atMs: number
   readonly observation: Observation
   readonly records: readonly Told[]
-  /** Of a load balancer that makes the snapshot. */
+  /** The load balancer's own events, if a load balancer builds the snapshot. */
   readonly ownEvents: readonly ClusterEvent[]
 }
 
@@ -59,17 +59,17 @@ export function snapshotOf(heard: Heard): Omit<Snapshot, 'from' | 'access' | 'ad
 function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: Heard): Shard {
   const { shard, leader, ranges, membership } = known
   const members = all.filter(({ id }) => known.members.includes(id))
-  // One that is no member may have the terms of another cluster.
+  // A non-member may report the terms of another cluster.
   const witnesses = heard.records.filter(({ id }) =>
     members.some((one) => one.id === id && isMember(one)),
   )
   const sinceMs = heard.atMs - 1_000 * SECONDS_MAX
-  const reigns = reignsOf(witnesses, leader)
+  const history = reignsOf(witnesses, leader)
   return {
     ...{ shard, leader, ranges },
     membership: `${describeVotes(known)}${membership === null ? '' : `; ${membership}`}`,
     items: members.find(({ id }) => id === leader)?.items ?? null,
-    reigns: reigns.filter((_, at) => (reigns[at + 1]?.fromMs ?? heard.atMs) > sinceMs),
+    reigns: history.filter((_, at) => (history[at + 1]?.fromMs ?? heard.atMs) > sinceMs),
     servers: members
       .map((member) => rowOf(member, heard))
       .sort((a, b) => a.address.localeCompare(b.address)),
@@ -112,7 +112,7 @@ function moveOf(shards: readonly ShardOverview[], { observation, records }: Hear
   const text = movingIn(observation)
   if (text !== null) return { text, isStopped: false, count: firsts.length, parts }
   return isHeld && parts.length > 0
-    ? { text: 'to reshard again goes on with it', isStopped: true, count: firsts.length, parts }
+    ? { text: 'reshard again to resume it', isStopped: true, count: firsts.length, parts }
     : null
 }
 

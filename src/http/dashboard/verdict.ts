@@ -41,8 +41,11 @@ function sentenceOf(problems: readonly Problem[], observation: Observation): str
   if (wantsLogin(observation)) {
     return `${worst?.summary ?? 'All servers answer'}; log in to see whether all requests are served.`
   }
-  const well = movingIn(observation) === null ? 'All is well' : 'All is well, and keys move'
-  return `${worst?.summary ?? well}; ${worst?.impact ?? 'reads and writes go on'}.`
+  const well =
+    movingIn(observation) === null
+      ? 'The cluster is healthy'
+      : 'The cluster is healthy and migrating keys'
+  return `${worst?.summary ?? well}; ${worst?.impact ?? 'reads and writes continue'}.`
 }
 
 function marginOf(observation: Observation): string {
@@ -61,10 +64,10 @@ function marginOf(observation: Observation): string {
   const isUnfit = (voter: MemberOverview): boolean =>
     faultsOf(voter).length > 0 || isDiskFull(voter) || isFarBehind(voter, observation)
   if (shards.some(({ live }) => live.some(isUnfit))) {
-    return 'Stop no server now: not every voter is fit to stand in.'
+    return 'Stop no server now: not every voter is healthy enough to take over.'
   }
   const spare = Math.min(...shards.map((shard) => shard.spare))
   const servers = `${spare === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
   const more = shards.some(({ missing }) => missing.length > 0) ? ' more' : ''
-  return `The cluster can lose ${spare === 1 ? 'one' : spare}${more} ${servers} and go on.`
+  return `The cluster can lose ${spare === 1 ? 'one' : spare}${more} ${servers} and stay available.`
 }

@@ -1,4 +1,4 @@
-/** The form of what `store node` is asked and answers: JSON objects with a message, and with an error where one is. */
+/** Request and reply bodies of `store node`: JSON with a `message` and, on failure, an `error`. */
 
 import { asError } from '../../io/io.ts'
 import type { Call } from '../call.ts'
@@ -9,7 +9,7 @@ export function answer(call: Call, status: number, fields: Readonly<Record<strin
   call.reply(status, JSON_TYPE, `${JSON.stringify(fields)}\n`)
 }
 
-/** @param known What else the answer says, before the error. */
+/** @param known Additional fields, placed before the error. */
 export function refuse(
   call: Call,
   status: number,
@@ -24,7 +24,7 @@ export function refuse(
   })
 }
 
-/** Reads the body. If it is no JSON object that is answered, and `done` is not called. */
+/** Reads the body. If it is not a JSON object, replies with 400 and does not call `done`. */
 export function readFields(
   call: Call,
   bytesMax: number,
@@ -47,7 +47,7 @@ function objectIn(text: string): Record<string, unknown> | null {
   }
 }
 
-/** Answers 503 with the reason if what was begun fails. */
+/** Replies with 503 and the error message if the promise rejects. */
 export function orRefuse(call: Call, begun: Promise<void>): void {
   begun.catch((error) => refuse(call, 503, asError(error).message))
 }

@@ -1,8 +1,8 @@
 /**
  * The routes under `/key-value-store/`: values are text, in JSON.
  *
- * Causal metadata names the version of a value that a client has seen: its CAS unique. Reads are
- * linearizable, so no client is ever shown less than that, whatever metadata it sends.
+ * Causal metadata is the CAS unique of the value that a client has seen. Reads are linearizable,
+ * so a client never sees an older value, whatever metadata it sends.
  */
 import { fitsCommand, keyCommand } from '../../protocol/commands/commands.ts'
 import type { ReplyError } from '../../protocol/memcached/replies.ts'
@@ -12,9 +12,9 @@ import { writeKey } from '../keys.ts'
 import type { Route } from '../routes.ts'
 import { answer, readFields, refuse } from './answers.ts'
 
-/** JSON may have six characters for a byte, as in `\u0001`. */
+/** JSON may need six characters for one byte, as in `\u0001`. */
 const JSON_BYTES_PER_BYTE = 6
-/** For the rest of a body: names, and causal metadata. */
+/** Allowance for the rest of a body: field names and causal metadata. */
 const FIELDS_BYTES_MAX = 16 * 1024
 const METADATA = 'causal-metadata'
 
@@ -48,7 +48,7 @@ function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
     if (!item) return refuse(call, 404, 'Key does not exist', { doesExist: false })
     const value = item.value.toString()
     if (!Buffer.from(value).equals(item.value)) {
-      const why = 'The value is not text: GET /v1/keys/ and the key has its bytes'
+      const why = 'The value is not text: read its bytes with GET /v1/keys/KEY'
       return refuse(call, 406, why, { doesExist: true })
     }
     const message = 'Retrieved successfully'
@@ -63,7 +63,7 @@ function put(call: Call, options: ShardedKeysOptions): void {
     if (typeof value !== 'string') return refuse(call, 400, 'Value is not a string')
     if (!isMetadata(rest[METADATA])) return refuse(call, 400, 'Causal metadata is not a string')
     const bytes = Buffer.from(value)
-    if (bytes.toString() !== value) return refuse(call, 400, 'Value has half a character')
+    if (bytes.toString() !== value) return refuse(call, 400, 'Value contains an unpaired surrogate')
     if (bytes.length > itemSizeMax) return refuse(call, 400, 'Value is too long')
     const command = keyCommand('set', call.parameter, [0, 0, bytes.length, 'replaced'], bytes)
     write(call, options, command, (reply, known) => {
@@ -74,7 +74,7 @@ function put(call: Call, options: ShardedKeysOptions): void {
   })
 }
 
-/** A client without any sends an empty string, or none. */
+/** A client without metadata sends an empty string or omits the field. */
 function isMetadata(value: unknown): boolean {
   return value === undefined || typeof value === 'string'
 }
@@ -86,7 +86,7 @@ function remove(call: Call, options: ShardedKeysOptions): void {
   })
 }
 
-/** @param done Answers, once the command has one of its usual replies. */
+/** @param done Called with the command's reply unless the write failed. */
 function write(
   call: Call,
   { store, shardOf }: ShardedKeysOptions,

@@ -1,16 +1,14 @@
 /**
- * Where the parts of a node of `store node` listen. Pure.
- *
- * All follows from the address at which a node answers HTTP, so that each node finds the others, and the
- * load balancers, by the list of all nodes alone.
+ * The ports of a `store node` process. All are derived from its HTTP address, so the list of nodes
+ * is enough to find every peer and load balancer. Pure.
  */
 
 import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
 
-/** The ports of a node go down from that for HTTP in steps, or up where there is no room below. */
+/** A node's ports step down from its HTTP port, or up if that would reach privileged ports. */
 const STEP = 1_000
 const LOWEST_PORT = 1_024
-/** So many nodes, the first of the view, have a load balancer. */
+/** The first nodes of the view, up to this many, also run a load balancer. */
 const BALANCERS_MAX = 3
 
 export interface NodePlaces {
@@ -18,7 +16,7 @@ export interface NodePlaces {
   /** For memcached clients. */
   readonly client: Address
   readonly peer: Address
-  /** Of the load balancer, if the node has one. */
+  /** Used only if the node runs a load balancer. */
   readonly balancerClient: Address
   readonly balancerServer: Address
 }
@@ -35,14 +33,14 @@ export function placesOf(http: Address): NodePlaces {
   }
 }
 
-/** Where a server that belongs to a node answers HTTP, as `host:port`. */
+/** The HTTP `host:port` of the node that runs this server. */
 export function socketAddressOf(server: { cip: string; cport: number; sport: number }): string {
   return addressText({ host: server.cip, port: 2 * server.cport - server.sport })
 }
 
 export interface NodePlan {
   readonly self: NodePlaces
-  /** The socket addresses of all nodes, in their order. */
+  /** The socket addresses of all nodes, in order. */
   readonly view: readonly string[]
   /** Where servers find the load balancers. */
   readonly balancers: readonly Address[]
@@ -50,8 +48,8 @@ export interface NodePlan {
 }
 
 /**
- * @param shardCount How many shards a new cluster gets; undefined for a node that is added to one.
- * @throws Error if a new cluster could not begin like that.
+ * @param shardCount The shard count of a new cluster; undefined when joining an existing cluster.
+ * @throws Error if the addresses or the shard count are unusable.
  */
 export function planOf(self: Address, nodes: readonly Address[], shardCount?: number): NodePlan {
   const own = addressText(self)
@@ -79,7 +77,7 @@ export function planOf(self: Address, nodes: readonly Address[], shardCount?: nu
   }
 }
 
-/** Nodes on one host need ports that are no multiple of 1000 apart. */
+/** The HTTP ports of nodes on one host must not be a small multiple of 1000 apart. */
 function refuseClashes(places: readonly NodePlaces[]): void {
   const users = new Map<string, string>()
   for (const node of places) {

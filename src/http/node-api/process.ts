@@ -1,9 +1,8 @@
 /**
- * `store node`: one process with all that a node needs: a server, HTTP, and on the first nodes of the
- * view a load balancer.
+ * `store node`: runs a server, HTTP and, on the first nodes of the view, a load balancer.
  *
- * The port for HTTP is open as long as the process runs. The server ends when the node is deleted from
- * the view, and begins again, with the data that it had, when the node is added.
+ * The HTTP port stays open for the life of the process. The server stops when the node is deleted
+ * from the view, and restarts with its existing data when the node is added again.
  */
 
 import type { ClusterKeys } from '../../auth/cluster-keys.ts'
@@ -29,7 +28,7 @@ export interface NodeOptions {
   readonly logger: EventLog
   readonly keys: ClusterKeys | undefined
   readonly plan: NodePlan
-  /** How many shards a new cluster gets. */
+  /** The shard count of a new cluster. */
   readonly shardCount: number | undefined
   readonly directory: string
   readonly version: string
@@ -44,16 +43,16 @@ export interface NodeOptions {
 
 export class StoreNode {
   readonly #options: NodeOptions
-  /** About the nodes. They are answered also while this one has no server. */
+  /** The view and shard routes, which are served even while the server is stopped. */
   readonly #clusterRoutes: readonly Route[]
   #routes: readonly Route[] = []
-  /** Replies by their status, which the server's own metrics show. */
+  /** Reply counts by status, for the server's metrics. */
   #replies = new Map<number, number>()
   #origins: FrontParts['origins'] = () => []
   #balancer: Balancer | null = null
   #front: HttpFront | null = null
   #server: Server | null = null
-  /** Since this node was deleted from the view: until its server has stopped. */
+  /** Set when this node is deleted from the view; resolves when its server has stopped. */
   #left: Promise<void> | null = null
   #beginning: Promise<void> | null = null
 
@@ -65,7 +64,7 @@ export class StoreNode {
     this.#clusterRoutes = shardedClusterRoutes(cluster, cluster)
   }
 
-  /** @throws Error if a port is taken, or a directory in use or damaged. */
+  /** @throws Error if a port or directory is in use, or the data is corrupt. */
   static async start(options: NodeOptions): Promise<StoreNode> {
     const node = new StoreNode(options)
     try {
@@ -101,7 +100,7 @@ export class StoreNode {
     })
   }
 
-  /** @returns what the server answers over HTTP. */
+  /** @returns the server's HTTP routes and access rules. */
   async #startServer(): Promise<FrontParts> {
     const { io, logger, plan, memoryLimitBytes, connectionsMax, onFailure } = this.#options
     const { version, pageFiles, moveCommandFor } = this.#options
@@ -135,7 +134,7 @@ export class StoreNode {
     return front
   }
 
-  /** The port outlives servers: it asks anew, at each request, what the current one answers. */
+  /** The port outlives a server, so each request looks up the current server's routes. */
   #startFront({ memoryBytes }: FrontParts): Promise<HttpFront> {
     const { io, plan, httpConnectionsMax: connectionsMax } = this.#options
     const routes = () => this.#routes
@@ -153,7 +152,7 @@ export class StoreNode {
     })
   }
 
-  /** This node was deleted from the view. */
+  /** Called when this node is deleted from the view. */
   #leave(): void {
     const server = this.#server
     if (this.#left || !server) return

@@ -1,4 +1,4 @@
-/** The routes by which `store node` tells, and changes, which nodes there are and what each of them has. */
+/** The routes of `store node` that report and change the view and the shards. */
 import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
 import type { ShardControl } from '../../server/shards/control.ts'
 import type { Call } from '../call.ts'
@@ -6,11 +6,11 @@ import type { Route } from '../routes.ts'
 import { answer, orRefuse, readFields, refuse } from './answers.ts'
 
 const BODY_BYTES_MAX = 16 * 1024
-/** With fewer live nodes a shard would not survive the death of one. */
+/** With fewer live nodes, a shard's data would not survive the loss of a node. */
 const NODES_PER_SHARD_MIN = 2
 
 export interface LiveNode {
-  /** `host:port`, where it answers HTTP. */
+  /** The node's HTTP `host:port`. */
   readonly address: string
   readonly shard: number
 }
@@ -18,11 +18,11 @@ export interface LiveNode {
 export interface Sight {
   /** In the order of the view. */
   readonly nodes: readonly LiveNode[]
-  /** How many keys each shard has; null for one that has no leader. */
+  /** The key count of each shard; null for a shard without a leader. */
   readonly keyCounts: readonly (number | null)[]
 }
 
-/** What the routes need of a cluster. All of these throw an Error with the reason if they can't be done. */
+/** The cluster operations that the routes need. Each throws an Error on failure. */
 export interface NodeCluster {
   /** The address of this node. */
   readonly self: string
@@ -85,7 +85,7 @@ function answerOwnShard(call: Call, { nodes }: Sight, self: string): void {
   answer(call, 200, { message, 'shard-id': `${own.shard}` })
 }
 
-/** The shard that the path names; null if there is none, which is answered then. */
+/** The shard named in the path; null, after replying with 404, if it does not exist. */
 function shardIn(call: Call, { keyCounts }: Sight): number | null {
   const shard = keyCounts.findIndex((_, index) => `${index}` === call.parameter)
   if (shard !== -1) return shard
@@ -105,7 +105,7 @@ function answerKeyCount(call: Call, sight: Sight): void {
   const shard = shardIn(call, sight)
   if (shard === null) return
   const count = sight.keyCounts[shard] ?? null
-  if (count === null) return refuse(call, 503, `Shard ${shard} has no leader that could count`)
+  if (count === null) return refuse(call, 503, `Shard ${shard} has no leader to count its keys`)
   const message = 'Key count of shard ID retrieved successfully'
   answer(call, 200, { message, 'shard-id-key-count': count })
 }
@@ -124,13 +124,13 @@ function reshard(call: Call, cluster: NodeCluster, control: ShardControl): void 
   readFields(call, BODY_BYTES_MAX, ({ 'shard-count': count }) => {
     if (count === undefined) return refuse(call, 400, 'Shard count is missing')
     if (typeof count !== 'number' || !Number.isInteger(count) || count < 1) {
-      return refuse(call, 400, 'Shard count is not a whole number from 1 on')
+      return refuse(call, 400, 'Shard count is not a positive integer')
     }
-    orRefuse(call, divide(call, cluster, control, count))
+    orRefuse(call, runResharding(call, cluster, control, count))
   })
 }
 
-async function divide(
+async function runResharding(
   call: Call,
   cluster: NodeCluster,
   control: ShardControl,

@@ -1,8 +1,8 @@
 /**
- * What a node of `store node` knows of the others, and how it adds and removes them.
+ * The view of a `store node` process: lists, adds and removes nodes.
  *
- * A node is in the view while its server is a member and answers. A server that runs joins by itself, so
- * to add a node means to wait for that; only one that was deleted before has to be asked to begin again.
+ * A node is in the view while its server is a live member. A running server joins automatically,
+ * so adding a node only waits for that. A previously deleted node must be asked to restart first.
  */
 import { changeShardOf } from '../../admin/ask-leader.ts'
 import type { Cluster } from '../../admin/cluster.ts'
@@ -18,19 +18,19 @@ import { shared } from '../shared.ts'
 import { type NodePlan, socketAddressOf } from './ports.ts'
 import type { NodeCluster, Sight } from './routes.ts'
 
-/** What a node answers while it has no server. */
+/** The error that a node returns while its server is stopped. */
 export const DELETED =
   'this node was deleted from the view: PUT /key-value-store-view adds it again'
-/** A server that has to catch up takes longer to join than one takes to leave. */
+/** Joining takes longer than leaving, because the server must catch up. */
 const ADD_MS = 10_000
 const REMOVE_MS = 5_000
-/** Without any progress for so long keys are not divided anew. */
+/** Waiting for resharding fails after this long without progress. */
 const RESHARD_MS = 20_000
 const LOOK_MS = 200
-/** So many addresses are remembered besides those of the view. */
+/** How many addresses are remembered in addition to the configured view. */
 const SEEN_MAX = 64
 
-/** The server of this node, which leaves when somebody deletes the node from the view. */
+/** This node's server, which leaves the cluster when the node is deleted from the view. */
 export interface Membership {
   hasLeft(): boolean
   begin(): Promise<void>
@@ -48,7 +48,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
   readonly #options: ClusterOfNodesOptions
   readonly #cluster: Cluster
   readonly #overview: () => Promise<Overview>
-  /** Nodes that were in the view since this one runs: no others are sent anything. */
+  /** Nodes seen in the view since startup. Requests go only to these and the configured nodes. */
   readonly #seen = new Set<string>()
 
   constructor(options: ClusterOfNodesOptions) {
@@ -140,7 +140,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
     return nodes.some(({ address }) => address === wanted)
   }
 
-  /** @throws Error with `why` if it does not come true in time. */
+  /** @throws Error with `why` on timeout. */
   async #until(test: () => Promise<boolean>, forMs: number, why: string): Promise<void> {
     const { clock, timers } = this.#options.io
     const endMs = clock.monotonicMs() + forMs
@@ -151,7 +151,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
   }
 }
 
-/** Whether it does is seen in the view. */
+/** Ignores the reply: the view shows whether the node restarted. */
 function askToBegin(address: string): void {
   void fetch(`http://${address}/key-value-store-view`, {
     method: 'PUT',

@@ -14,7 +14,7 @@ import { confirmChange, expectSoon, expectText, openKey, openTab, press } from '
 const KEY = '<img src=x onerror=alert(1)>/../é'
 const PATH = `/v1/keys/${encodeURIComponent(KEY)}`
 const VALUE = '{"html":"</textarea><script>alert(2)</script>","id":12345678901234567890}'
-const WELL = 'All is well; reads and writes go on.'
+const WELL = 'The cluster is healthy; reads and writes continue.'
 const START_MS = 120_000
 
 const complaints: string[] = []
@@ -87,7 +87,7 @@ describe('with users', () => {
     const json = { error: 'notRead', message: 'it has too many connections' }
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 503, json }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
-    await expectText(page, 'h1').toMatch(/^No server can tell/)
+    await expectText(page, 'h1').toMatch(/^No server can report/)
     await expectText(page, '#reasons').toMatch(/:\d+ says: it has too many connections/)
   })
 
@@ -103,7 +103,7 @@ describe('with users', () => {
     await visit(stage.running[3] ?? null, 'anna')
     await expectText(page, 'h1').toBe(WELL)
     await expectText(page, '#reasons').toMatch(
-      /^The cluster can lose one server and go on. Server \w+ leads.$/,
+      /^The cluster can lose one server and stay available. Server \w+ leads.$/,
     )
     await expectText(page, '.about p').toBe(
       'Membership 4 voters, 1 may fail; every server is a voter',
@@ -193,7 +193,7 @@ describe('with users', () => {
     })
     await value().fill('lost')
     await press(page, 'Save')
-    await expectText(page, '#outcome').toMatch(/^Not known\./)
+    await expectText(page, '#outcome').toMatch(/^Outcome unknown\./)
     await press(page, 'Save')
     await expectText(page, '#outcome').toBe('Stored. The key has this value already.')
     await page.keyboard.press('Escape')
@@ -275,8 +275,8 @@ describe('with users', () => {
   })
 
   test('the leader hands over, by the page and by the command', async () => {
-    await page.getByRole('button', { name: /^Hand over: / }).press('Enter')
-    await confirmChange(page, /lets it lead/)
+    await page.getByRole('button', { name: /^Transfer leadership: / }).press('Enter')
+    await confirmChange(page, /transfers leadership to it/)
     await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
     // The button has gone to the row of the new leader.
     await expectText(page, ':focus').toBe('Servers')
@@ -310,13 +310,13 @@ describe('with users', () => {
     await page.getByRole('button', { name: `Remove: server ${id}` }).focus()
     await stage.cluster.killServer(leader)
 
-    await expectText(page, 'h1').toBe(`Server ${id} does not answer; reads and writes go on.`)
+    await expectText(page, 'h1').toBe(`Server ${id} does not answer; reads and writes continue.`)
     await expectText(page, '#reasons').toContain(
       `Start ${id} at 127.0.0.1:${leader.cport} again; if it is running, check the network.No other server may fail now.`,
     )
     await expectText(page, `${row} .lane`).toMatch(/led from [^,]* to [^,]*, does not answer/)
     await expectText(page, `${row} [data-title=Memory]`).toBe('–')
-    await expectText(page, `#servers tr:not(${row}) .lane`).toContain('leads since')
+    await expectText(page, `#servers tr:not(${row}) .lane`).toContain('leader since')
     await expectText(page, '#source').not.toContain(id)
     await expectText(page, `${row} :focus`).toBe('Remove…')
   })
@@ -334,7 +334,7 @@ describe('with users', () => {
     await stage.cluster.killBalancer()
     await expectText(page, 'h1').toBe('Only 1 of 3 voters answers: reads and writes fail.')
     await expectText(page, '#reasons').toMatch(/Start at least 1 of \w+ at .* and \w+ at /)
-    await expectText(page, '.about li').toContain('nobody leads since then')
+    await expectText(page, '.about li').toContain('no leader since then')
     await press(page, 'Read again')
     await expectText(page, '#outcome').toContain('it may be out of date')
     await value().fill('too late')
@@ -359,7 +359,7 @@ test(
     const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
     await page.goto(stage.urlOf(null))
-    await expectText(page, '#who').toMatch(/^For reading only/)
+    await expectText(page, '#who').toMatch(/^Read-only/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
     expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)

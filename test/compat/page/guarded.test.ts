@@ -65,8 +65,8 @@ longTest('to two shards and back', { timeout: 300_000 }, async () => {
     await page.goto(`https://${host}:${hport}/`)
     await logIn(page, 'ops', 'x')
     for (const [count, shares] of [
-      [2, /Shard 0: 50.0 %.*Shard 1: 50.0 %.*No keys move/],
-      [1, /Shard 0: 100.0 %, 1,000 keysNo keys move/],
+      [2, /Shard 0: 50.0 %.*Shard 1: 50.0 %.*No migration is in progress/],
+      [1, /Shard 0: 100.0 %, 1,000 keysNo migration is in progress/],
     ] as const) {
       await press(page, 'Reshard…')
       await page.getByLabel('Number of shards').fill(`${count}`)

@@ -24,7 +24,7 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     page = await openTab(browser, complaints)
     await page.goto(stage.urlOf(stage.running[0] ?? null))
     await logIn(page, 'anna')
-    await page.getByRole('heading', { name: /^All is well/ }).waitFor()
+    await page.getByRole('heading', { name: /^The cluster is healthy/ }).waitFor()
   }, 120_000)
   afterAll(() => Promise.all([browser?.close(), stage?.cluster.stop()]))
   afterEach(() => expect(complaints).toEqual([]))
@@ -82,12 +82,14 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     await press(page, 'Reshard…')
     await confirmChange(page, /1 to 2 shards on 4 servers: about [\d,]{6,7} keys move/)
     await expectText(page, '#shards').toMatch(/% of all keys.*Hashes .* from shard 0 to shard 1/)
-    await press(page, 'Stop the move…')
-    await confirmChange(page, /then no more keys move/)
-    await expectText(page, '#shards').toContain('The move is stopped')
+    await press(page, 'Stop migration…')
+    await confirmChange(page, /then the migration stops/)
+    await expectText(page, '#shards').toContain('Migration stopped')
     await press(page, 'Reshard…')
     await confirmChange(page, /2 to 2 shards/)
-    await expectText(page, '#shards').toMatch(/Shard 0: 50.0 %.*Shard 1: 50.0 %.*No keys move/)
+    await expectText(page, '#shards').toMatch(
+      /Shard 0: 50.0 %.*Shard 1: 50.0 %.*No migration is in progress/,
+    )
 
     const { members } = await cluster.status()
     const groupOf = (cport?: number) =>

@@ -52,8 +52,8 @@ async function untruths(world: PageCluster, startMs: number): Promise<string[]> 
       reads:
         isOpen ||
         (isAnyFull && sentence.includes('reads may fail')) ||
-        sentence.includes('go on') === reads,
-      writes: isOpen || sentence.includes('writes go on') === writes,
+        sentence.includes('continue') === reads,
+      writes: isOpen || sentence.includes('writes continue') === writes,
       margin:
         promised === Math.max(0, spare) || (promised === 0 && leaders.some((one) => !one.areFit)),
       leaders: isLeaderChanging

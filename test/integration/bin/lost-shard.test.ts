@@ -76,7 +76,7 @@ test('a surviving server can be asked instead of a load balancer', async () => {
   const [kept = [], lost = []] = cluster.shards
   const group = lost[0]?.group
   cluster.balancer.retire()
-  await expect(find(cluster, 1, kept[0])).rejects.toThrow(/ of shard 1 lives: /)
+  await expect(find(cluster, 1, kept[0])).rejects.toThrow(/ of shard 1 is still running: /)
   for (const server of lost) server.retire()
   await cluster.pass(5_000)
   expect(await find(cluster, 1, kept[0])).toEqual({ group, count: 2, isSingle: false })
@@ -86,7 +86,7 @@ test('a shard is not given up while one of its servers is loading its data', asy
   const cluster = await twoShards()
   const [kept = [], [loading, gone] = []] = cluster.shards
   if (!loading || !gone) throw new Error('shard 1 has fewer than two servers')
-  const refusal = `server ${loading.id} of shard 1 lives: `
+  const refusal = `server ${loading.id} of shard 1 is still running: `
   gone.retire()
   loading.host.isLoadDelayed = () => true
   loading.kill(100)

@@ -66,6 +66,6 @@ test('the status says who has which key, and who is not heard because of that', 
   ])
   expect(unheardSenders(coming)).toEqual([])
   expect(unheardSenders([gate('a', ['k2', 'k1']), gate('b', ['k1'])])).toEqual([
-    'what a sent with key k2 is dropped by b: give all the same --cluster-key',
+    'traffic sent by a with key k2 is dropped by b: give all the same --cluster-key',
   ])
 })

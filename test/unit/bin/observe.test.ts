@@ -54,7 +54,7 @@ test('a server without data at the address of a voter that is gone is not taken 
   const observation = await observe({ asked, whom: 'load balancer', io, servers: io })
   expect([...observation.answering].sort()).toEqual(['00000001', '00000002', '00000004'])
   expect(overviewOf(observation).problems.map(({ text }) => text)).toEqual([
-    'no figures of 00000003: another server answers at its address',
+    'no statistics from 00000003: another server answers at its address',
   ])
   expect(whyNoneMayStop(observation)).toMatch(/00000003.* another server answers at its address/)
 })
@@ -81,7 +81,7 @@ test('servers that speak no TLS yet are not taken for silent', async () => {
   const servers = withTls(io, () => tls)
   const observation = await observe({ asked, whom: 'load balancer', io, servers }, new Map())
   expect(verdictOf(observation)).toMatchObject({
-    sentence: 'Not every server reports its statistics; reads and writes go on.',
+    sentence: 'Not every server reports its statistics; reads and writes continue.',
     details: [expect.stringContaining('speaks no TLS')],
   })
 })

@@ -189,12 +189,12 @@ describe('problems', () => {
       },
       {
         ...{ kind: 'disk', server: '00000003' },
-        text: 'server 00000003, 10.0.0.1:7003, disk low: 500B free, writes end at 300B',
+        text: 'server 00000003, 10.0.0.1:7003, disk low: 500B free, writes are refused below 300B',
       },
       { kind: 'balancer', server: null, text: "load balancer lb:5002 can't be reached" },
       {
         ...{ kind: 'figures', server: '00000001' },
-        text: 'no figures of 00000001: wants a login',
+        text: 'no statistics from 00000001: wants a login',
       },
     ])
   })
@@ -222,7 +222,7 @@ describe('problems', () => {
     expect(overviewOf(observation({ silences })).problems).toMatchObject([
       {
         ...{ kind: 'figures', server: null },
-        text: `no figures of 00000001, 00000002, 00000003: ${why}`,
+        text: `no statistics from 00000001, 00000002, 00000003: ${why}`,
       },
     ])
   })
@@ -323,12 +323,12 @@ describe('a server that is not like the others', () => {
     }))
     const given = observation({ samples: samplesOf(...limits) })
     expect(text(given)).toEqual([
-      'server 00000003, 10.0.0.1:7003, has a lower --memory-limit, 64M beside 1.0G: while it leads the cluster takes no more than that',
+      'server 00000003, 10.0.0.1:7003, has a lower --memory-limit, 64M instead of 1.0G: while it is the leader, that limit applies to the cluster',
     ])
     expect(overviewOf(given).problems).toEqual([])
     const unlimited = samplesOf({ limit_maxbytes: 0 }, { limit_maxbytes: 2 ** 30 })
     expect(text(observation({ samples: unlimited }))).toEqual([
-      expect.stringMatching(/^server 00000002, .*, 1.0G beside none: /),
+      expect.stringMatching(/^server 00000002, .*, 1.0G instead of none: /),
     ])
   })
 
@@ -336,7 +336,7 @@ describe('a server that is not like the others', () => {
     const samples = samplesOf({ store_version: '0.2.0' }, {}, { store_version: '0.2.0' })
     const given = observation({ samples })
     expect(text(given)).toEqual([
-      'not all have the same version: 00000001, 00000003 version 0.2.0; 00000002 an older version',
+      'versions differ: 00000001, 00000003 version 0.2.0; 00000002 an older version',
     ])
     expect(overviewOf(given).problems).toEqual([]) // or a script would wait in an upgrade
     expect(shown(1, given)).toMatchObject({ version: '0.2.0', uptimeS: 60 })
@@ -358,7 +358,7 @@ describe('a server that is not like the others', () => {
     expect(overviewOf(given).problems).toMatchObject([
       {
         ...{ kind: 'balancer', server: '00000002' },
-        text: 'server 00000002, 10.0.0.1:7002, serves, but load balancer lb:5002 does not hear it: it registers with old:5001; check its --lb',
+        text: 'server 00000002, 10.0.0.1:7002, is running, but is not registered with load balancer lb:5002: it registers with old:5001; check its --lb',
       },
     ])
   })

@@ -157,14 +157,14 @@ cluster c1: 2 shards, each has a leader
       1  00000006  follower  10.0.0.1:7006        10       0  0.1 s
 
 shard 0: 3 voters, 1 may fail; every server is a voter
-shard 1: 3 voters, of them 2 answer, none may fail; 00000005 does not answer
+shard 1: 3 voters, of which 2 answer, none may fail; 00000005 does not answer
 reads: quorum
 load balancer: 10.0.0.9:5002
 `)
   const lacking = overviewOf(seen(divided(ours(), [{}, leaderless])))
   const fallen = divided(ours({ 5: dead, 6: dead }), [{}, leaderless])
   expect(drawScreen(overviewOf(seen(fallen)))).toContain(
-    '\nshard 1: 3 voters, of them 1 answers, too few for a majority\n',
+    '\nshard 1: 3 voters, of which 1 answers, too few for a majority\n',
   )
   expect(drawScreen(lacking)).toMatch(
     /^cluster c1: 2 shards, no leader in shard 1\n\n! shard 1 has no leader: /,

@@ -73,10 +73,9 @@ test('versions and since when they run; what tells a server from the others stan
   const mixed = new Map(ids.map((id, at) => [id, sample(1, at === 1 ? older : told)]))
   const drawn = screen({ samples: mixed })
   expect(drawn.split('\n\n')[1]).toBe(`\
-- server 00000002, 10.0.0.1:7002, has a lower --memory-limit, 256M beside 2.0G:
-  while it leads the cluster takes no more than that
-- not all have the same version: 00000001, 00000003 version 0.2.0; 00000002 an
-  older version`)
+- server 00000002, 10.0.0.1:7002, has a lower --memory-limit, 256M instead of
+  2.0G: while it is the leader, that limit applies to the cluster
+- versions differ: 00000001, 00000003 version 0.2.0; 00000002 an older version`)
   expect(drawn).toContain('\nversion 0.2.0: 00000001 up 59s, 00000003 up 59s\n')
   expect(drawn).toContain('\nan older version: 00000002 up 4d\n')
 })

@@ -114,7 +114,7 @@ test.each([
   ['{"value":null}', 'Value is missing'],
   ['{"value":5}', 'Value is not a string'],
   ['{"value":"v","causal-metadata":5}', 'Causal metadata is not a string'],
-  ['{"value":"\\ud800"}', 'Value has half a character'],
+  ['{"value":"\\ud800"}', 'Value contains an unpaired surrogate'],
   [`{"value":"${'x'.repeat(MIB + 1)}"}`, 'Value is too long'],
   ['', 'The body is not a JSON object'],
   ['[]', 'The body is not a JSON object'],

@@ -50,15 +50,15 @@ const shard = (index: number, leader: string | null, ats: number[]) => {
   }
 }
 
-const GO_ON = 'reads and writes go on.'
-const ONE = 'The cluster can lose one server and go on.'
+const GO_ON = 'reads and writes continue.'
+const ONE = 'The cluster can lose one server and stay available.'
 const NONE = 'No other server may fail now.'
-const UNFIT = 'Stop no server now: not every voter is fit to stand in.'
+const UNFIT = 'Stop no server now: not every voter is healthy enough to take over.'
 
 test.each([
-  [`well: All is well; ${GO_ON} ${ONE}`, seen()],
+  [`well: The cluster is healthy; ${GO_ON} ${ONE}`, seen()],
   [
-    `well: All is well; ${GO_ON} No server may fail now.`,
+    `well: The cluster is healthy; ${GO_ON} No server may fail now.`,
     seen({ members: [member(1), member(2)] }),
   ],
   [`warn: Server 00000003 does not answer; ${GO_ON} ${NONE}`, third(DEAD)],
@@ -72,7 +72,7 @@ test.each([
     seen({ cluster: null, leader: null, members: [] }),
   ],
   [
-    'down: There is only one voter: reads go on, writes are refused.',
+    'down: There is only one voter: reads continue, writes are refused.',
     seen({ members: [member(1)] }),
   ],
   [
@@ -89,16 +89,16 @@ test.each([
     telling({ bytes: 95, limit_maxbytes: 100 }, 2),
   ],
   [
-    'warn: Server 00000002 is near its limit of connections',
+    'warn: Server 00000002 is near its connection limit',
     telling({ curr_connections: 9, max_connections: 10 }, 2),
   ],
   [
-    'warn: Not every server takes new connections; those that are open go on.',
+    'warn: Not every server accepts new connections; open connections are still served.',
     seen({}, { silences: new Map([[id(2), { code: 'connectionsFull', text: 'too many' }]]) }),
   ],
   ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
   [
-    'down: Too few servers have disk space: reads go on, writes are refused.',
+    'down: Too few servers have disk space: reads continue, writes are refused.',
     telling({ disk_free: 5, disk_kept_free: 10 }, 2, 3),
   ],
   [
@@ -150,7 +150,9 @@ test('a shard that is being founded has no keys that could fail', () => {
 
 test('what only the servers themselves report', () => {
   const said = (code: ConditionCode) => verdictOf(reporting(code)).sentence
-  expect(said('memoryFull')).toBe('Memory is full: reads go on, writes that need room are refused.')
+  expect(said('memoryFull')).toBe(
+    'Memory is full: reads continue, writes that need space are refused.',
+  )
   expect(said('requestsFailed')).toBe(`Some requests have just failed; ${GO_ON}`)
   expect(said('balancerUnreachable')).toBe(`A load balancer does not answer; ${GO_ON}`)
 })
@@ -164,21 +166,21 @@ test('a removal: who takes its place, or why nobody can', () => {
     return obstacle ?? effects.join(' ')
   }
   expect(removing(1, member(3), member(4, { voter: false }))).toMatch(
-    /hands over first.*gets a vote in its place.*3 voters, 1 may fail/,
+    /transfers leadership first.*promoted to voter in its place.*3 voters, 1 may fail/,
   )
   expect(removing(2, member(3), member(4, DEAD))).toContain(
-    '3 voters, of them 2 answer, none may fail',
+    '3 voters, of which 2 answer, none may fail',
   )
   expect(removing(3, member(3, DEAD))).toContain('would leave 2 voters')
   expect(removing(2, member(3), member(4, DEAD), member(5, DEAD))).toContain('no live majority')
-  expect(removing(9)).toBe('Server 00000009 is no member.')
+  expect(removing(9)).toBe('Server 00000009 is not a member.')
 })
 
 test('other changes that there is nothing to do for', () => {
   expect(previewOf({ name: 'hand-over', server: id(2) }, seen()).obstacle).toContain(
-    'does not lead',
+    'is not the leader',
   )
-  expect(previewOf({ name: 'stop-move' }, seen()).obstacle).toBe('No keys move.')
+  expect(previewOf({ name: 'stop-move' }, seen()).obstacle).toBe('No migration is in progress.')
   expect(previewOf({ name: 'reshard', count: 1 }, seen({ leader: null })).obstacle).toContain(
     'needs a leader',
   )
@@ -206,7 +208,7 @@ test.each([
     'Too few servers have disk space',
     seen({ members: [member(1), member(2, FULL), member(3, FULL)] }),
   ],
-  ['Memory is full: reads go on', telling({ bytes: 2 ** 30 - 9, limit_maxbytes: 2 ** 30 }, 1)],
+  ['Memory is full: reads continue', telling({ bytes: 2 ** 30 - 9, limit_maxbytes: 2 ** 30 }, 1)],
   ['The only voter does not answer', seen({ leader: null, members: [member(1, DEAD)] })],
 ])('while no request is refused: %s', (expected, heard) => {
   const { sentence, margin } = verdictOf(heard)
