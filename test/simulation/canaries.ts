@@ -551,7 +551,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'page-cache-trusted',
     what: 'what is readable at a start is taken for durable',
-    edits: [['server/log/log-store.js', 'this.#goOn(unsealedFirst)', 'this.#goOn(null)']],
+    edits: [['server/log/log-store.js', 'this.#resume(unsealedFirst)', 'this.#resume(null)']],
   },
   {
     name: 'time-goes-back',
@@ -575,7 +575,13 @@ export const CANARIES: readonly Canary[] = [
     // Seeds hardly ever find it: log-store.test.ts holds the rule, in many tests.
     name: 'forgotten-debt',
     what: 'a log that damage cut short forgets that it had more',
-    edits: [['server/log/log-store.js', 'this.#owed = scanned.owed;', 'this.#owed = NO_ENTRY;']],
+    edits: [
+      [
+        'server/log/log-store.js',
+        'this.#repairTarget = scanned.owed;',
+        'this.#repairTarget = NO_ENTRY;',
+      ],
+    ],
   },
   {
     name: 'not-alone',

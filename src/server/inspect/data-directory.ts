@@ -1,7 +1,4 @@
-/**
- * Finds out what a directory holds that somebody wants to look at: a server's data, a group's data,
- * or only the segments of a log. Reads names and the identity file, and nothing else.
- */
+/** Classifies a directory to inspect: server data, group data, or only log segments. */
 import type { Disk } from '../../io/io.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { decodeIdentity, type Identity } from '../log/identity.ts'
@@ -10,20 +7,20 @@ import { segmentSequence } from '../log/segment.ts'
 const GROUP = 0
 
 export interface DataDirectory {
-  /** The path as it was given, without slashes at its end. */
+  /** The given path, without trailing slashes. */
   readonly path: string
-  /** Whether it holds all data of a server, with identity and vote. */
+  /** Whether this is a full server directory, including the identity and vote. */
   readonly isServer: boolean
-  /** null if it is missing or damaged, or if none belongs here. */
+  /** null if missing, corrupt, or not a server directory. */
   readonly identity: Identity | null
-  /** null if it is not known. */
+  /** null if unknown. */
   readonly group: number | null
   readonly logDirectory: string
-  /** Where the keystore file is; null if the path names only a log. */
+  /** Directory of the keystore file; null if the path contains only a log. */
   readonly groupDirectory: string | null
 }
 
-/** @throws Error if there is no data of a server. */
+/** @throws Error if the directory contains no server data. */
 export async function findData(disk: Disk, named: string): Promise<DataDirectory> {
   const path = named.replace(/(?<=.)\/+$/, '')
   const names = await listNames(disk, path)
@@ -51,7 +48,7 @@ export async function findData(disk: Disk, named: string): Promise<DataDirectory
   }
 }
 
-/** Whether this is a file, such as a backup, and not a directory. */
+/** Whether the path is a file, such as a backup, rather than a directory. */
 export async function isFile(disk: Disk, path: string): Promise<boolean> {
   try {
     await disk.list(path)
@@ -67,7 +64,7 @@ async function listNames(disk: Disk, path: string): Promise<string[]> {
   return disk.list(path)
 }
 
-/** The directory of the group that the identity file names, or else the only one there. */
+/** The group directory that the identity specifies or, without an identity, the only one. */
 async function groupOf(disk: Disk, path: string, identity: Identity | null): Promise<string> {
   if (identity) return groupDirectory(path, GROUP, identity.clusterId ?? '')
   const names = await disk.list(`${path}/groups`)
@@ -80,10 +77,7 @@ async function groupOf(disk: Disk, path: string, identity: Identity | null): Pro
   return `${path}/groups/${names[0] ?? GROUP}`
 }
 
-/**
- * The error text for a directory without data. If it holds the directories of servers, as that of
- * `store up` does, the text names one of them.
- */
+/** Error text for a directory without data. Suggests a server subdirectory if there is one. */
 async function nothingIn(disk: Disk, path: string, names: readonly string[]): Promise<string> {
   const why = `${path} ${names.length === 0 ? 'is empty or missing' : "is no server's data"}`
   for (const name of names) {

@@ -1,20 +1,20 @@
-/** Something worth telling people about a file of a server. */
+/** A problem or observation about one of a server's files. */
 export interface Finding {
-  /** `note`: nothing is wrong; a crash or a stop leaves files like this. */
+  /** `note` is harmless: a normal result of a crash or shutdown. */
   readonly kind: 'damage' | 'note'
   readonly path: string
-  /** In bytes, if it is about one place in the file. */
+  /** Byte offset, if the finding concerns one position in the file. */
   readonly offset?: number
-  /** The index of the entry that it is about. */
+  /** Index of the affected entry. */
   readonly index?: number
   readonly what: string
 }
 
 export function describeFinding({ kind, path, offset, index, what }: Finding): string {
-  const place = [
+  const position = [
     ...(offset === undefined ? [] : [`byte ${offset}`]),
     ...(index === undefined ? [] : [`entry ${index}`]),
   ]
-  const at = place.length > 0 ? ` at ${place.join(', ')}` : ''
+  const at = position.length > 0 ? ` at ${position.join(', ')}` : ''
   return `${path}: ${kind === 'damage' ? 'DAMAGED' : 'note'}${at}: ${what}`
 }

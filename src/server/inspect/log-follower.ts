@@ -1,13 +1,9 @@
 /**
- * Reads a log while a server writes it, without help from the server.
+ * Tails the log files of a running server, in constant memory.
  *
- * In: the directory of the segments, and the position up to which a survey has read them. Out:
- * every entry that was written since, once, in the order in which they were written, committed or
- * not. It also tells where that order has gaps or entries were replaced, so that whoever prints the
- * entries can say so. What is not complete yet is read the next time, and a later segment only
- * after all of the one before it.
- *
- * Memory: a few numbers.
+ * Starting where a survey ended, it reports each new entry once, in write order, whether committed
+ * or not. It also reports gaps and superseded entries. An incomplete record is left for the next
+ * poll, and a segment is read only after the previous one has been read in full.
  */
 import type { Disk, DiskFile } from '../../io/io.ts'
 import { type LogEntry, RecordReader } from '../log/record.ts'
@@ -25,12 +21,9 @@ export interface LogPosition {
 
 export interface FollowVisitor {
   onEntry(entry: LogEntry): void
-  /** From this index on, entries that were already given to `onEntry` are replaced. */
+  /** Entries already passed to `onEntry` are superseded from this index on. */
   onReplaced(index: number): void
-  /**
-   * These entries can't be read: they came in a snapshot, were covered by a keystore file too
-   * early, or are damaged.
-   */
+  /** Unreadable entries: delivered by snapshot, compacted before they were read, or corrupt. */
   onMissing(first: number, last: number): void
 }
 
@@ -62,14 +55,13 @@ export class LogFollower {
     this.#lastIndex = lastIndex
   }
 
-  /** Reads everything that has been written by now. */
+  /** Reads everything written so far. */
   async poll(): Promise<void> {
     this.#file ??= await this.#open(this.#sequence)
     for (;;) {
-      // Later segments are looked for first: once one exists, everything in the segments before it
-      // has been written.
+      // List later segments first: once one exists, all earlier segments are complete.
       const later = await this.#laterSequences()
-      if (this.#file) await this.#readOn(this.#file)
+      if (this.#file) await this.#readNew(this.#file)
       const file = await this.#beginFirst(later)
       if (!file) return
       await this.#file?.close()
@@ -81,7 +73,7 @@ export class LogFollower {
     await this.#file?.close()
   }
 
-  async #readOn(file: DiskFile): Promise<void> {
+  async #readNew(file: DiskFile): Promise<void> {
     this.#offset = await scanSegment(file, this.#offset, this.#reader, {
       onEntry: (entry) => this.#take(entry),
       onSeal() {},
@@ -92,7 +84,7 @@ export class LogFollower {
     return `${this.#directory}/${segmentName(sequence)}`
   }
 
-  /** @returns null if it was deleted, because a keystore file covers it. */
+  /** @returns null if compaction has deleted the segment. */
   #open(sequence: number): Promise<DiskFile | null> {
     return this.#disk.open(this.#path(sequence), { create: false }).catch((error) => {
       if (error.code === 'ENOENT') return null
@@ -105,10 +97,7 @@ export class LogFollower {
     return names.map((name) => segmentSequence(name) ?? 0).filter((each) => each > this.#sequence)
   }
 
-  /**
-   * Goes on with the first later segment that can be read. The segment tells where it begins, so
-   * entries that are skipped with others are reported.
-   */
+  /** Switches to the first readable later segment; `#begin` reports any skipped entries. */
   async #beginFirst(sequences: readonly number[]): Promise<DiskFile | null> {
     for (const sequence of sequences) {
       const file = await this.#begin(sequence)
@@ -117,9 +106,7 @@ export class LogFollower {
     return null
   }
 
-  /**
-   * @returns null if its first line is damaged or not complete yet, or if the segment was deleted.
-   */
+  /** @returns null if the segment was deleted or its header is corrupt or incomplete. */
   async #begin(sequence: number): Promise<DiskFile | null> {
     const file = await this.#open(sequence)
     if (!file) return null
@@ -131,8 +118,8 @@ export class LogFollower {
     this.#sequence = sequence
     this.#offset = end
     const base = { term: header.termBefore, index: header.firstIndex - 1 }
-    const isBehind = base.index > this.#lastIndex
-    if (isBehind) this.#visitor.onMissing(this.#lastIndex + 1, base.index)
+    const hasGap = base.index > this.#lastIndex
+    if (hasGap) this.#visitor.onMissing(this.#lastIndex + 1, base.index)
     else if (this.#terms.termAt(base.index) !== base.term) this.#visitor.onReplaced(base.index)
     else return file
     this.#terms = new TermRuns(base)
@@ -140,12 +127,12 @@ export class LogFollower {
     return file
   }
 
-  /** @returns false if the entry can't follow those before it. */
+  /** @returns false if the entry cannot follow its predecessors. */
   #take(entry: LogEntry): boolean {
     const { index, term } = entry
     if (index > this.#lastIndex + 1 || index <= this.#terms.base.index) return false
     if (index <= this.#lastIndex) {
-      if (this.#terms.termAt(index) === term) return true // written again, as happens at a start
+      if (this.#terms.termAt(index) === term) return true // rewritten at startup
       this.#visitor.onReplaced(index)
       this.#terms.truncateFrom(index)
     }

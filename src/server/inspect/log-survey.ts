@@ -1,23 +1,16 @@
 /**
- * Reads a whole log as it is on the disk, without the server.
+ * Reads a whole log offline, and reports which entries are in effect, where they are, and every
+ * problem. Unlike the startup scan (../log/scan.ts), which begins after the keystore file and stops
+ * at corruption, it begins with the oldest segment and continues past corruption.
  *
- * In: the directory of the segments. Out: which entries are in effect, where they are, and
- * everything that is wrong. The server's own reading (../log/scan.ts) begins after the keystore
- * file, and stops at damage. This one begins with the oldest segment, reports damage, and goes on
- * with the next segment.
+ * A segment header gives the term of the preceding entry. If that entry is missing or has another
+ * term, the log restarts at this segment, after a keystore file or snapshot, and earlier segments
+ * are no longer in effect. They stay in effect if the entry is missing because of corruption. A
+ * segment may also continue from a non-adjacent one; the segments in between are then ignored.
  *
- * A segment names the term of the entry before its first one. If that entry is missing, or has
- * another term, the log begins anew with this segment, after what a keystore file or a snapshot
- * holds, and the segments before it are not in effect. But if the entry is missing because of
- * damage, they stay in effect.
- *
- * A segment may go on from one that is not right before it. Then the segments between the two do
- * not count, whatever is in them.
- *
- * Memory: a few numbers for each segment, term and run. A run is a part of a segment that holds
- * consecutive entries. A new one begins with each segment, and with each entry that replaces
- * others. So the entries of a log of any size can be read in the order of their indexes, run by
- * run.
+ * Memory use is a few numbers per segment, term and run, so a log of any size can be read in index
+ * order. A run is a sequence of consecutive entries in one segment; each superseding entry starts a
+ * new run.
  */
 import type { Disk, DiskFile } from '../../io/io.ts'
 import { isRoomFrom } from '../log/preallocation.ts'
@@ -38,14 +31,13 @@ import type { LogPosition } from './log-follower.ts'
 
 export interface SurveyOptions {
   readonly disk: Disk
-  /** The directory of the segments. */
   readonly directory: string
-  /** null for the cluster that the first segment names. */
+  /** null to use the cluster ID of the first segment. */
   readonly clusterId: string | null
   readonly group: number | null
-  /** The last entry that a keystore file holds; null if nobody has looked at one. */
+  /** The last entry that the keystore file covers; null if the file was not examined. */
   readonly coveredIndex?: number | null
-  /** @returns what is wrong with an entry whose checksum is right; null if nothing is. */
+  /** @returns a problem with an entry whose checksum is valid; null if there is none. */
   readonly checkEntry?: (entry: LogEntry) => string | null
   /** Called after each segment. */
   readonly onSegment?: (report: SegmentReport, findings: readonly Finding[]) => void
@@ -56,22 +48,22 @@ export interface SegmentReport {
   readonly bytes: number
   readonly entryCount: number
   readonly sealCount: number
-  /** The lowest and the highest index in it; 0 if it has no entries. */
+  /** Index range of the segment; 0 if it has no entries. */
   readonly lowestIndex: number
   readonly highestIndex: number
 }
 
-/** Where the log begins after something that it does not hold itself. */
+/** The start of a log whose earlier entries were compacted or replaced by a snapshot. */
 export interface Beginning {
-  /** The segment that begins there. */
+  /** The first segment in effect. */
   readonly path: string
-  /** The entry before it. A keystore file has to hold everything up to there. */
+  /** The entry before that segment. A keystore file must cover it. */
   readonly base: EntryId
-  /** The last entry in the segments before it, which do not count any more; 0/0 if none. */
+  /** The last entry of the earlier, superseded segments; 0/0 if none. */
   readonly before: EntryId
 }
 
-/** Entries from `firstIndex` to before `endIndex`, one after the other from `offset` on. */
+/** Consecutive entries from `firstIndex` to `endIndex` (exclusive), starting at `offset`. */
 interface Run {
   readonly segment: Segment
   readonly offset: number
@@ -81,15 +73,15 @@ interface Run {
 
 export class LogSurvey {
   readonly findings: Finding[] = []
-  /** null if the log begins with the first entry of all. */
+  /** null if the log starts at index 1. */
   beginning: Beginning | null = null
   clusterId: string | null
   group: number | null
   /** The newest entry; 0 for none. */
   lastIndex = 0
-  /** The newest commit index that a seal names. */
+  /** The highest commit index recorded in a seal. */
   commitIndex = 0
-  /** The last entry that the log had before damage, if it has not got it back; otherwise 0/0. */
+  /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
   owed: EntryId = NO_ENTRY
 
   readonly #options: SurveyOptions
@@ -97,11 +89,11 @@ export class LogSurvey {
   #runs: Run[] = []
   #terms = new TermRuns()
   #isAppending = false
-  #isAfterDamage = false
-  /** How far the last segment that counts can be read. */
+  #isAfterCorruption = false
+  /** End of the readable part of the last segment in effect. */
   #end = { sequence: 0, offset: 0 }
-  /** Entries up to here can't be replaced any more within this segment. */
-  #settledIndex = 0
+  /** Entries up to this index cannot be superseded within the current segment. */
+  #committedIndex = 0
 
   private constructor(options: SurveyOptions) {
     this.#options = options
@@ -135,7 +127,7 @@ export class LogSurvey {
     return this.#terms.lastTerm
   }
 
-  /** Where a `LogFollower` can go on. */
+  /** The position from which a `LogFollower` can continue. */
   get position(): LogPosition {
     const terms = new TermRuns(this.#terms.base, this.#terms.runs)
     return { ...this.#end, terms, lastIndex: this.lastIndex }
@@ -152,7 +144,7 @@ export class LogSurvey {
     return isKnown ? this.#terms.termAt(index) : null
   }
 
-  /** Reads every entry in effect, in the order of their indexes. */
+  /** Reads every entry in effect, in index order. */
   async read(onEntry: (entry: LogEntry) => void): Promise<void> {
     const reader = new RecordReader(this.clusterId ?? '')
     for (const { segment, offset, firstIndex, endIndex } of this.#runs) {
@@ -176,7 +168,7 @@ export class LogSurvey {
 
   // ---------------------------------------------------------------- the walk
 
-  /** Opens all segments first: a server that cuts its log meanwhile can't take them away. */
+  /** Opens all segments first, so that they stay readable if a running server compacts its log. */
   async #open(): Promise<void> {
     const { disk, directory } = this.#options
     for (const name of await disk.list(directory)) {
@@ -201,23 +193,25 @@ export class LogSurvey {
     for (const [at, segment] of this.#segments.entries()) {
       if (segment.header) owed = furthest(owed, segment.header.owed)
       const knownCount = this.findings.length
-      const isPassedOver = at < next
-      const report = await (isPassedOver ? this.#passOver(segment) : this.#walkSegment(segment, at))
-      if (!isPassedOver) next = Math.max(at + 1, this.#nextAfter(at))
+      const isSuperseded = at < next
+      const report = await (isSuperseded
+        ? this.#readSuperseded(segment)
+        : this.#walkSegment(segment, at))
+      if (!isSuperseded) next = Math.max(at + 1, this.#nextAfter(at))
       this.#options.onSegment?.(report, this.findings.slice(knownCount))
     }
     if (!isUpToDate({ term: this.lastTerm, index: this.lastIndex }, owed)) this.owed = owed
   }
 
-  /** The next segment that goes on from everything that is in effect now; -1 if there is none. */
+  /** The next segment that continues the entries now in effect; -1 if there is none. */
   #nextAfter(at: number): number {
     return this.#segments.findIndex(
       ({ header }, after) => after > at && header && this.#isFollowedBy(header),
     )
   }
 
-  /** Reads a segment that does not count any more, as a later one goes on from before it. */
-  async #passOver({ path, file, header, start }: Segment): Promise<SegmentReport> {
+  /** Reads a segment that a later segment supersedes entirely. */
+  async #readSuperseded({ path, file, header, start }: Segment): Promise<SegmentReport> {
     const bytes = await file.size()
     const report = emptyReport(path, bytes)
     const reader = new RecordReader(header?.clusterId ?? '')
@@ -241,16 +235,16 @@ export class LogSurvey {
     const report = emptyReport(path, bytes)
     if (!header) {
       const what = `the segment header is corrupt${this.#remedy(at)}`
-      this.#breakOff({ path, offset: 0, index: this.lastIndex + 1, what })
+      this.#reportUnreadable({ path, offset: 0, index: this.lastIndex + 1, what })
       return report
     }
     if (!this.#belongs(path, header)) return report
     this.#begin(path, header)
 
     const reader = new RecordReader(header.clusterId)
-    const scan = { refusal: null as string | null, isAllRight: true }
-    /** Reports damage after which reading goes on; one finding for a segment is enough. */
-    const complain = (offset: number, index: number, what: string | null) => {
+    const scan = { rejection: null as string | null, isAllRight: true }
+    /** Reports corruption that does not stop the scan, at most once per segment. */
+    const reportOnce = (offset: number, index: number, what: string | null) => {
       if (what !== null && scan.isAllRight) {
         scan.isAllRight = false
         this.findings.push({ kind: 'damage', path, offset, index, what })
@@ -258,27 +252,27 @@ export class LogSurvey {
     }
     const visitor: SegmentVisitor = {
       onEntry: (entry, offset) => {
-        scan.refusal = this.#refusalOf(entry)
-        if (scan.refusal !== null) return false
+        scan.rejection = this.#rejectionOf(entry)
+        if (scan.rejection !== null) return false
         this.#add(entry, segment, offset)
         count(report, entry.index)
-        complain(offset, entry.index, this.#options.checkEntry?.(entry) ?? null)
+        reportOnce(offset, entry.index, this.#options.checkEntry?.(entry) ?? null)
         return true
       },
       onSeal: (seal) => {
         report.sealCount++
-        complain(seal.offset, seal.index, this.#seal(seal))
+        reportOnce(seal.offset, seal.index, this.#seal(seal))
       },
     }
     let end = await scanSegment(file, start, reader, visitor)
     if (!(await isRoomFrom(file, end))) {
       const lastSeal = await findLastSeal(file, end, reader)
-      // A server may have written there meanwhile. Everything before a seal is complete once the
-      // seal is there.
-      if (scan.refusal === null) end = await scanSegment(file, end, reader, visitor)
+      // A running server may have written there meanwhile. Once a seal is visible, everything
+      // before it is complete.
+      if (scan.rejection === null) end = await scanSegment(file, end, reader, visitor)
       const isAllRead = lastSeal ? end >= lastSeal.end : await isRoomFrom(file, end)
-      if (scan.refusal !== null || !isAllRead) {
-        await this.#judgeTail(at, end, lastSeal?.seal ?? null, scan.refusal)
+      if (scan.rejection !== null || !isAllRead) {
+        await this.#classifyTail(at, end, lastSeal?.seal ?? null, scan.rejection)
       }
     }
     this.#end = { sequence: segment.sequence, offset: end }
@@ -290,31 +284,31 @@ export class LogSurvey {
     this.group ??= group
     if (clusterId === this.clusterId && group === this.group) return true
     const what = `it belongs to cluster ${clusterId}, group ${group}, not to cluster ${this.clusterId}, group ${this.group}`
-    this.#breakOff({ path, offset: 0, what })
+    this.#reportUnreadable({ path, offset: 0, what })
     return false
   }
 
-  /** Begins a segment. It replaces all entries from its first index on. */
+  /** Enters a segment, which supersedes all entries from its first index on. */
   #begin(path: string, header: SegmentHeader): void {
     const base = { term: header.termBefore, index: header.firstIndex - 1 }
     if (this.#isFollowedBy(header)) this.#truncateFrom(header.firstIndex)
-    else if (this.#isAfterDamage && base.index > this.lastIndex && base.term >= this.lastTerm) {
+    else if (this.#isAfterCorruption && base.index > this.lastIndex && base.term >= this.lastTerm) {
       this.#terms.add(base)
-    } else this.#beginAnew(path, base)
+    } else this.#restartAfter(path, base)
     this.#isAppending = false
-    this.#isAfterDamage = false
+    this.#isAfterCorruption = false
     this.lastIndex = base.index
-    this.#settledIndex = Math.min(this.commitIndex, this.lastIndex)
+    this.#committedIndex = Math.min(this.commitIndex, this.lastIndex)
   }
 
-  #beginAnew(path: string, base: EntryId): void {
+  #restartAfter(path: string, base: EntryId): void {
     const before = { term: this.lastTerm, index: this.lastIndex }
     this.beginning = base.index === 0 ? null : { path, base, before }
     this.#terms = new TermRuns(base)
     this.#runs = []
   }
 
-  /** Whether this segment goes on from the entries that are in effect now. */
+  /** Whether this segment continues the entries now in effect. */
   #isFollowedBy({ clusterId, firstIndex, termBefore }: SegmentHeader): boolean {
     if (this.clusterId !== null && clusterId !== this.clusterId) return false
     const before = firstIndex - 1
@@ -322,27 +316,27 @@ export class LogSurvey {
     return this.#terms.termAt(before) === termBefore
   }
 
-  #refusalOf({ index, term }: EntryId): string | null {
+  #rejectionOf({ index, term }: EntryId): string | null {
     const id = `${term}/${index}`
     if (index > this.lastIndex + 1)
       return `entry ${id} follows entry ${this.lastIndex}, leaving a gap`
     if (index <= this.#terms.base.index) {
       return `entry ${id} is in a log that starts after entry ${this.#terms.base.index}`
     }
-    if (index <= this.#settledIndex) {
-      return `entry ${id} follows a seal with commit index ${this.#settledIndex}`
+    if (index <= this.#committedIndex) {
+      return `entry ${id} follows a seal with commit index ${this.#committedIndex}`
     }
     const termBefore = this.#terms.termAt(index - 1)
     return term < termBefore ? `entry ${id} follows an entry of term ${termBefore}` : null
   }
 
-  /** @returns what is wrong with the seal; null if nothing is. */
+  /** @returns a problem with the seal; null if there is none. */
   #seal({ index, term, commitIndex }: Seal): string | null {
     if (index > this.lastIndex || this.#terms.termAt(index) !== term) {
       return 'the seal refers to an entry that does not precede it'
     }
-    this.#settledIndex = Math.max(this.#settledIndex, Math.min(commitIndex, index))
-    this.commitIndex = Math.max(this.commitIndex, this.#settledIndex)
+    this.#committedIndex = Math.max(this.#committedIndex, Math.min(commitIndex, index))
+    this.commitIndex = Math.max(this.commitIndex, this.#committedIndex)
     return null
   }
 
@@ -367,42 +361,41 @@ export class LogSurvey {
   }
 
   /**
-   * Judges why a segment can't be read further. It may be the incomplete end that a crash leaves,
-   * or damage, or the entries were written again since.
-   * @param lastSeal A seal that was found after that place.
+   * Classifies a segment's unreadable tail as a torn write, corruption, or superseded data.
+   * @param lastSeal A seal found after `end`.
    */
-  async #judgeTail(
+  async #classifyTail(
     at: number,
     end: number,
     lastSeal: Seal | null,
-    refusal: string | null,
+    rejection: string | null,
   ): Promise<void> {
     const { path = '', file } = this.#segments[at] ?? {}
     const isLast = at + 1 === this.#segments.length
-    const place = { path, offset: end, index: this.lastIndex + 1 }
+    const position = { path, offset: end, index: this.lastIndex + 1 }
     const isReplaced = this.#nextAfter(at) !== -1
     const remedy = this.#remedy(at, lastSeal?.index)
-    if (refusal !== null) {
-      this.#breakOff({ ...place, what: refusal + remedy })
+    if (rejection !== null) {
+      this.#reportUnreadable({ ...position, what: rejection + remedy })
     } else if (isReplaced && lastSeal) {
       const what = `invalid record in a range that a later seal marks as durable; ${REPLACED}`
-      this.findings.push({ kind: 'note', ...place, what })
+      this.findings.push({ kind: 'note', ...position, what })
     } else if (lastSeal) {
       const what = 'invalid record in a range that a later seal marks as durable'
-      this.#breakOff({ ...place, what: what + remedy })
+      this.#reportUnreadable({ ...position, what: what + remedy })
     } else if (isReplaced || isLast) {
       const bytes = ((await file?.size()) ?? end) - end
       const what = `the ${bytes} bytes from here on are not a complete record and are not sealed: a torn write from a crash or from copying a running server; the next start discards them`
-      this.findings.push({ kind: 'note', ...place, what })
+      this.findings.push({ kind: 'note', ...position, what })
     } else {
       const what = 'invalid record, and no later segment continues from it'
-      this.#breakOff({ ...place, what: what + remedy })
+      this.#reportUnreadable({ ...position, what: what + remedy })
     }
   }
 
   /**
-   * Says where the entries come from that a segment has lost.
-   * @param reach The last of them, as far as is known.
+   * Describes how a segment's lost entries can be recovered.
+   * @param reach The highest index known to be lost.
    */
   #remedy(at: number, reach = Infinity): string {
     const { coveredIndex = null } = this.#options
@@ -414,9 +407,9 @@ export class LogSurvey {
       : '; the lost entries must be replicated from another server'
   }
 
-  /** Reports damage after which the rest of a segment can't be read. */
-  #breakOff(finding: Omit<Finding, 'kind'>): void {
-    this.#isAfterDamage = true
+  /** Reports corruption that makes the rest of a segment unreadable. */
+  #reportUnreadable(finding: Omit<Finding, 'kind'>): void {
+    this.#isAfterCorruption = true
     this.findings.push({ kind: 'damage', ...finding })
   }
 }

@@ -1,13 +1,11 @@
 /**
- * Checks whether a server's files are undamaged and agree with each other (`store verify`).
+ * Checks a server's files for corruption and mutual consistency (`store verify`).
  *
- * In: its directory, or a copy of it, which may have been made while the server ran. Out: a line
- * for each file, and findings. Every byte that a checksum covers is read. Nothing is changed. If
- * one file can't be checked any further, the others are checked all the same.
+ * The directory may be a copy taken while the server was running. Every checksummed byte is read,
+ * nothing is modified, and a failure in one file does not stop the checks of the others.
  *
- * What a crash leaves is no damage: an incomplete end after the last seal, copies of the vote that
- * differ, a temporary file. After the line of each copy of the vote, the rest of its block is
- * blank. Nobody reads that, so other bytes there are only a note.
+ * The normal results of a crash are not corruption: a torn write after the last seal, vote copies
+ * that differ, or a temporary file. Bad padding in the vote file is only a note, as it is unused.
  */
 import type { Disk } from '../../io/io.ts'
 import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
@@ -29,7 +27,7 @@ import { type DataDirectory, findData } from './data-directory.ts'
 import type { Finding } from './finding.ts'
 import { type Beginning, LogSurvey, type SegmentReport } from './log-survey.ts'
 
-/** What a file holds, in words. */
+/** A human-readable summary of a file. */
 export interface FileReport {
   readonly path: string
   readonly what: string
@@ -37,14 +35,14 @@ export interface FileReport {
 
 export interface Verdict {
   readonly damageCount: number
-  /** The log's newest entry, and the last one that is known to be committed. */
+  /** The log's last entry, and the last entry known to be committed. */
   readonly lastIndex: number
   readonly commitIndex: number
 }
 
 /**
  * @param onLine Called for each file and for each finding, in order.
- * @throws Error if there is no data of a server in the directory.
+ * @throws Error if the directory contains no server data.
  */
 export async function verify(
   disk: Disk,
@@ -59,7 +57,7 @@ class Verifier {
   readonly #disk: Disk
   readonly #data: DataDirectory
   readonly #onLine: (line: FileReport | Finding) => void
-  #damageCount = 0
+  #corruptionCount = 0
 
   constructor(disk: Disk, data: DataDirectory, onLine: (line: FileReport | Finding) => void) {
     this.#disk = disk
@@ -70,29 +68,28 @@ class Verifier {
   async run(): Promise<Verdict> {
     if (this.#data.isServer) {
       await this.#checkIdentity()
-      await this.#checkPlace()
+      await this.#checkFingerprint()
     }
     const keystore = await this.#checkGroupFile(KEYSTORE)
     const snapshot = await this.#checkGroupFile(SNAPSHOT)
     const log = await this.#checkLog(newer(keystore, snapshot))
     if (keystore) this.#compareKeystore(KEYSTORE, keystore, log)
     if (snapshot) this.#compareKeystore(SNAPSHOT, snapshot, log)
-    // The vote is read last. If the server is running, it is then never older than what was read
-    // before.
+    // Read the vote last, so that on a running server it is never older than the other files.
     const vote = this.#data.isServer ? await this.#checkVote() : null
     if (vote && vote.term < log.lastTerm) {
       const what = `its term ${vote.term} is older than the log's ${log.lastTerm}: the file is out of date`
-      this.#say({ kind: 'damage', path: this.#path('vote'), what })
+      this.#report({ kind: 'damage', path: this.#path('vote'), what })
     }
     await this.#noteLeftovers()
     const { lastIndex, commitIndex } = log
-    return { damageCount: this.#damageCount, lastIndex, commitIndex }
+    return { damageCount: this.#corruptionCount, lastIndex, commitIndex }
   }
 
   async #checkIdentity(): Promise<void> {
     const path = this.#path('identity')
     const bytes = await this.#disk.readFile(path)
-    if (bytes === null) return this.#say({ kind: 'damage', path, what: 'it is missing' })
+    if (bytes === null) return this.#report({ kind: 'damage', path, what: 'it is missing' })
     const { identity } = this.#data
     if (identity) {
       const { serverId, clusterId } = identity
@@ -102,15 +99,14 @@ class Verifier {
     for (const copy of readIdentityCopies(bytes)) {
       if (copy.identity !== null) continue
       const what = `this copy is corrupt; ${otherCopy(identity !== null)}`
-      this.#say({ kind: 'damage', path, offset: copy.offset, what })
+      this.#report({ kind: 'damage', path, offset: copy.offset, what })
     }
   }
 
   /**
-   * Checks the file that says where the directory is, but not whether it is there: this may be a
-   * copy. Only a server that starts compares that.
+   * Validates the fingerprint file but does not compare it with the directory: it may be a copy.
    */
-  async #checkPlace(): Promise<void> {
+  async #checkFingerprint(): Promise<void> {
     const path = this.#path(PLACE)
     const bytes = await this.#disk.readFile(path)
     if (bytes === null) return
@@ -118,7 +114,7 @@ class Verifier {
     if (!place) {
       const what =
         'the file is corrupt; on its next start the server asks its peers whether it is a copy'
-      return this.#say({ kind: 'damage', path, what })
+      return this.#report({ kind: 'damage', path, what })
     }
     const { settledMs } = place
     const since = settledMs === 0 ? 'never relocated' : `confirmed at ${settledMs} (Unix ms)`
@@ -133,12 +129,12 @@ class Verifier {
     const { identity } = this.#data
     if (!(await this.#disk.list(this.#data.path)).includes('vote')) {
       const isJoined = !identity || identity.clusterId !== null
-      if (isJoined) this.#say({ kind: 'damage', path, what: 'it is missing' })
+      if (isJoined) this.#report({ kind: 'damage', path, what: 'it is missing' })
       return null
     }
     if (!identity) {
       const what = 'not checked: its checksums require the server ID from the identity file'
-      this.#say({ kind: 'note', path, what })
+      this.#report({ kind: 'note', path, what })
       return null
     }
     const file = await this.#disk.open(path, { create: false })
@@ -150,29 +146,29 @@ class Verifier {
     for (const { offset, hardState, isPadded } of copies) {
       if (!hardState) {
         const what = `this copy is corrupt; ${otherCopy(newest !== null)}`
-        this.#say({ kind: 'damage', path, offset, what })
+        this.#report({ kind: 'damage', path, offset, what })
         continue
       }
       if (!isPadded) {
         const what = 'the padding after this copy is not blank; it is never read'
-        this.#say({ kind: 'note', path, offset, what })
+        this.#report({ kind: 'note', path, offset, what })
       }
       if (newest && describeVote(hardState) !== describeVote(newest)) {
         const what = `this copy says ${describeVote(hardState)}; this is normal after a crash between the two writes`
-        this.#say({ kind: 'note', path, offset, what })
+        this.#report({ kind: 'note', path, offset, what })
       }
     }
     return newest
   }
 
-  /** @returns null if there is no such file, or if it is damaged. */
+  /** @returns null if the file is missing or corrupt. */
   async #checkGroupFile(name: string): Promise<KeystoreHeader | null> {
     const { groupDirectory } = this.#data
     if (groupDirectory === null) return null
-    return checkItems(this.#disk, `${groupDirectory}/${name}`, (line) => this.#say(line))
+    return checkItems(this.#disk, `${groupDirectory}/${name}`, (line) => this.#report(line))
   }
 
-  /** @param covered The keystore file or snapshot that holds the beginning of the log. */
+  /** @param covered The keystore file or snapshot that covers the compacted entries. */
   async #checkLog(covered: KeystoreHeader | null): Promise<LogSurvey> {
     const { identity, group, logDirectory } = this.#data
     const log = await LogSurvey.run({
@@ -184,34 +180,31 @@ class Verifier {
       checkEntry,
       onSegment: (report, findings) => {
         this.#onLine({ path: report.path, what: describeSegment(report) })
-        for (const finding of findings) this.#say(finding)
+        for (const finding of findings) this.#report(finding)
       },
     })
     await log.close()
     if (log.segmentCount === 0 && (identity?.clusterId || covered)) {
-      this.#say({ kind: 'damage', path: logDirectory, what: 'there is no log' })
+      this.#report({ kind: 'damage', path: logDirectory, what: 'there is no log' })
     }
     const { beginning, owed } = log
     if (beginning && beginning.base.index > (covered?.index ?? 0)) {
       const { path, base } = beginning
-      const what = `${lackingBefore(beginning)}, and no keystore file covers the gap; the missing entries must be replicated from another server`
-      this.#say({ kind: 'damage', path, offset: 0, index: base.index, what })
+      const what = `${describeGap(beginning)}, and no keystore file covers the gap; the missing entries must be replicated from another server`
+      this.#report({ kind: 'damage', path, offset: 0, index: base.index, what })
     }
     if (owed.index > 0 && !(covered && isUpToDate(covered, owed))) {
       const what = `corruption truncated this log, which was durable up to entry ${owed.term}/${owed.index}; the missing entries must be replicated from another server`
-      this.#say({ kind: 'damage', path: logDirectory, index: owed.index, what })
+      this.#report({ kind: 'damage', path: logDirectory, index: owed.index, what })
     }
-    if (log.commitIndex > log.lastIndex && this.#damageCount === 0) {
+    if (log.commitIndex > log.lastIndex && this.#corruptionCount === 0) {
       const what = `entry ${log.commitIndex} was committed, and the log ends at ${log.lastIndex}`
-      this.#say({ kind: 'damage', path: logDirectory, what })
+      this.#report({ kind: 'damage', path: logDirectory, what })
     }
     return log
   }
 
-  /**
-   * Checks that a keystore file and the log are of one cluster, and that the file's last entry is
-   * also the log's.
-   */
+  /** Checks that a keystore file and the log agree on the cluster and on the file's last entry. */
   #compareKeystore(name: string, header: KeystoreHeader, log: LogSurvey): void {
     const { clusterId, group, index, term } = header
     const path = `${this.#data.groupDirectory}/${name}`
@@ -222,7 +215,7 @@ class Verifier {
       (expectedGroup !== null && group !== expectedGroup)
     ) {
       const what = `it belongs to cluster ${clusterId}, group ${group}, not to cluster ${expected}, group ${expectedGroup}`
-      this.#say({ kind: 'damage', path, what })
+      this.#report({ kind: 'damage', path, what })
       return
     }
     if (name === SNAPSHOT) return this.#noteSnapshot(path)
@@ -230,18 +223,18 @@ class Verifier {
     const isWhole = log.segmentCount > 0 && log.findings.every(({ kind }) => kind !== 'damage')
     if (isWhole && index > log.lastIndex) {
       const what = `it is ahead of the log, which ends at entry ${log.lastIndex}`
-      this.#say({ kind: 'damage', path, index, what })
+      this.#report({ kind: 'damage', path, index, what })
     } else if (termInLog !== null && termInLog !== term) {
       const what = `its last entry is ${term}/${index}, the log's is ${termInLog}/${index}`
-      this.#say({ kind: 'damage', path, index, what })
+      this.#report({ kind: 'damage', path, index, what })
     }
   }
 
-  /** A snapshot was sent by a leader. It may be of another term than the log, or ahead of it. */
+  /** A leader's snapshot may legitimately be ahead of the log or conflict with it. */
   #noteSnapshot(path: string): void {
     const what =
       'complete snapshot from a leader; the next start installs it if it is newer than the keystore file'
-    this.#say({ kind: 'note', path, what })
+    this.#report({ kind: 'note', path, what })
   }
 
   async #noteLeftovers(): Promise<void> {
@@ -253,7 +246,7 @@ class Verifier {
         if (!name.endsWith('.tmp') && name !== SNAPSHOT_PART) continue
         const what =
           'incomplete file left by a shutdown or by copying a running server; it is ignored'
-        this.#say({ kind: 'note', path: `${directory}/${name}`, what })
+        this.#report({ kind: 'note', path: `${directory}/${name}`, what })
       }
     }
   }
@@ -262,15 +255,15 @@ class Verifier {
     return `${this.#data.path}/${name}`
   }
 
-  #say(line: FileReport | Finding): void {
-    if ('kind' in line && line.kind === 'damage') this.#damageCount++
+  #report(line: FileReport | Finding): void {
+    if ('kind' in line && line.kind === 'damage') this.#corruptionCount++
     this.#onLine(line)
   }
 }
 
 /**
- * Checks a single file of items: a keystore file, a snapshot, or a backup.
- * @returns null if there is no such file, or if it is damaged, which `onLine` is told.
+ * Checks a keystore file, snapshot or backup.
+ * @returns null if the file is missing or corrupt; corruption is reported to `onLine`.
  */
 export async function checkItems(
   disk: Disk,
@@ -308,7 +301,7 @@ function otherCopy(isGood: boolean): string {
   return isGood ? 'the other copy is used' : 'so is the other copy'
 }
 
-function lackingBefore({ base, before }: Beginning): string {
+function describeGap({ base, before }: Beginning): string {
   if (base.index > before.index) {
     return `entries ${before.index + 1} to ${base.index} are missing before it`
   }
@@ -316,7 +309,7 @@ function lackingBefore({ base, before }: Beginning): string {
 }
 
 function checkEntry({ body, config }: LogEntry): string | null {
-  if (config || isPlainOwn(body)) return null
+  if (config || isRaftEntry(body)) return null
   const isKnown = (part: Buffer) => isCanonical(part) || isRunLine(part) || isKnownMovingLine(part)
   const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
@@ -324,7 +317,7 @@ function checkEntry({ body, config }: LogEntry): string | null {
   return `this version does not recognize the command: ${JSON.stringify(text)}`
 }
 
-function isPlainOwn(body: Buffer): boolean {
+function isRaftEntry(body: Buffer): boolean {
   const text = body.toString('latin1', 0, 20)
   return text === 'noop\r\n' || text === 'time\r\n'
 }

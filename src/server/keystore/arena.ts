@@ -1,21 +1,18 @@
 /**
- * The memory that holds all items. Each item is a record of bytes, and records are appended to
- * segments, which are large buffers (not the log's segments).
+ * Log-structured memory for all items. Each item is a record appended to a segment, which is a
+ * large buffer (unrelated to the segments of the write-ahead log).
  *
- * A record is changed in place only if the new one has the same size and no open view may read the
- * old one. Otherwise the new one is appended, and the old one is dead. A segment without live
- * records is used again, or its memory is given back little by little: freeing hundreds of MiB at
- * once, as the garbage collector does, stalls the process, and so does using new memory for the
- * first time. So what is read from a segment is good only until the next change. To last longer it
- * has to be copied, or read through a view: while that is open, segments are set aside for it.
+ * A record is updated in place only if its size is unchanged and no open view can read it.
+ * Otherwise a new record is appended and the old one becomes dead. Empty segments are reused or
+ * freed gradually: freeing hundreds of MiB at once, as the garbage collector does, stalls the
+ * process, and so does first touching new memory. Data read from a segment is therefore valid only
+ * until the next change, unless it is copied or read through a view, which pins segments.
  *
- * When an item was last read, and whether it ever was, only this server knows. These fields are
- * always changed in place, because no view reads them. Large values have buffers of their own,
- * which the garbage collector frees.
+ * The access time and the fetched bit are local to this server. No view reads them, so they are
+ * always updated in place. Large values have their own buffers, freed by the garbage collector.
  *
- * A location is a number that says where a record is: the segment, and the place in it in units of
- * 16 bytes; or, if the highest bit is set, which of the large records it is. 0 is no location. The
- * bytes of a record:
+ * A location encodes a segment and an offset in 16-byte units or, if its highest bit is set, the ID
+ * of a large record. 0 means none. Record layout:
  *
  *     value bytes, u32 | flags, u32 | CAS unique, two u32, the lower first
  *     expires at, double | accessed at, u32 | marks, and 128 if it was fetched, u8
@@ -28,19 +25,19 @@ import { free } from './free.ts'
 import type { ItemKey } from './item-key.ts'
 import { type Begun, OpenViews } from './open-views.ts'
 
-/** Marks of an item: its value is out of date; and one client was told to bring a new one. */
+/** Item state bits (`marks`): the value is stale; a client has won the right to recache it. */
 export const STALE = 1
 export const WON = 2
-/** The largest sum of marks that a record has room for. */
+/** Mask of the state bits that a record can store. */
 export const MARKS_MAX = 127
 
 interface ItemFields {
   readonly flags: number
   /** Log time in Unix milliseconds at which the item expires; 0 for never. */
   readonly expiresAtMs: number
-  /** The place in the log of the command that wrote the item, or what a client chose. */
+  /** Sequence number of the command that wrote the item, or a client-supplied value. */
   readonly casUnique: CasUnique
-  /** A sum of marks; 0 for most. */
+  /** State bits; usually 0. */
   readonly marks: number
 }
 
@@ -48,11 +45,11 @@ export interface Item extends ItemFields {
   readonly value: Buffer
 }
 
-/** An item without its value, but with what only this server knows: that is in no file or view. */
+/** An item's metadata, including the local fields that are in no file or view. */
 export interface StoredFields extends ItemFields {
   /** Whether a client has read the item since it was written. */
   readonly isFetched: boolean
-  /** When a client last read it or, if none has, when it was written: Unix seconds. */
+  /** Time of the last client read or, if none, of the write, in Unix seconds. */
   readonly accessedS: number
 }
 
@@ -61,8 +58,8 @@ export interface StoredItem extends StoredFields {
 }
 
 /**
- * An item that was found, and where its bytes are. The same object is used for all items, so it is
- * good only until the next one is looked for or, outside of views, until something changes.
+ * A lookup result that points into the arena. The object is reused, so it is valid only until the
+ * next lookup or, outside a view, the next change.
  */
 export class FoundItem {
   flags = 0
@@ -76,10 +73,7 @@ export class FoundItem {
   view = NO_VIEW
   valueStart = 0
   valueEnd = 0
-  /**
-   * Where the key begins; it ends where the value begins. A large value is alone in its buffer:
-   * then the key is `largeKey`.
-   */
+  /** The key spans `keyStart` to `valueStart`, except for a large value: see `largeKey`. */
   keyStart = 0
   largeKey: string | null = null
 
@@ -95,7 +89,7 @@ export class FoundItem {
     return this.valueEnd - this.valueStart
   }
 
-  /** Takes an item whose value is alone in its buffer. */
+  /** Points at an item whose value has its own buffer. */
   setAlone(key: string, { flags, expiresAtMs, marks, casUnique, value }: Item): void {
     this.flags = flags
     this.expiresAtMs = expiresAtMs
@@ -110,11 +104,11 @@ export class FoundItem {
   }
 }
 
-/** The index: it knows which records are live, and must be told when one has moved. */
+/** The index: it determines which records are live and must be notified when one moves. */
 export interface Owner {
   holds(hash: number, location: number): boolean
   move(hash: number, from: number, to: number): void
-  /** Gives back some of the index's own memory that is not needed any more. */
+  /** Frees some of the index's unused memory. */
   giveBack(): void
 }
 
@@ -126,12 +120,12 @@ const UNIT_DOUBLES = UNIT_BYTES / 8
 const OFFSET_BITS = 18
 const OFFSET_MASK = 2 ** OFFSET_BITS - 1
 const LARGE = 2 ** 31
-/** A small store has small segments: each new one is as large as all before it together. */
+/** Segments start small; each new one is as large as all earlier ones combined. */
 const SEGMENT_BYTES_MIN = 16 * 1024
 const SEGMENT_BYTES_MAX = UNIT_BYTES * 2 ** OFFSET_BITS
-/** As many as a location can name. Together they hold 32 GiB. */
+/** The most that a location can address: 32 GiB in total. */
 const SEGMENTS_MAX = 2 ** (31 - OFFSET_BITS)
-/** Longer values are large: they get buffers of their own. */
+/** Larger values get their own buffers. */
 const SMALL_VALUE_BYTES_MAX = 64 * 1024
 const ACCESSED_WORD = 6
 const MARKS_OFFSET = 28
@@ -139,32 +133,26 @@ const KEY_LENGTH_OFFSET = 29
 const KEY_OFFSET = KEY_LENGTH_OFFSET + 1
 const KEY_LENGTH_MAX = 255
 const FETCHED = MARKS_MAX + 1
-/** Segments are cleaned up while more than this share of their bytes is dead. */
+/** Compaction runs while more than this share of the segment bytes is dead. */
 const DEAD_SHARE = 1 / 4
-/**
- * The most bytes that live records may take in all segments. That is less than the segments hold,
- * because dead records and memory that is set aside for open views take space as well.
- */
+/** Limit on live bytes in segments. Leaves headroom for dead records and pinned memory. */
 export const SMALL_BYTES_MAX = (SEGMENTS_MAX * SEGMENT_BYTES_MAX * (1 - DEAD_SHARE) * 5) / 6
-/** For each byte that is written or released, cleaning up looks at or copies at least this many, */
+/** Minimum bytes of compaction work per byte written or released. */
 const CLEAN_FACTOR_MIN = 4
-/** and in addition this many times the dead share above `DEAD_SHARE`. */
+/** Additional work factor, multiplied by the dead share in excess of `DEAD_SHARE`. */
 const CLEAN_FACTOR_GROWTH = 24
-/**
- * One change cleans up at most this many bytes and as many as it has written or released. If that
- * is 1 MB, it takes some milliseconds.
- */
+/** Work limit per change, on top of the bytes changed. 1 MB takes a few milliseconds. */
 const CLEAN_WORK_MAX = 256 * 1024
-/** Finding out whether a record is live costs as much as copying this many bytes. */
-const LOOK_WORK = 128
+/** Cost of a liveness check, in equivalent bytes copied. */
+const LIVENESS_CHECK_WORK = 128
 /** Up to this size a loop over words copies faster than a call does. */
 const LOOP_COPY_BYTES = 512
-/** This many empty segments are kept for later, and in addition this share of those in use. */
+/** Empty segments kept for reuse: this count plus this share of the segments in use. */
 const SPARE_COUNT = 2
 const SPARE_SHARE = 1 / 16
-/** For each byte that is written or released, up to this many unneeded ones are given back, */
+/** Bytes of unused memory that may be freed per byte written or released. */
 const GIVE_BACK_FACTOR = 2
-/** and in addition this many with each change, however small it is. */
+/** Additional bytes that may be freed per change, regardless of its size. */
 const GIVE_BACK_BYTES = 2048
 
 interface Segment extends Begun {
@@ -175,7 +163,7 @@ interface Segment extends Begun {
   readonly doubles: Float64Array
   readonly view: DataView
   usedBytes: number
-  /** How many of the used bytes no item needs any more. */
+  /** Used bytes that belong to dead records. */
   deadBytes: number
 }
 
@@ -186,13 +174,12 @@ interface Large extends Begun {
   accessedS: number
 }
 
-/** A segment whose live records are being moved elsewhere, and how far that has come. */
+/** The segment being compacted, and the offset reached. */
 interface Victim {
   readonly id: number
   offset: number
 }
 
-/** The size of a record, large or not. */
 export function recordBytes(keyLength: number, valueLength: number): number {
   return (KEY_OFFSET + keyLength + valueLength + UNIT_BYTES - 1) & -UNIT_BYTES
 }
@@ -201,12 +188,12 @@ function sizeOf({ key, item }: Large): number {
   return recordBytes(key.length, item.value.length)
 }
 
-/** Whether a value of this length has a buffer of its own, which never changes. */
+/** Whether a value of this length gets its own immutable buffer. */
 export function isLarge(length: number): boolean {
   return length > SMALL_VALUE_BYTES_MAX
 }
 
-/** Reads records: those of the arena, or those that a view has kept. */
+/** Reads the records of the arena or of a view. */
 export class Records {
   protected readonly segments: (Segment | undefined)[]
   protected readonly larges: (Large | undefined)[]
@@ -223,7 +210,7 @@ export class Records {
     return bytes.toString('latin1', start, start + (bytes[start - 1] as number))
   }
 
-  /** The value is not copied: it is good as long as the segment is not used again. */
+  /** The value is not copied, so it is valid only until the segment is reused. */
   item(location: number): Item {
     if (location >= LARGE) return this.large(location).item
     const { bytes, words, doubles } = this.segment(location)
@@ -242,7 +229,7 @@ export class Records {
     }
   }
 
-  /** Reads key and item into `found`, without making an object or a buffer. */
+  /** Reads the key and item into `found` without allocating. */
   find(location: number, found: FoundItem): void {
     if (location >= LARGE) {
       const { key, item } = this.large(location)
@@ -276,7 +263,7 @@ export class Records {
 }
 
 export class Arena extends Records {
-  /** Free places in `segments` and in `larges`. */
+  /** Free slots in `segments` and `larges`. */
   readonly #vacant: number[] = []
   readonly #vacantLarges: number[] = []
   /** The segment that is appended to. */
@@ -288,22 +275,16 @@ export class Arena extends Records {
   #heldBytes = 0
   #largeBytes = 0
   #victim: Victim | undefined
-  /** Empty segments of the largest size, to be used again. */
+  /** Empty segments of the maximum size, kept for reuse. */
   readonly #spare: Segment[] = []
   readonly #views = new OpenViews<Segment | Large>((unneeded) => {
-    for (const memory of unneeded) this.#letGo(memory)
+    for (const memory of unneeded) this.#recycle(memory)
   })
-  /**
-   * The buffers of large values. They never change, so such a value need not be copied if it is
-   * stored again, as by `touch`.
-   */
+  /** Buffers of large values. They are immutable, so storing one again (`touch`) needs no copy. */
   readonly #ownValues = new WeakSet<Buffer>()
-  /**
-   * Large records that were released together. They are dropped little by little, because the
-   * process stalls if the garbage collector frees all of them at once.
-   */
+  /** Large records released in bulk, dropped gradually to avoid a garbage collection stall. */
   readonly #dropping: Large[] = []
-  /** How many bytes may be given back now. */
+  /** Current budget of bytes that may be freed. */
   #giveBackBytes = 0
   readonly #copier = new Copier()
 
@@ -311,7 +292,7 @@ export class Arena extends Records {
     super([undefined], [])
   }
 
-  /** The bytes of all large records that are live. */
+  /** Total size of the live large records. */
   get largeBytes(): number {
     return this.#largeBytes
   }
@@ -321,11 +302,7 @@ export class Arena extends Records {
     return this.#heldBytes
   }
 
-  /**
-   * Writes a new record.
-   * @param value The buffer that has the item's value from `start` to `end`.
-   * @returns its location.
-   */
+  /** Appends a record with the bytes of `value` from `start` to `end`. @returns its location. */
   append(key: ItemKey, fields: StoredFields, value: Buffer, start: number, end: number): number {
     const { length } = key
     if (length > KEY_LENGTH_MAX) throw new RangeError(`a key of ${length} bytes`)
@@ -339,9 +316,7 @@ export class Arena extends Records {
     return location
   }
 
-  /**
-   * Whether a record may be changed in place to one with the same key and a value of this length.
-   */
+  /** Whether a record can be updated in place with the same key and a value of this length. */
   mayRewrite(location: number, keyLength: number, valueLength: number): boolean {
     if (location >= LARGE || isLarge(valueLength)) return false
     if (this.#views.mayRead(this.segment(location).afterView)) return false
@@ -365,10 +340,7 @@ export class Arena extends Records {
     this.#copier.copy(value, start, end, bytes, view, valueStart)
   }
 
-  /**
-   * The index does not need this record any more.
-   * @returns its size.
-   */
+  /** Marks a record as dead. @returns its size. */
   release(location: number): number {
     const size = this.#sizeAt(location)
     if (location >= LARGE) {
@@ -383,12 +355,12 @@ export class Arena extends Records {
     segment.deadBytes += size
     if (segment !== this.#active) {
       this.#sealedDeadBytes += size
-      this.#maybeLetGo(location >>> OFFSET_BITS, segment)
+      this.#releaseIfEmpty(location >>> OFFSET_BITS, segment)
     }
     return size
   }
 
-  /** The index needs no record any more. Large values are dropped with the changes that follow. */
+  /** Marks all records as dead. Large values are dropped during subsequent changes. */
   releaseAll(): void {
     for (const segment of this.segments) if (segment) this.#release(segment)
     this.segments.length = 1
@@ -404,7 +376,7 @@ export class Arena extends Records {
     this.#giveBackBytes = 0
   }
 
-  /** Brings a record into the processor's caches, if there is one. @returns a byte read from it. */
+  /** Loads a record, if any, into the CPU cache. @returns a byte read from it. */
   prefetch(location: number): number {
     if (location === 0 || location >= LARGE) return 0
     const offset = (location & OFFSET_MASK) * UNIT_BYTES
@@ -421,7 +393,7 @@ export class Arena extends Records {
     return true
   }
 
-  /** Reads an item like `item`, and what only this server knows of it. */
+  /** Like `item`, but includes the local access fields. */
   stored(location: number): StoredItem {
     const { flags, expiresAtMs, casUnique, marks, value } = this.item(location)
     if (location >= LARGE) {
@@ -435,7 +407,7 @@ export class Arena extends Records {
     return { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }
   }
 
-  /** Notes that a client has read the item at this time. */
+  /** Records a client read at `nowS`. */
   noteAccess(location: number, nowS: number): void {
     if (location >= LARGE) {
       const large = this.large(location)
@@ -458,7 +430,7 @@ export class Arena extends Records {
 
   // ---------------------------------------------------------------- views
 
-  /** All records as they are now. They stay unchanged until the view with this number is closed. */
+  /** Returns the current records, which stay unchanged until view `number` is closed. */
   openView(number: number): Records {
     this.#views.open(number)
     return new Records(this.segments.slice(), this.larges.slice())
@@ -471,11 +443,10 @@ export class Arena extends Records {
   // ---------------------------------------------------------------- cleaning
 
   /**
-   * Does a part of the cleaning up, after each change. While more than a quarter of the full
-   * segments is dead, it moves live records out of the segment with the largest dead share. When no
-   * live record is left, that segment is let go.
-   * @param bytes How much was written or released. A multiple of that is looked at and copied: as
-   *   much as keeps the dead share at a quarter, and more if the share is larger.
+   * Runs one compaction step; call after each change. While over a quarter of the bytes in full
+   * segments is dead, moves live records out of the segment with the highest dead share.
+   * @param bytes Bytes written or released. The work done is a multiple of this: enough to hold the
+   *   dead share at a quarter, and more if the share is higher.
    */
   clean(bytes: number, owner: Owner): void {
     this.#giveBackBytes += GIVE_BACK_FACTOR * bytes + GIVE_BACK_BYTES
@@ -493,7 +464,7 @@ export class Arena extends Records {
       const location = this.#location(victim.id, victim.offset)
       const size = this.#sizeAt(location)
       victim.offset += size
-      left -= LOOK_WORK
+      left -= LIVENESS_CHECK_WORK
       const hash = this.#hashAt(location)
       if (!owner.holds(hash, location)) continue
       owner.move(hash, location, this.#copy(location, size))
@@ -503,7 +474,7 @@ export class Arena extends Records {
   }
 
   #chooseVictim(): Victim | undefined {
-    // If the dead share of all segments is larger than this, then so is that of at least one.
+    // If the overall dead share exceeds the threshold, so does that of at least one segment.
     if (this.#sealedDeadBytes <= DEAD_SHARE * this.#sealedBytes) return undefined
     let share = 0
     for (const [id, segment] of this.segments.entries()) {
@@ -541,9 +512,7 @@ export class Arena extends Records {
     }
   }
 
-  /**
-   * Drops references to large records, as far as bytes may be given back, so that they are freed.
-   */
+  /** Drops references to large records, within the budget, so that they can be collected. */
   #dropSome(): void {
     for (;;) {
       const large = this.#dropping.at(-1)
@@ -600,7 +569,7 @@ export class Arena extends Records {
     return LARGE + id
   }
 
-  /** Takes room for a record in the active segment. @returns its location. */
+  /** Allocates a record in the active segment. @returns its location. */
   #take(size: number): number {
     let active = this.#active
     if (!active || active.usedBytes + size > active.bytes.length) active = this.#begin(size)
@@ -609,14 +578,14 @@ export class Arena extends Records {
     return location
   }
 
-  /** Makes a new segment, or an empty one, the active one. */
+  /** Activates a new or spare segment. */
   #begin(size: number): Segment {
     const full = this.#active
     this.#active = undefined
     if (full) {
       this.#sealedBytes += full.usedBytes
       this.#sealedDeadBytes += full.deadBytes
-      this.#maybeLetGo(this.#activeId, full)
+      this.#releaseIfEmpty(this.#activeId, full)
     }
     const id = this.#vacant.pop() ?? this.segments.length
     if (id >= SEGMENTS_MAX) throw new Error(`more than ${SEGMENTS_MAX} segments of items`)
@@ -643,8 +612,8 @@ export class Arena extends Records {
     return { bytes, words, doubles, view, usedBytes: 0, deadBytes: 0, afterView: 0 }
   }
 
-  /** Lets a segment go if it has no live record any more. */
-  #maybeLetGo(id: number, segment: Segment): void {
+  /** Releases a segment if it has no live records. */
+  #releaseIfEmpty(id: number, segment: Segment): void {
     if (segment.deadBytes < segment.usedBytes) return
     if (this.#victim?.id === id) this.#victim = undefined
     this.#sealedBytes -= segment.usedBytes
@@ -654,13 +623,13 @@ export class Arena extends Records {
     this.#release(segment)
   }
 
-  /** No item needs this memory any more; views may. */
+  /** Releases memory that no item needs; open views may still pin it. */
   #release(memory: Segment | Large): void {
-    if (!this.#views.setAside(memory)) this.#letGo(memory)
+    if (!this.#views.setAside(memory)) this.#recycle(memory)
   }
 
-  /** Neither an item nor a view needs this memory any more. */
-  #letGo(memory: Segment | Large): void {
+  /** Recycles memory that neither an item nor a view needs. */
+  #recycle(memory: Segment | Large): void {
     if (!('bytes' in memory)) this.#dropping.push(memory)
     else if (memory.bytes.length === SEGMENT_BYTES_MAX) this.#spare.push(memory)
     else this.#heldBytes -= memory.bytes.length

@@ -1,23 +1,23 @@
-/** incr and decr on values: decimal numbers of 64 unsigned bits, as memcached keeps them. Pure. */
+/** incr and decr on unsigned 64-bit decimal values, as in memcached. Pure. */
 
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { Verb } from '../../protocol/commands/table.ts'
 
 const UINT64_MAX = 2n ** 64n - 1n
-/** A number has to end within the first bytes of the value, blanks and zeros before it included. */
+/** The number, including leading whitespace and zeros, must end within this many bytes. */
 const NUMBER_BYTES_MAX = 1024
-/** Longer values are refused: memcached keeps them in pieces, and can't change them in place. */
+/** Larger values are rejected: memcached stores them in chunks and cannot update them in place. */
 const VALUE_BYTES_MAX = 512 * 1024
 
-/** Whether the value's length allows a number. To be asked before the CAS unique is compared. */
+/** Whether the value's length permits a number. Check this before comparing the CAS unique. */
 export function mayBeNumber({ length }: Buffer): boolean {
   return length > 0 && length <= VALUE_BYTES_MAX
 }
 
 /**
- * Reads the number at the start of a value. Blanks and zeros may come before it. A blank (where a
- * longer number was before) or a NUL ends it, and anything may follow.
- * @returns null if the value does not begin with a number of 64 unsigned bits.
+ * Parses the number at the start of a value, after any whitespace and zeros. Whitespace (padding
+ * left by a longer number) or NUL terminates it, and the rest is ignored.
+ * @returns null if the value does not start with an unsigned 64-bit number.
  */
 export function parseNumber(value: Buffer): bigint | null {
   const text = value.toString('latin1', 0, NUMBER_BYTES_MAX)
@@ -27,7 +27,7 @@ export function parseNumber(value: Buffer): bigint | null {
   return number !== null && number <= UINT64_MAX ? number : null
 }
 
-/** After the largest number incr goes on at 0; decr stops at 0. */
+/** incr wraps around at 2^64; decr stops at 0. */
 export function addDelta(verb: Verb, number: bigint, delta: CasUnique): bigint {
   const by = BigInt(delta)
   if (verb === 'incr') return (number + by) & UINT64_MAX

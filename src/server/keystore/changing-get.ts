@@ -1,8 +1,7 @@
 /**
- * What `gat`, and `mg` with flags that change the item, do to it and answer. In the log they are a
- * `get` with options. Pure. The state machine calls it
- * when it applies such a command. A server also calls it before, to learn whether the `get` would
- * change anything, because only then it has to go through the log.
+ * The effect and reply of `gat`, and of `mg` with mutating flags; both are logged as `get` with
+ * options. Pure. The state machine calls it to apply the command. A server also calls it first as a
+ * dry run, because only a `get` that changes the item has to go through the log.
  */
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
@@ -13,13 +12,13 @@ import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 export interface GetResult {
   /** null if there is no item. */
   readonly reply: ItemReply | null
-  /** What the item becomes: null if it is removed, undefined if it stays as it is. */
+  /** The resulting item: null if removed, undefined if unchanged. */
   readonly after: Item | null | undefined
 }
 
 const EMPTY = Buffer.alloc(0)
 
-/** @param nextUnique The CAS unique of an item that `vivify` makes, unless the options have one. */
+/** @param nextUnique CAS unique for an item created by `vivify`, unless the options give one. */
 export function getItem(
   item: Item | undefined,
   options: Options,

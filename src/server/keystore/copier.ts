@@ -1,14 +1,12 @@
 /**
- * Copies short pieces of bytes from one buffer to another, fast.
- *
- * Keys and values of writes are mostly short, and the next one is mostly in the same buffer. For
- * them, calling `Buffer.copy` costs more than copying the bytes. So they are copied here, four
- * bytes at a time, by a `DataView` of each buffer, which can do that from any offset.
+ * Fast copying of short byte ranges. Keys and values are usually short, and consecutive ones
+ * usually share a buffer. The overhead of calling `Buffer.copy` would dominate, so they are copied
+ * four bytes at a time through `DataView`s, which allow unaligned access.
  */
 
-/** `Buffer.copy` is faster for longer pieces. */
+/** `Buffer.copy` is faster for longer ranges. */
 const LOOP_BYTES_MAX = 256
-/** For shorter pieces it does not pay to make a `DataView` of a buffer. */
+/** Shorter ranges do not justify creating a `DataView`. */
 const VIEW_BYTES_MIN = 64
 
 export class Copier {

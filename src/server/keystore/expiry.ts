@@ -1,11 +1,8 @@
-/**
- * Computes when items expire from the exptimes that clients give, as memcached does. Times are log
- * times in Unix milliseconds; 0 means never.
- */
+/** Expiry rules, as in memcached. Times are log times in Unix milliseconds; 0 means never. */
 
 import { RELATIVE_EXPTIME_MAX } from '../../protocol/numbers.ts'
 
-/** @returns when an item with this exptime expires, if it is written at `timeMs`. */
+/** @returns the expiry time of an item written at `timeMs` with this exptime. */
 export function expiryOf(exptime: number, timeMs: number): number {
   if (exptime === 0) return 0
   if (exptime < 0) return 1
@@ -17,7 +14,7 @@ export function isExpired(expiresAtMs: number, timeMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= timeMs
 }
 
-/** How many seconds an item has left, rounded up; -1 if it never expires. */
+/** Remaining TTL in seconds, rounded up; -1 if the item never expires. */
 export function secondsLeft(expiresAtMs: number, timeMs: number): number {
   if (expiresAtMs === 0) return -1
   return Math.max(0, Math.ceil((expiresAtMs - timeMs) / 1000))

@@ -1,87 +1,84 @@
 /**
- * Frames: arrays of one size for the pages of the hash index. They are cut from larger pieces of
- * memory and used again, so that they are no work for the garbage collector. A new frame is always
- * taken from the first piece that has one unused, so that later pieces become empty and can be
- * given back.
+ * A pool of fixed-size arrays (frames) for hash index pages. Frames are carved from slabs and
+ * reused, to avoid garbage collection. Allocation always uses the first slab with a free frame, so
+ * that later slabs drain and can be freed.
  */
 import { free } from './free.ts'
 
-const FRAMES_AT_ONCE = 64
+const FRAMES_PER_SLAB = 64
 
-interface Piece {
+interface Slab {
   readonly buffer: ArrayBuffer
   readonly unused: Uint32Array[]
 }
 
 export class Frames {
   readonly #length: number
-  /** A piece that was given back leaves its place empty, for a new one. */
-  readonly #pieces: (Piece | undefined)[] = []
-  readonly #places = new Map<ArrayBufferLike, number>()
-  /** No piece before this one has an unused frame. */
+  /** A freed slab leaves an empty slot for a new one. */
+  readonly #slabs: (Slab | undefined)[] = []
+  readonly #slots = new Map<ArrayBufferLike, number>()
+  /** No slab before this position has a free frame. */
   #first = 0
   #unusedCount = 0
 
-  /** @param length The length of each frame, in words of 32 bits. */
+  /** @param length Frame length in 32-bit words. */
   constructor(length: number) {
     this.#length = length
   }
 
   get heldBytes(): number {
-    return this.#places.size * this.#pieceBytes
+    return this.#slots.size * this.#slabBytes
   }
 
-  /** Whether the next frame takes no new memory. */
+  /** Whether a frame is available without allocating. */
   get hasUnused(): boolean {
     return this.#unusedCount > 0
   }
 
-  /** Takes a frame. It still has what was written to it before. */
+  /** Returns a frame, which is not zeroed. */
   take(): Uint32Array {
-    while (this.#pieces[this.#first]?.unused.length === 0) this.#first++
-    const piece = this.#pieces[this.#first] ?? this.#create(this.#first)
+    while (this.#slabs[this.#first]?.unused.length === 0) this.#first++
+    const slab = this.#slabs[this.#first] ?? this.#create(this.#first)
     this.#unusedCount--
-    return piece.unused.pop() as Uint32Array
+    return slab.unused.pop() as Uint32Array
   }
 
   release(frame: Uint32Array): void {
-    const place = this.#places.get(frame.buffer) as number
-    this.#pieces[place]?.unused.push(frame)
+    const slot = this.#slots.get(frame.buffer) as number
+    this.#slabs[slot]?.unused.push(frame)
     this.#unusedCount++
-    this.#first = Math.min(this.#first, place)
+    this.#first = Math.min(this.#first, slot)
   }
 
-  /**
-   * Gives back up to `count` empty pieces, as long as enough frames stay unused for another one.
-   */
+  /** Frees up to `count` empty slabs, keeping at least one slab's worth of free frames. */
   giveBack(count: number): void {
     let left = count
-    for (let place = this.#pieces.length - 1; left > 0 && place >= 0; place--) {
-      if (this.#unusedCount < 2 * FRAMES_AT_ONCE) return
-      const piece = this.#pieces[place]
-      if (piece?.unused.length !== FRAMES_AT_ONCE) continue
-      this.#pieces[place] = undefined
-      this.#places.delete(piece.buffer)
-      this.#unusedCount -= FRAMES_AT_ONCE
-      free(piece.buffer)
+    for (let slot = this.#slabs.length - 1; left > 0 && slot >= 0; slot--) {
+      if (this.#unusedCount < 2 * FRAMES_PER_SLAB) return
+      const slab = this.#slabs[slot]
+      if (slab?.unused.length !== FRAMES_PER_SLAB) continue
+      this.#slabs[slot] = undefined
+      this.#slots.delete(slab.buffer)
+      this.#unusedCount -= FRAMES_PER_SLAB
+      free(slab.buffer)
       left--
     }
   }
 
-  get #pieceBytes(): number {
-    return FRAMES_AT_ONCE * this.#length * Uint32Array.BYTES_PER_ELEMENT
+  get #slabBytes(): number {
+    return FRAMES_PER_SLAB * this.#length * Uint32Array.BYTES_PER_ELEMENT
   }
 
-  #create(place: number): Piece {
-    const buffer = new ArrayBuffer(this.#pieceBytes)
+  #create(slot: number): Slab {
+    const buffer = new ArrayBuffer(this.#slabBytes)
     const unused: Uint32Array[] = []
-    for (let at = 0; at < FRAMES_AT_ONCE; at++) {
-      unused.push(new Uint32Array(buffer, (at * this.#pieceBytes) / FRAMES_AT_ONCE, this.#length))
+    for (let at = 0; at < FRAMES_PER_SLAB; at++) {
+      unused.push(new Uint32Array(buffer, (at * this.#slabBytes) / FRAMES_PER_SLAB, this.#length))
     }
-    const piece = { buffer, unused }
-    this.#pieces[place] = piece
-    this.#places.set(buffer, place)
-    this.#unusedCount += FRAMES_AT_ONCE
-    return piece
+    const slab = { buffer, unused }
+    this.#slabs[slot] = slab
+    this.#slots.set(buffer, slot)
+    this.#unusedCount += FRAMES_PER_SLAB
+    return slab
   }
 }

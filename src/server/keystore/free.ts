@@ -1,10 +1,10 @@
 /**
- * Frees memory at once, by sending it to a closed port. The garbage collector would free it only
- * later and much of it together, which stalls the process.
+ * Frees a buffer immediately by transferring it to a closed port. The garbage collector would free
+ * it later, together with many others, which stalls the process.
  */
-const { port1: nobody } = new MessageChannel()
-nobody.close()
+const { port1: closedPort } = new MessageChannel()
+closedPort.close()
 
 export function free(buffer: ArrayBuffer): void {
-  nobody.postMessage(null, [buffer])
+  closedPort.postMessage(null, [buffer])
 }

@@ -1,12 +1,11 @@
 /**
- * The hash index: finds the location of an item's record by its key. It is an extendible hash table
- * (Fagin, Nievergelt, Pippenger, Strong, 1979). The upper bits of the key's hash choose a page from
- * a directory; a page is a small table with linear probing. A full page is made twice as large, and
- * from a certain size on it is split in two, so that no operation moves more than a page.
+ * Maps keys to record locations with extendible hashing (Fagin, Nievergelt, Pippenger, Strong,
+ * 1979). The upper bits of a hash select a page from a directory; each page is a small table with
+ * linear probing. A full page doubles in size up to a limit and then splits, so no operation moves
+ * more than one page.
  *
- * An open view shares its pages with the index, which copies such a page before its first change.
- * Pages of the largest size are cut from larger pieces of memory and used again (frames.ts), so
- * that they are no work for the garbage collector.
+ * Open views share pages with the index, copy-on-write. Full-size pages come from a pool
+ * (frames.ts) to avoid garbage collection.
  */
 
 import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
@@ -18,30 +17,28 @@ import { type Begun, OpenViews } from './open-views.ts'
 const PAGE_SLOTS_MIN = 16
 const PAGE_SLOTS_MAX = 512
 const FRAME_LENGTH = 2 * PAGE_SLOTS_MAX
-/** A page that has shrunk to this many slots is joined with its neighbour. */
+/** A page that has shrunk to this many slots is merged with its neighbour. */
 const MERGE_SLOTS = 64
-/** How many pages are freed at a time, and how many pieces of memory given back. */
+/** Pages and slabs freed per step. */
 const FREE_COUNT = 256
 const GIVE_BACK_COUNT = 4
-/**
- * At most this many bits of a hash choose the page. Full pages of that depth grow without a split.
- */
+/** Maximum hash bits that select a page. At this depth, full pages grow instead of splitting. */
 const DEPTH_MAX = 17
 
 export interface Page extends Begun {
   /** Pairs of hash and location; location 0 is an empty slot. */
   readonly slots: Uint32Array
   count: number
-  /** How many upper bits of the hash are the same for all keys of this page. */
+  /** Number of upper hash bits shared by all keys in this page. */
   readonly depth: number
 }
 
-/** The directory from before a `clear`. A page may be in it several times in a row. */
+/** A directory discarded by `clear`. A page may occupy several consecutive entries. */
 interface Cleared extends Begun {
   readonly pages: Page[]
 }
 
-/** Tells keys with the same hash apart. */
+/** Resolves hash collisions. */
 export interface Keys {
   isKeyAt(location: number, key: ItemKey): boolean
   key(location: number): string
@@ -49,15 +46,15 @@ export interface Keys {
 
 export class HashIndex {
   readonly #keys: Keys
-  /** It has 2 ** `#depth` places. A page of a smaller depth is in several places in a row. */
+  /** Has 2 ** `#depth` entries. A page of lower depth occupies several consecutive entries. */
   #directory: Page[]
   #depth = 0
-  /** Memory for pages of the largest common size. */
+  /** Pool for pages of `PAGE_SLOTS_MAX` slots. */
   readonly #frames = new Frames(FRAME_LENGTH)
-  /** How much memory all other pages take. */
+  /** Memory used by pages of other sizes. */
   #otherBytes = 0
   readonly #views = new OpenViews<Page | Cleared>((memory) => this.#unneeded.push(memory))
-  /** Pages that neither the index nor a view needs any more, to be freed little by little. */
+  /** Pages that neither the index nor a view needs; they are freed gradually. */
   readonly #unneeded: (Page | Cleared)[][] = []
 
   constructor(keys: Keys) {
@@ -76,16 +73,13 @@ export class HashIndex {
     return slots[this.#find(slots, key) + 1] as number
   }
 
-  /**
-   * The location in the slot where the search for this hash begins. Mostly that is the right one,
-   * which is enough to read memory ahead.
-   */
+  /** The location in this hash's home slot. Usually the right one, which suffices to prefetch. */
   locationNear(hash: number): number {
     const { slots } = this.#pageOf(hash)
     return slots[((hash << 1) & (slots.length - 1)) + 1] as number
   }
 
-  /** @returns the location that `key` had before; 0 for none. */
+  /** @returns the previous location of `key`; 0 for none. */
   set(key: ItemKey, location: number): number {
     const { hash } = key
     let { slots } = this.#ownPageOf(hash)
@@ -105,7 +99,7 @@ export class HashIndex {
     return before
   }
 
-  /** @returns the location that `key` had; 0 for none. */
+  /** @returns the removed location; 0 for none. */
   delete(key: ItemKey): number {
     const { hash } = key
     const shared = this.#pageOf(hash)
@@ -118,30 +112,28 @@ export class HashIndex {
     return before
   }
 
-  /** Whether the index has this location, so that the record there is live. */
+  /** Whether the index refers to this location, meaning that the record is live. */
   holds(hash: number, location: number): boolean {
     return findLocation(this.#pageOf(hash).slots, hash, location) !== -1
   }
 
-  /** Notes that a record was moved. The index must have its old location, `from`. */
+  /** Updates the location of a moved record. `from` must be in the index. */
   move(hash: number, from: number, to: number): void {
     const { slots } = this.#ownPageOf(hash)
     slots[findLocation(slots, hash, from) + 1] = to
   }
 
-  /**
-   * Removes all keys with hashes from `first` to `last` for whose location `isGone` returns true.
-   */
+  /** Removes the keys with hashes from `first` to `last` whose location satisfies `isGone`. */
   sweep(first: number, last: number, isGone: (location: number) => boolean): void {
     for (let hash = first; hash <= last; ) {
-      // How many hashes this page has. To be read before the sweep, which may join it with another.
+      // Read the page's hash range first, because the sweep may merge the page.
       const width = 2 ** (32 - this.#pageOf(hash).depth)
       this.#sweepPage(hash, first, last, isGone)
       hash = (Math.floor(hash / width) + 1) * width
     }
   }
 
-  /** Removes all keys at once. Their pages are freed later, little by little. */
+  /** Removes all keys at once. The pages are freed gradually. */
   clear(): void {
     const cleared = { pages: this.#directory, afterView: 0 }
     if (!this.#views.setAside(cleared)) this.#unneeded.push(cleared.pages)
@@ -149,21 +141,20 @@ export class HashIndex {
     this.#depth = 0
   }
 
-  /** Frees some pages that are not needed any more, and gives memory back. */
+  /** Frees some unused pages and slabs. */
   giveBack(): void {
     this.#freeSome()
     this.#frames.giveBack(GIVE_BACK_COUNT)
   }
 
-  /** All locations. They are good only as long as nothing changes. */
+  /** All locations; valid only until the next change. */
   locations(): Iterable<number> {
     return locationsIn(this.#directory)
   }
 
   /**
-   * The locations of the next keys in an order that never changes: by hash and, among keys with the
-   * same hash, by key.
-   * @param after The key before them, which need not be there any more; null for the first keys.
+   * The locations of the next keys in a stable order: by hash, then by key.
+   * @param after The preceding key, which need not exist any longer; null to start.
    * @returns fewer than `countMax` only if no more keys follow.
    */
   locationsAfter(after: string | null, countMax: number, range = ALL_HASHES): number[] {
@@ -182,10 +173,7 @@ export class HashIndex {
     return locations
   }
 
-  /**
-   * All pages as they are now, for `locationsIn`. They stay unchanged until the view with this
-   * number is closed.
-   */
+  /** Returns the current pages, which stay unchanged until view `number` is closed. */
   openView(number: number): readonly Page[] {
     this.#views.open(number)
     return this.#directory.slice()
@@ -198,11 +186,11 @@ export class HashIndex {
   // ---------------------------------------------------------------- inside
 
   #pageOf(hash: number): Page {
-    // In two steps, because JavaScript takes a shift by 32 as a shift by 0.
+    // Two shifts, because JavaScript treats a shift by 32 as a shift by 0.
     return this.#directory[(hash >>> 1) >>> (31 - this.#depth)] as Page
   }
 
-  /** The page of `hash`, to be changed: if a view may read it, a copy takes its place first. */
+  /** Returns the page of `hash` for writing, after copying it if a view can read it. */
   #ownPageOf(hash: number): Page {
     const page = this.#pageOf(hash)
     if (!this.#views.mayRead(page.afterView)) return page
@@ -215,7 +203,7 @@ export class HashIndex {
     return own
   }
 
-  /** The offset of the slot that has `key`, or of the empty one where it would be put. */
+  /** The offset of the slot that holds `key`, or of the empty slot where it would be inserted. */
   #find(slots: Uint32Array, key: ItemKey): number {
     const { hash } = key
     const mask = slots.length - 1
@@ -227,8 +215,7 @@ export class HashIndex {
   }
 
   /**
-   * The slots with a hash from `first` on, in the order of `locationsAfter`. If `first` is the hash
-   * of the key `after`, those up to that key are left out.
+   * The slots with hashes from `first` on, in `locationsAfter` order, excluding keys up to `after`.
    */
   #slotsAfter(slots: Uint32Array, first: number, after: string | null): number[] {
     const keyAt = (slot: number) => this.#keys.key(slots[slot + 1] as number)
@@ -244,7 +231,7 @@ export class HashIndex {
     })
   }
 
-  /** Makes a full page larger, or splits it. @returns the page that `hash` belongs to then. */
+  /** Grows or splits a full page. @returns the page that `hash` then belongs to. */
   #enlarge(page: Page, hash: number): Page {
     const slotCount = page.slots.length / 2
     if (slotCount < PAGE_SLOTS_MAX || page.depth === DEPTH_MAX) {
@@ -265,7 +252,7 @@ export class HashIndex {
     return hash & bit ? high : low
   }
 
-  /** Makes a page smaller if less than a quarter of it is used, and may join it with another. */
+  /** Shrinks a page that is less than a quarter full, and merges it if possible. */
   #maybeShrink(page: Page, hash: number): void {
     const slotCount = page.slots.length / 2
     let wanted = slotCount
@@ -274,7 +261,7 @@ export class HashIndex {
     if (wanted <= MERGE_SLOTS && page.depth > 0) this.#maybeMerge(shrunk, hash)
   }
 
-  /** Joins a page with its neighbour, whose hashes differ in the last of the `depth` bits. */
+  /** Merges a page with its neighbour, whose hashes differ in the last of the `depth` bits. */
   #maybeMerge(page: Page, hash: number): void {
     const { depth } = page
     const other = this.#pageOf((hash ^ (2 ** (32 - depth))) >>> 0)
@@ -287,7 +274,7 @@ export class HashIndex {
     this.#maybeShrink(merged, hash)
   }
 
-  /** Makes the directory half as large, as long as no page needs all of its bits. */
+  /** Halves the directory while no page needs all of its bits. */
   #maybeHalve(): void {
     while (this.#depth > 0 && this.#directory.every(({ depth }) => depth < this.#depth)) {
       this.#directory = this.#directory.filter((_, at) => at % 2 === 0)
@@ -309,7 +296,7 @@ export class HashIndex {
     return { slots, count: 0, depth, afterView: this.#views.last }
   }
 
-  /** Takes memory for a page. It may still have what was written to it before. */
+  /** Allocates memory for a page; it may not be zeroed. */
   #takeSlots(length: number): Uint32Array {
     if (length !== FRAME_LENGTH) {
       this.#otherBytes += length * Uint32Array.BYTES_PER_ELEMENT
@@ -319,7 +306,7 @@ export class HashIndex {
     return this.#frames.take()
   }
 
-  /** The index does not need this page any more. */
+  /** Frees a page, unless a view pins it. */
   #release(page: Page): void {
     if (!this.#views.setAside(page)) this.#free(page)
   }
@@ -329,7 +316,7 @@ export class HashIndex {
     else this.#otherBytes -= slots.byteLength
   }
 
-  /** Frees some pages. One that is in a cleared directory several times in a row is freed once. */
+  /** Frees some pages. A page that is repeated in a cleared directory is freed once. */
   #freeSome(): void {
     for (let left = FREE_COUNT; left > 0; left--) {
       const list = this.#unneeded.at(-1)
@@ -341,7 +328,7 @@ export class HashIndex {
     }
   }
 
-  /** Puts `page` in all places of the directory that share the first `depth` bits of `hash`. */
+  /** Stores `page` in all directory entries that share the first `depth` bits of `hash`. */
   #replace(hash: number, depth: number, page: Page): void {
     const width = 2 ** (this.#depth - depth)
     const at = (hash >>> 1) >>> (31 - this.#depth)
@@ -349,7 +336,6 @@ export class HashIndex {
     this.#directory.fill(page, from, from + width)
   }
 
-  /** Does `sweep` for the one page that `hash` belongs to. */
   #sweepPage(
     hash: number,
     first: number,
@@ -364,7 +350,7 @@ export class HashIndex {
         slot += 2
         continue
       }
-      // Another key may have moved into the slot, so the same slot is looked at again.
+      // Another key may shift into this slot, so check the slot again.
       page = this.#ownPageOf(hash)
       removeSlot(page, slot)
     }
@@ -372,7 +358,7 @@ export class HashIndex {
   }
 }
 
-/** All locations in these pages. A page may be there several times in a row. */
+/** All locations in these pages, skipping consecutive repeats of a page. */
 export function* locationsIn(pages: readonly Page[]): Generator<number> {
   let last: Page | undefined
   for (const page of pages) {
@@ -397,7 +383,7 @@ function isFull({ slots, count }: Page): boolean {
   return 8 * count >= 3 * slots.length
 }
 
-/** Copies all keys in `slots` into the pages that `pageOf` says. */
+/** Rehashes all keys in `slots` into the pages that `pageOf` selects. */
 function refill(slots: Uint32Array, pageOf: (hash: number) => Page): void {
   for (let at = 0; at < slots.length; at += 2) {
     const location = slots[at + 1] as number
@@ -426,16 +412,14 @@ function findLocation(slots: Uint32Array, hash: number, location: number): numbe
   return -1
 }
 
-/**
- * Empties a slot and moves later keys up, so that a search for them does not end at the gap.
- */
+/** Backward-shift deletion: moves later keys up, so that no probe stops at the gap. */
 function removeSlot(page: Page, removed: number): void {
   const { slots } = page
   const mask = slots.length - 1
   let gap = removed
   for (let slot = (gap + 2) & mask; slots[slot + 1] !== 0; slot = (slot + 2) & mask) {
     const home = ((slots[slot] as number) << 1) & mask
-    // This key may move into the gap only if the search for it begins there or before.
+    // A key may move into the gap only if its home slot is at or before the gap.
     if (((slot - home) & mask) < ((slot - gap) & mask)) continue
     slots[gap] = slots[slot] as number
     slots[gap + 1] = slots[slot + 1] as number

@@ -1,6 +1,6 @@
 /**
- * A key by which an item is looked up: its bytes, in whatever buffer they are, and their hash. One
- * object is used for all keys, one after the other, because there are millions of them a second.
+ * A lookup key: a byte range in any buffer, and its hash. One object is reused for all keys,
+ * because there are millions of lookups per second.
  */
 import { hashOfBytes } from '../../protocol/key-hash.ts'
 
@@ -18,7 +18,7 @@ export class ItemKey {
     this.bytes = this.#own
   }
 
-  /** Makes this the key in `bytes` from `start` to `end`. It is not copied. */
+  /** Points this key at a range of `bytes`, without copying. */
   standsIn(bytes: Buffer, start: number, end: number, hash: number): void {
     this.bytes = bytes
     this.start = start
@@ -26,7 +26,7 @@ export class ItemKey {
     this.hash = hash
   }
 
-  /** @param key A string with one character for each byte. */
+  /** @param key A latin1 string: one character per byte. */
   is(key: string): void {
     const { length } = key
     if (length > this.#own.length) this.#own = Buffer.alloc(length)

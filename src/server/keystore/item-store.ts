@@ -1,10 +1,9 @@
 /**
- * The keystore: all items in memory. Their records are in an arena (arena.ts) and are found by a
- * hash index (hash-index.ts). Only the state machine changes items.
+ * The keystore: all items in memory, stored in an arena (arena.ts) and indexed by hash
+ * (hash-index.ts). Only the state machine modifies items.
  *
- * However many items there are, no call moves more than a page of the index or a bounded part of a
- * segment: each change also does a little of the cleaning up. The items that the store has depend
- * only on the calls made; where in memory they are may differ between servers.
+ * Compaction is incremental, so no call moves more than one index page or a bounded part of a
+ * segment. The contents depend only on the calls made; the memory layout may vary by server.
  */
 import { ALL_HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
@@ -32,7 +31,7 @@ export {
 
 export type KeyedItem = readonly [key: string, item: Item]
 
-/** Where a key is in a buffer. */
+/** The position of a key in a buffer. */
 export interface KeyPlace {
   readonly bytes: Buffer
   readonly keyStart: number
@@ -40,7 +39,7 @@ export interface KeyPlace {
   /** The key's hash, see key-hash.ts. */
   readonly hash: number
 }
-/** Where a key and its value are in a buffer. */
+/** The position of a key and its value in a buffer. */
 export interface ItemPlace extends KeyPlace {
   readonly valueStart: number
   readonly valueEnd: number
@@ -49,14 +48,12 @@ export interface ItemPlace extends KeyPlace {
 /** How many keys are looked up together. */
 export const PREFETCH_MAX = 16
 
-/** Expired items are removed from one part of all hashes at a time; there are this many parts. */
+/** Number of slices of the hash space; expired items are swept one slice at a time. */
 export const SLICES = 256
 const SLICE_WIDTH = 2 ** 32 / SLICES
-/** A sweep is work enough: it cleans up no more than a write of this many bytes would. */
+/** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
-/**
- * What an item takes in the index: more if pages are nearly empty, less if they are nearly full.
- */
+/** Average index memory per item; the actual amount depends on how full the pages are. */
 const INDEX_BYTES = 16
 
 /** How much an item adds to `ItemStore.bytes`. */
@@ -67,9 +64,7 @@ export function itemBytes(keyLength: number, valueLength: number): number {
 export class ItemStore {
   readonly #arena = new Arena()
   readonly #index = new HashIndex(this.#arena)
-  /**
-   * The key of the call under way, and the item that it has found: one object each, for all calls.
-   */
+  /** The current call's key and result. Both objects are reused. */
   readonly #key = new ItemKey()
   readonly #found = new FoundItem()
   /** The locations of the keys that are looked up together. */
@@ -88,7 +83,7 @@ export class ItemStore {
     return this.#expiringCount > 0
   }
 
-  /** The sum of `itemBytes` of all items. The memory really held is up to half more. */
+  /** The sum of `itemBytes` over all items. Actual memory use is up to 50% higher. */
   get bytes(): number {
     return this.#bytes
   }
@@ -104,9 +99,9 @@ export class ItemStore {
   }
 
   /**
-   * A copy of the item under `key`.
-   * @param nowS If given, notes that a client has read the item at this time, in Unix seconds. The
-   *   next call sees that; what is returned is from before.
+   * Returns a copy of the item.
+   * @param nowS If given, records a client read at this time, in Unix seconds. The returned item
+   *   does not reflect that read.
    */
   get(key: string, nowS?: number): StoredItem | undefined {
     const item = this.look(key, nowS)
@@ -116,7 +111,7 @@ export class ItemStore {
     return { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }
   }
 
-  /** Like `get`, without a copy: the value is good only until the next change. */
+  /** Like `get`, without a copy: the value is valid only until the next change. */
   look(key: string, nowS?: number): StoredItem | undefined {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
@@ -126,10 +121,7 @@ export class ItemStore {
     return item
   }
 
-  /**
-   * Like `look`, for answers to clients. The same object is returned each time, so it is good only
-   * until the next call or change.
-   */
+  /** Like `look`, for client replies. The result is valid only until the next call or change. */
   find(key: string, nowS: number): FoundItem | null {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
@@ -146,9 +138,8 @@ export class ItemStore {
   }
 
   /**
-   * Brings what the next calls need for these keys into the processor's caches; changes nothing.
-   * One after the other, each key would wait for memory twice: for its slot in the index, then for
-   * its record. Loads that don't depend on each other and follow closely wait at the same time.
+   * Loads the index slots and records of these keys into the CPU cache. Sequential lookups would
+   * each stall on memory twice, whereas independent loads issued together overlap their latency.
    */
   prefetch(places: readonly KeyPlace[], count: number): void {
     const locations = this.#locations
@@ -160,11 +151,11 @@ export class ItemStore {
     }
   }
 
-  /** Does the same for one key that will be looked up soon. */
+  /** Prefetches one key that will be looked up soon. */
   prefetchKey(key: string): void {
     this.#key.is(key)
     const location = this.#index.locationNear(this.#key.hash)
-    this.#locations[0] = this.#arena.prefetch(location) // without a use V8 would leave the read out
+    this.#locations[0] = this.#arena.prefetch(location) // stored, or V8 would drop the read
   }
 
   /** Like `set`, for a key and a value that are in a buffer. */
@@ -179,13 +170,13 @@ export class ItemStore {
     return this.#delete() !== null
   }
 
-  /** @returns when the item would have expired, 0 for never; null if there was none. */
+  /** @returns the deleted item's expiry time (0 for never); null if there was no item. */
   deleteAt({ bytes, keyStart, keyEnd, hash }: KeyPlace): number | null {
     this.#key.standsIn(bytes, keyStart, keyEnd, hash)
     return this.#delete()
   }
 
-  /** Removes all items. Their memory is used again or given back with the changes that follow. */
+  /** Removes all items. Their memory is reused or freed during subsequent changes. */
   clear(): void {
     this.#index.clear()
     this.#arena.releaseAll()
@@ -194,7 +185,7 @@ export class ItemStore {
     this.#bytes = 0
   }
 
-  /** Removes items that have expired by `timeMs` from one of the `SLICES` parts of the hashes. */
+  /** Removes the items in one slice of the hash space that have expired by `timeMs`. */
   sweep(slice: number, timeMs: number): void {
     const first = slice * SLICE_WIDTH
     let sweptBytes = 0
@@ -207,7 +198,7 @@ export class ItemStore {
     this.#arena.clean(Math.min(sweptBytes, SWEEP_CLEAN_BYTES), this.#index)
   }
 
-  /** All items, in no particular order. They are good only as long as nothing changes. */
+  /** All items, in no particular order; valid only until the next change. */
   *[Symbol.iterator](): Generator<KeyedItem> {
     for (const location of this.#index.locations()) {
       yield [this.#arena.key(location), this.#arena.item(location)]
@@ -215,10 +206,10 @@ export class ItemStore {
   }
 
   /**
-   * The next items in an order that never changes, for walks over all items that go on while others
-   * write: see `ItemsPart`. They are good only as long as nothing changes.
-   * @param after The key before them, which need not be there any more; null for the first items.
-   * @param range Only items with such hashes. `after` has one of them as well.
+   * The next items in a stable order, for scans that run concurrently with writes (see
+   * `ItemsPart`). They are valid only until the next change.
+   * @param after The preceding key, which need not exist any longer; null to start.
+   * @param range The hash range to scan; it must contain `after`.
    * @returns fewer than `countMax` only if no more items follow.
    */
   itemsAfter(
@@ -237,10 +228,7 @@ export class ItemStore {
       .map((location) => this.#arena.key(location))
   }
 
-  /**
-   * All items as they are now, in no particular order. The store may go on changing meanwhile. The
-   * view must be closed.
-   */
+  /** Opens a point-in-time view of all items, in no particular order. It must be closed. */
   view(): ItemsView {
     const number = ++this.#viewCount
     const pages = this.#index.openView(number)
@@ -276,7 +264,7 @@ export class ItemStore {
     return expiresAtMs
   }
 
-  /** Stops counting an item that is no longer in the index. @returns the size of its record. */
+  /** Releases an item that was removed from the index. @returns the size of its record. */
   #forget(location: number): number {
     if (this.#arena.expiresAtMs(location) !== 0) this.#expiringCount--
     const size = this.#arena.release(location)
@@ -286,10 +274,7 @@ export class ItemStore {
   }
 }
 
-/**
- * A view: all items as they were when it was opened. Until it is closed, what it may read stays in
- * memory, even if the store has changed it since.
- */
+/** A point-in-time view of all items. It pins their memory until it is closed. */
 export class ItemsView implements Iterable<FoundItem> {
   readonly count: number
   #pages: readonly Page[]
@@ -303,7 +288,7 @@ export class ItemsView implements Iterable<FoundItem> {
     this.#onClose = onClose
   }
 
-  /** The same object is used for all items: each is good until the next. */
+  /** Yields one reused object, so each item is valid only until the next. */
   *[Symbol.iterator](): Generator<FoundItem> {
     const found = new FoundItem()
     for (const location of locationsIn(this.#pages)) {

@@ -1,11 +1,9 @@
 /**
- * Joins the keystore files of all shards into one, as if the cluster had not been divided.
+ * Merges the keystore files of all shards into one unsharded file, streaming them in chunks.
  *
- * Each shard has a log time of its own. In the joined file, log time is what people's clocks said, and
- * the times of all items are converted to that. Its index is the highest of all, as CAS uniques above
- * it were never given. Sessions are left out: they belong to the logs that the files came from.
- *
- * The files are read a piece at a time, however large they are.
+ * Each shard has its own log time, so all times are converted to wall-clock time. The merged index
+ * is the highest of the inputs, since no CAS unique above it was issued. Sessions are omitted,
+ * because they belong to the source logs.
  */
 import { crc32 } from 'node:zlib'
 import type { Disk } from '../../io/io.ts'
@@ -24,25 +22,25 @@ import {
   wallTimeOf,
 } from './keystore-file.ts'
 
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 const LINE_END = '\r\n'
 
-/** A keystore file that was read to its end before. */
+/** A keystore file that has already been read in full. */
 export interface KeystorePart {
   readonly path: string
   readonly header: KeystoreHeader
   readonly itemCount: number
 }
 
-/** A part of which only some items are taken. */
+/** An input file from which only the items that satisfy `isOwn` are taken. */
 export interface CountedPart extends KeystorePart {
   readonly isOwn: (key: string) => boolean
-  /** How many those are. */
+  /** Number of items that satisfy `isOwn`. */
   readonly itemCount: number
 }
 
 /**
- * @param parts One of each shard at least. Each is removed once its items are in the new file.
+ * @param parts At least one per shard. Each is deleted once its items have been copied.
  * @returns the new file's size in bytes.
  */
 export async function joinKeystores(
@@ -53,7 +51,7 @@ export async function joinKeystores(
   const joined = joinedHeader(parts.map(({ header }) => header))
   const itemCount = parts.reduce((sum, part) => sum + part.itemCount, 0)
   const file = await disk.open(path, { create: true })
-  const piece = new Piece()
+  const chunk = new Chunk()
   let offset = 0
   let crc = 0
   const write = async (bytes: Buffer) => {
@@ -62,15 +60,15 @@ export async function joinKeystores(
     await file.write([bytes], offset)
     offset += bytes.length
   }
-  const flush = () => write(piece.take())
+  const flush = () => write(chunk.take())
   try {
     await write(firstLine(joined, itemCount))
     for (const part of parts) {
-      // Each read waits until the items from the one before are written.
+      // Each read waits until the items of the previous read have been written.
       await readKeystore(readOnlyDisk(disk, flush), part.path, (key, item, header) => {
         if (!part.isOwn(key)) return
         const expiresAtMs = expiryOf(item.expiresAtMs, header, joined)
-        piece.add(itemLine(key, { ...item, expiresAtMs }), item.value)
+        chunk.add(itemLine(key, { ...item, expiresAtMs }), item.value)
       })
       await flush()
       await disk.remove(part.path)
@@ -83,9 +81,9 @@ export async function joinKeystores(
   }
 }
 
-/** Items on their way into the file, in memory that is used again and again. */
-class Piece {
-  #memory = Buffer.allocUnsafe(PIECE_BYTES)
+/** A reusable output buffer. */
+class Chunk {
+  #memory = Buffer.allocUnsafe(CHUNK_BYTES)
   #length = 0
 
   add(line: string, value: Buffer): void {
@@ -101,7 +99,7 @@ class Piece {
     this.#length = end
   }
 
-  /** @returns all that was added, good until more is. */
+  /** @returns the buffered bytes; valid until the next `add`. */
   take(): Buffer {
     const bytes = this.#memory.subarray(0, this.#length)
     this.#length = 0
@@ -126,7 +124,7 @@ function joinedHeader(headers: readonly KeystoreHeader[]): KeystoreHeader {
   }
 }
 
-/** When a pending flush happens, in the time that people see; 0 if none is pending. */
+/** Wall-clock time of the pending flush; 0 if none is pending. */
 function wallFlushOf(header: KeystoreHeader): number {
   return header.flushAtMs === 0 ? 0 : wallTimeOf(header, header.flushAtMs)
 }
@@ -146,8 +144,8 @@ function joinedConfig(configs: readonly Config[]): Config {
 }
 
 /**
- * When an item expires, in the joined file. A flush that is pending in some shards only has happened in
- * the others: there is none in the joined file, so it is when the items of those shards expire.
+ * An item's expiry in the merged file. A flush pending in only some shards has already run in the
+ * others, so the merged file cannot carry it. It caps the expiry of those shards' items instead.
  */
 function expiryOf(expiresAtMs: number, own: KeystoreHeader, joined: KeystoreHeader): number {
   const wallMs = expiresAtMs === 0 ? 0 : wallTimeOf(own, expiresAtMs)

@@ -1,19 +1,18 @@
 /**
- * Writes and reads the keystore file: all items as of one log index. The file is whole or absent.
+ * Writes and reads the keystore file, an atomically replaced snapshot of all items at a log index.
  *
- *     keystore 3 <cluster id> <group> <index> <term> <log time, ms> <flush at, ms, or 0> <item count> <config json> <crc32>\n
- *     <key> <flags> <expires at, Unix ms, or 0> <cas unique> <marks> <bytes>\r\n<value>\r\n     for each item
+ *     keystore 3 <cluster id> <group> <index> <term> <log time, ms> <flush at, ms, or 0>
+ *          <count> <config json> <crc32>\n
+ *     <key> <flags> <expires at, Unix ms, or 0> <cas unique> <marks> <bytes>\r\n
+ *          <value>\r\n                                                            for each item
  *     <id> 0 0 0 64 <bytes>\r\n<json>\r\n                                        for each session
  *     end <crc32 of everything before>\n
  *
- * Meta commands allow keys with a blank or a line end. Such a key is written in base64, and 128 is
- * added to its item's marks.
+ * The count includes both items and sessions (sessions.ts). A key that contains a space or newline,
+ * as meta commands allow, is written in base64, and 128 is added to the item's marks.
  *
- * The count is that of items and sessions together (`sessions.ts`).
- *
- * Format 2 has no sessions, and format 1 has neither `flush at` nor marks. They can be read, and also
- * written, for servers that know no other format; writing fails if there is something that format 1
- * has no room for.
+ * Format 2 has no sessions; format 1 also lacks `flush at` and marks. Both can be read, and written
+ * for older servers. Writing fails if format 1 cannot represent the data.
  */
 
 import { basename, dirname } from 'node:path'
@@ -37,15 +36,13 @@ import { copyBytes, viewOf } from './copier.ts'
 import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'
-/** Is added to an item's marks if its key is in base64. */
+/** Added to an item's marks if its key is in base64. */
 const CODED_KEY = 128
-/** Instead of an item's marks: this is a session. */
+/** The marks value that identifies a session record. */
 const SESSION = 64
-/**
- * How much is encoded, or read and parsed, before other work has its turn; one item may be more.
- */
-const PIECE_BYTES = 128 * 1024
-/** The most that an item takes besides key and value: five numbers, blanks and line ends. */
+/** Bytes encoded or parsed before yielding to other work. A single item may exceed this. */
+const CHUNK_BYTES = 128 * 1024
+/** Maximum overhead per item: five numbers, spaces and line endings. */
 const FRAMING_BYTES = 80
 /** The longest first line of an item: a key and the numbers after it. */
 const LINE_BYTES_MAX = KEY_BYTES_MAX + FRAMING_BYTES
@@ -65,27 +62,24 @@ export interface KeystoreHeader {
   readonly term: number
   /** Log time of that entry. */
   readonly timeMs: number
-  /** What people's clocks said at that log time; absent if it was the same. */
+  /** Wall-clock time at that log time; absent if they are equal. */
   readonly wallMs?: number | undefined
   /** Log time at which all items stored before it are removed; 0 if no flush is pending. */
   readonly flushAtMs: number
-  /** Absent if there were none with numbers. */
+  /** Absent if no numbered flush has occurred. */
   readonly flushes?: Flushes | undefined
   /** The configuration in force at that entry. */
   readonly config: Config
 }
 
-/** Converts an item's log time to the time that people's clocks show. */
+/** Converts a log time in this file to wall-clock time. */
 export function wallTimeOf({ timeMs, wallMs = timeMs }: KeystoreHeader, logTimeMs: number): number {
   return logTimeMs - timeMs + wallMs
 }
 
 export class KeystoreDamagedError extends Error {}
 
-/**
- * The items to write, `count` of them. They must not change while they are written, but each needs
- * to be good only until the next.
- */
+/** The items to write. The set must not change, but each item may be invalid after the next. */
 export interface Items extends Iterable<FoundItem> {
   readonly count: number
 }
@@ -97,16 +91,15 @@ export function formatFor(config: Config): Format {
   return protocol < SINCE.sessions ? 2 : 3
 }
 
-/** Is called for each session of a file, which may turn out to be damaged later. */
+/** Called for each session. The file may later prove corrupt. */
 export type OnSession = (id: string, text: string) => void
 
-/** Is called for each item of a file, with the file's header. */
 export type OnItem = (key: string, item: Item, header: KeystoreHeader) => void
 
 /**
- * Writes a new keystore file in place of the old one.
+ * Atomically replaces the keystore file.
  * @returns the file's size in bytes.
- * @throws Error if the format has no room for something. The old file stays then.
+ * @throws Error if the format cannot represent the data; the old file is then kept.
  */
 export async function writeKeystore(
   disk: ReplacingDisk,
@@ -120,10 +113,10 @@ export async function writeKeystore(
   return replaceFile(disk, directory, NAME, unlessAborted(encode(header, items, kept), signal))
 }
 
-function* unlessAborted<T>(pieces: Iterable<T>, signal?: AbortSignal): Generator<T> {
-  for (const piece of pieces) {
+function* unlessAborted<T>(chunks: Iterable<T>, signal?: AbortSignal): Generator<T> {
+  for (const chunk of chunks) {
     signal?.throwIfAborted()
-    yield piece
+    yield chunk
   }
 }
 
@@ -136,50 +129,50 @@ function* encode(
   const first = firstLine(header, items.count + sessions.length)
   yield first
   let crc = crc32(first)
-  let piece: Buffer = Buffer.allocUnsafe(PIECE_BYTES)
-  let view = viewOf(piece)
+  let chunk: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
+  let view = viewOf(chunk)
   let length = 0
   for (const item of items) {
     const { flags, expiresAtMs, casUnique, marks, valueBytes } = item
     const bytesMax = LINE_BYTES_MAX + valueBytes
-    if (length + bytesMax > piece.length) {
-      const full = piece.subarray(0, length)
-      crc = sumOf(full, crc)
+    if (length + bytesMax > chunk.length) {
+      const full = chunk.subarray(0, length)
+      crc = updateCrc(full, crc)
       yield full
-      if (Math.max(bytesMax, PIECE_BYTES) !== piece.length) {
-        piece = Buffer.allocUnsafe(Math.max(bytesMax, PIECE_BYTES))
-        view = viewOf(piece)
+      if (Math.max(bytesMax, CHUNK_BYTES) !== chunk.length) {
+        chunk = Buffer.allocUnsafe(Math.max(bytesMax, CHUNK_BYTES))
+        view = viewOf(chunk)
       }
       length = 0
     }
-    const keyEnd = copyKey(item, piece, length)
+    const keyEnd = copyKey(item, chunk, length)
     const isCoded = keyEnd === null && needsBase64(item.key)
-    length = keyEnd ?? length + piece.write(keyWord(item.key)[0], length, 'latin1')
-    length = writeNumber(piece, length, flags)
-    length = writeNumber(piece, length, expiresAtMs)
-    if (typeof casUnique === 'number') length = writeNumber(piece, length, casUnique)
-    else if (format === 1) throw noRoomFor('a CAS unique past 2^53')
-    else length += piece.write(` ${casUnique}`, length, 'latin1')
-    if (format !== 1) length = writeNumber(piece, length, isCoded ? marks + CODED_KEY : marks)
-    else if (marks !== 0 || isCoded) throw noRoomFor('marks')
-    length = writeNumber(piece, length, valueBytes)
-    piece[length++] = CR
-    piece[length++] = LF
-    copyBytes(item.bytes, item.view, item.valueStart, item.valueEnd, piece, view, length)
+    length = keyEnd ?? length + chunk.write(keyWord(item.key)[0], length, 'latin1')
+    length = writeNumber(chunk, length, flags)
+    length = writeNumber(chunk, length, expiresAtMs)
+    if (typeof casUnique === 'number') length = writeNumber(chunk, length, casUnique)
+    else if (format === 1) throw unsupportedInFormat1('a CAS unique past 2^53')
+    else length += chunk.write(` ${casUnique}`, length, 'latin1')
+    if (format !== 1) length = writeNumber(chunk, length, isCoded ? marks + CODED_KEY : marks)
+    else if (marks !== 0 || isCoded) throw unsupportedInFormat1('marks')
+    length = writeNumber(chunk, length, valueBytes)
+    chunk[length++] = CR
+    chunk[length++] = LF
+    copyBytes(item.bytes, item.view, item.valueStart, item.valueEnd, chunk, view, length)
     length += valueBytes
-    piece[length++] = CR
-    piece[length++] = LF
+    chunk[length++] = CR
+    chunk[length++] = LF
   }
   const ofSessions = sessions.map(([id, text]) => {
     const bytes = Buffer.from(text, 'latin1')
     return `${id} 0 0 0 ${SESSION} ${bytes.length}\r\n${text}\r\n`
   })
   const last = Buffer.concat([
-    piece.subarray(0, length),
+    chunk.subarray(0, length),
     Buffer.from(ofSessions.join(''), 'latin1'),
   ])
   yield last
-  yield Buffer.from(lastLine(sumOf(last, crc)))
+  yield Buffer.from(lastLine(updateCrc(last, crc)))
 }
 
 /** @param count How many items and sessions follow. */
@@ -187,16 +180,13 @@ export function firstLine(header: KeystoreHeader, count: number): Buffer {
   const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
   // Earlier versions ignore fields of the configuration that they don't know, such as `wallMs`.
   const config = { ...header.config, wallMs, flushes }
-  if (format === 1 && flushAtMs !== 0) throw noRoomFor('a pending flush')
+  if (format === 1 && flushAtMs !== 0) throw unsupportedInFormat1('a pending flush')
   const flush = format === 1 ? [] : [flushAtMs]
   const fields = [format, clusterId, group, index, term, timeMs, ...flush, count]
   return Buffer.from(checkedLine(`keystore ${fields.join(' ')} ${JSON.stringify(config)}`))
 }
 
-/**
- * The line before an item's value, as format 2 and later have it, in latin1. A line end follows the
- * value.
- */
+/** The latin1 line that precedes an item's value in format 2 and later. */
 export function itemLine(key: string, item: Item): string {
   const { flags, expiresAtMs, casUnique, marks, value } = item
   const [word] = keyWord(key)
@@ -204,39 +194,38 @@ export function itemLine(key: string, item: Item): string {
   return `${word} ${flags} ${expiresAtMs} ${casUnique} ${allMarks} ${value.length}\r\n`
 }
 
-/** @param crc The checksum of everything before it. */
+/** @param crc The checksum of all preceding bytes. */
 export function lastLine(crc: number): string {
   return `end ${crcHex(crc)}\n`
 }
 
-/** zlib begins anew where a view of no bytes has no memory behind it. */
-function sumOf(bytes: Buffer, before: number): number {
+/** Skips empty buffers: zlib resets the checksum for one that has no backing memory. */
+function updateCrc(bytes: Buffer, before: number): number {
   return bytes.length === 0 ? before : crc32(bytes, before)
 }
 
 /**
- * Copies an item's key, if it can be written as it is.
- * @returns where it ends; null if it is kept apart from the value, or may need base64.
+ * Copies an item's key if it can be written verbatim.
+ * @returns the end offset; null if the key is stored separately or may need base64.
  */
-function copyKey(item: FoundItem, piece: Buffer, start: number): number | null {
+function copyKey(item: FoundItem, chunk: Buffer, start: number): number | null {
   if (item.largeKey !== null) return null
   const { bytes, keyStart, valueStart } = item
   for (let at = keyStart; at < valueStart; at++) {
     const byte = bytes[at] as number
     if (byte === BLANK || byte === LF) return null
-    piece[start + at - keyStart] = byte
+    chunk[start + at - keyStart] = byte
   }
   return start + valueStart - keyStart
 }
 
-function noRoomFor(what: string): Error {
+function unsupportedInFormat1(what: string): Error {
   return new Error(`format 1 of the keystore file cannot store ${what}`)
 }
 
 /**
- * Reads the first line of the keystore file at `path`.
- * @returns null if there is no such file.
- * @throws KeystoreDamagedError
+ * @returns the header of the keystore file at `path`; null if there is no such file.
+ * @throws KeystoreCorruptError
  */
 export async function readKeystoreHeader(
   disk: Pick<Disk, 'list' | 'open'>,
@@ -247,10 +236,10 @@ export async function readKeystoreHeader(
 
 /**
  * Reads the keystore file at `path`, item by item.
- * @param onItem May be called for items of a file that then turns out to be damaged. The value is
- *   part of a larger buffer, and whoever keeps it keeps all of that in memory.
+ * @param onItem May be called before the file proves corrupt. The value is a slice of a larger
+ *   buffer, all of which stays in memory while the value is retained.
  * @returns null if there is no such file.
- * @throws KeystoreDamagedError
+ * @throws KeystoreCorruptError
  */
 export async function readKeystore(
   disk: Pick<Disk, 'list' | 'open'>,
@@ -286,16 +275,16 @@ class Reader {
   readonly #file: DiskFile
   readonly #path: string
   readonly #size: number
-  /** Up to where the file has been read. */
+  /** File offset of the next read. */
   #offset = 0
-  /** The part of the file that was read last, and from where on it is still to be parsed. */
-  #piece: Buffer = Buffer.alloc(0)
+  /** The current chunk, and the offset of its first unparsed byte. */
+  #chunk: Buffer = Buffer.alloc(0)
   #at = 0
-  /** How many bytes `#piece` must have from `#at` on for the next step. */
+  /** Bytes that the next step needs in `#chunk`, counted from `#at`. */
   #wanted = 0
-  /** Where in `#piece` the next field of an item begins. */
+  /** Offset in `#chunk` of the item's next field. */
   #cursor = 0
-  /** The checksum of all that was parsed and is no longer in `#piece`. */
+  /** Checksum of the parsed bytes that are no longer in `#chunk`. */
   #crc = 0
 
   constructor(file: DiskFile, path: string, size: number) {
@@ -307,12 +296,12 @@ class Reader {
   async readHeader(): Promise<{ header: KeystoreHeader; count: number }> {
     const text = readCheckedLine((await this.#readLine()).toString('utf8'))
     const match = /^keystore ([123]) (\S+) (\d[\d ]*) (\{.*)$/.exec(text ?? '')
-    if (!match) throw this.#damaged('first line damaged')
+    if (!match) throw this.#corrupt('first line damaged')
     const format = Number(match[1]) as Format
     const [, , clusterId = '', fields = '', configJson = ''] = match
     const numbers = fields.split(' ').map(Number)
     if (format === 1) numbers.splice(4, 0, 0)
-    if (numbers.length !== 6) throw this.#damaged('first line damaged')
+    if (numbers.length !== 6) throw this.#corrupt('first line damaged')
     const [group = 0, index = 0, term = 0, timeMs = 0, flushAtMs = 0, count = 0] = numbers
     const { wallMs, flushes, ...config } = JSON.parse(configJson) as Config &
       Pick<KeystoreHeader, 'wallMs' | 'flushes'>
@@ -330,28 +319,28 @@ class Reader {
       if (this.#takeItem(header, onItem, onSession)) left--
       else await this.#readMore()
     }
-    this.#crc = sumOf(this.#piece.subarray(0, this.#at), this.#crc)
-    const end = lastLine(this.#crc) // reading on changes the checksum
+    this.#crc = updateCrc(this.#chunk.subarray(0, this.#at), this.#crc)
+    const end = lastLine(this.#crc) // further reads change the checksum
     if ((await this.#readLine()).toString('latin1') !== end)
-      throw this.#damaged('checksum mismatch')
+      throw this.#corrupt('checksum mismatch')
     this.#assertEnd()
   }
 
-  /** Throws if bytes follow the file's end: it is written as a whole, so they are not its own. */
+  /** Rejects trailing bytes: the file is written as a whole, so they indicate corruption. */
   #assertEnd(): void {
-    const end = this.#offset - this.#piece.length + this.#at
+    const end = this.#offset - this.#chunk.length + this.#at
     const more = this.#size - end
     if (more <= 0) return
     const bytes = more === 1 ? '1 byte' : `${more} bytes`
     throw new KeystoreDamagedError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 
-  /** Parses the next item. @returns false if `#piece` ends before the item does. */
+  /** Parses the next item. @returns false if `#chunk` ends before the item does. */
   #takeItem(header: KeystoreHeader, onItem: OnItem, onSession: OnSession): boolean {
-    const piece = this.#piece
+    const chunk = this.#chunk
     const start = this.#at
     let keyEnd = start
-    while (keyEnd < piece.length && piece[keyEnd] !== BLANK) keyEnd++
+    while (keyEnd < chunk.length && chunk[keyEnd] !== BLANK) keyEnd++
     this.#cursor = keyEnd + 1
     const flags = this.#number(BLANK)
     const expiresAtMs = this.#number(BLANK)
@@ -361,24 +350,24 @@ class Reader {
     const marks = isCoded ? fileMarks - CODED_KEY : fileMarks
     const valueBytes = this.#number(CR)
     const valueStart = this.#cursor + 1 // past the LF
-    if (valueStart > piece.length) {
-      if (piece.length - start > LINE_BYTES_MAX) throw this.#damaged('damaged item')
+    if (valueStart > chunk.length) {
+      if (chunk.length - start > LINE_BYTES_MAX) throw this.#corrupt('damaged item')
       this.#wanted = LINE_BYTES_MAX
       return false
     }
     const keyLength = keyEnd - start
     const end = valueStart + valueBytes + 2
-    const isWithinFile = this.#offset - piece.length + end <= this.#size
+    const isWithinFile = this.#offset - chunk.length + end <= this.#size
     const isKey = keyLength > 0 && keyLength <= KEY_BYTES_MAX
     if (!isKey || marks > MARKS_MAX || !isWithinFile) {
-      throw this.#damaged('damaged item')
+      throw this.#corrupt('damaged item')
     }
-    if (end > piece.length) {
+    if (end > chunk.length) {
       this.#wanted = end - start
       return false
     }
-    const value = piece.subarray(valueStart, valueStart + valueBytes)
-    const word = piece.toString('latin1', start, keyEnd)
+    const value = chunk.subarray(valueStart, valueStart + valueBytes)
+    const word = chunk.toString('latin1', start, keyEnd)
     if (header.format === 3 && marks === SESSION) {
       onSession(word, value.toString('latin1'))
       this.#at = end
@@ -386,78 +375,75 @@ class Reader {
     }
     const key = isCoded ? Buffer.from(word, 'base64').toString('latin1') : word
     if (isCoded && (!needsBase64(key) || keyWord(key)[0] !== word)) {
-      throw this.#damaged('damaged item')
+      throw this.#corrupt('damaged item')
     }
     onItem(key, { flags, expiresAtMs, casUnique, marks, value }, header)
     this.#at = end
     return true
   }
 
-  /** Reads a number up to a blank, exactly even if it is larger than 2^53. */
+  /** Reads a space-terminated number, without losing precision above 2^53. */
   #casUnique(): CasUnique {
     const start = this.#cursor
     const number = this.#number(BLANK)
-    if (number <= Number.MAX_SAFE_INTEGER || this.#cursor > this.#piece.length) return number
-    const casUnique = parseCas(this.#piece.toString('latin1', start, this.#cursor - 1))
-    if (casUnique === null) throw this.#damaged('damaged item')
+    if (number <= Number.MAX_SAFE_INTEGER || this.#cursor > this.#chunk.length) return number
+    const casUnique = parseCas(this.#chunk.toString('latin1', start, this.#cursor - 1))
+    if (casUnique === null) throw this.#corrupt('damaged item')
     return casUnique
   }
 
-  /**
-   * Reads a number from `#cursor` up to the byte `end`. If `#piece` ends before that, the cursor is
-   * past the end of `#piece` afterwards.
-   */
+  /** Reads a number terminated by `end`. If `#chunk` ends first, the cursor is left beyond it. */
   #number(end: number): number {
-    const piece = this.#piece
+    const chunk = this.#chunk
     let number = 0
     let at = this.#cursor
-    for (; at < piece.length; at++) {
-      const digit = (piece[at] as number) - ZERO
+    for (; at < chunk.length; at++) {
+      const digit = (chunk[at] as number) - ZERO
       if (digit >= 0 && digit <= 9) number = 10 * number + digit
-      else if (piece[at] === end) break
-      else throw this.#damaged('damaged item')
+      else if (chunk[at] === end) break
+      else throw this.#corrupt('damaged item')
     }
     this.#cursor = at + 1
     return number
   }
 
   /**
-   * Reads the next line, with its end. No line is longer than `PIECE_BYTES`. One that seems longer
-   * has lost its end, and reading on would copy all that was read before with each further piece.
+   * Reads the next line, including its newline. A line longer than `CHUNK_BYTES` has lost its
+   * newline, and continuing to read it would take quadratic time.
    */
   async #readLine(): Promise<Buffer> {
     for (;;) {
-      const end = this.#piece.indexOf(LF, this.#at) + 1
+      const end = this.#chunk.indexOf(LF, this.#at) + 1
       if (end > 0) {
-        const line = this.#piece.subarray(this.#at, end)
+        const line = this.#chunk.subarray(this.#at, end)
         this.#at = end
         return line
       }
-      const length = this.#piece.length - this.#at
-      if (length > PIECE_BYTES) throw this.#damaged('unterminated line')
+      const length = this.#chunk.length - this.#at
+      if (length > CHUNK_BYTES) throw this.#corrupt('unterminated line')
       this.#wanted = length + 1
       await this.#readMore()
     }
   }
 
-  /** Reads the next part of the file, and drops what is already parsed. */
+  /** Reads the next chunk and drops the parsed bytes. */
   async #readMore(): Promise<void> {
-    this.#crc = sumOf(this.#piece.subarray(0, this.#at), this.#crc)
-    const rest = this.#piece.subarray(this.#at)
-    const length = Math.max(PIECE_BYTES, this.#wanted - rest.length)
+    this.#crc = updateCrc(this.#chunk.subarray(0, this.#at), this.#crc)
+    const rest = this.#chunk.subarray(this.#at)
+    const length = Math.max(CHUNK_BYTES, this.#wanted - rest.length)
     const read = await this.#file.read(this.#offset, length)
-    if (read.length === 0) throw this.#damaged('cut short')
+    if (read.length === 0) throw this.#corrupt('cut short')
     this.#offset += read.length
-    this.#piece = rest.length === 0 ? read : Buffer.concat([rest, read])
+    this.#chunk = rest.length === 0 ? read : Buffer.concat([rest, read])
     this.#at = 0
   }
 
-  #damaged(what: string): KeystoreDamagedError {
+  #corrupt(what: string): KeystoreDamagedError {
     return new KeystoreDamagedError(`${this.#path}: ${what} before byte ${this.#offset}`)
   }
 }
 
-/** The index up to which a log of its own would have given the file's CAS uniques: those of a shard may be ahead. */
+/** The index at which an unsharded log would have issued all of this file's CAS uniques. */
 export function indexOfUniques({ index, config }: KeystoreHeader): number {
   return index + Math.ceil((config.shard?.moves?.firstPlace ?? 0) / GROUP_COMMANDS_MAX)
 }

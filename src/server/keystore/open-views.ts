@@ -1,34 +1,33 @@
 /**
- * Knows which memory open views may still read, so that it is neither changed nor used again.
+ * Tracks the memory that open views can read, so that it is neither modified nor reused.
  *
- * Views are numbered from 1 on as they are opened. Each piece of memory has the number of the last
- * view that was opened before the piece was begun. Only later views may read it, as long as they
- * are open. Memory that nothing but views needs any more is set aside for the newest open view.
- * When that is closed, the memory passes to the next older view if that may read it, or is let go.
+ * Views are numbered from 1 in opening order. Each allocation records the last view opened before
+ * it, and only later views can read it. Released memory is pinned by the newest open view. When
+ * that view closes, the memory passes to the next older view if that can read it, or is freed.
  */
 
 /** Memory that views may read. */
 export interface Begun {
-  /** The number of the last view that was opened before this memory was begun; 0 for none. */
+  /** The number of the last view opened before this memory was allocated; 0 for none. */
   readonly afterView: number
 }
 
 interface OpenView<T> {
   readonly number: number
-  readonly aside: T[]
+  readonly pinned: T[]
 }
 
 export class OpenViews<T extends Begun> {
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #open: OpenView<T>[] = []
-  readonly #letGo: (memory: T[]) => void
+  readonly #recycle: (memory: T[]) => void
   /** The number of the newest view that is open; 0 for none. */
   #newest = 0
   #last = 0
 
-  /** @param letGo Is called with memory that was set aside and that no view needs any more. */
-  constructor(letGo: (memory: T[]) => void) {
-    this.#letGo = letGo
+  /** @param recycle Called with pinned memory that no view needs any longer. */
+  constructor(recycle: (memory: T[]) => void) {
+    this.#recycle = recycle
   }
 
   /** The number of the last view that was opened, even if it is closed; 0 for none. */
@@ -37,7 +36,7 @@ export class OpenViews<T extends Begun> {
   }
 
   open(number: number): void {
-    this.#open.push({ number, aside: [] })
+    this.#open.push({ number, pinned: [] })
     this.#last = number
     this.#newest = number
   }
@@ -47,27 +46,24 @@ export class OpenViews<T extends Begun> {
     const [closed] = this.#open.splice(at, 1)
     this.#newest = this.#open.at(-1)?.number ?? 0
     const older = this.#open[at - 1]
-    let unneeded = closed?.aside ?? []
+    let unneeded = closed?.pinned ?? []
     if (older) {
       const isNeeded = ({ afterView }: T) => afterView < older.number
-      for (const memory of unneeded) if (isNeeded(memory)) older.aside.push(memory)
+      for (const memory of unneeded) if (isNeeded(memory)) older.pinned.push(memory)
       unneeded = unneeded.filter((memory) => !isNeeded(memory))
     }
-    this.#letGo(unneeded)
+    this.#recycle(unneeded)
   }
 
-  /** Whether an open view may read memory that was begun after the view `afterView`. */
+  /** Whether an open view can read memory allocated after view `afterView` was opened. */
   mayRead(afterView: number): boolean {
     return afterView < this.#newest
   }
 
-  /**
-   * Keeps memory that nobody else needs for the open views that may read it.
-   * @returns false if there are none.
-   */
+  /** Pins released memory for the open views that can read it. @returns false if there are none. */
   setAside(memory: T): boolean {
     if (!this.mayRead(memory.afterView)) return false
-    this.#open.at(-1)?.aside.push(memory)
+    this.#open.at(-1)?.pinned.push(memory)
     return true
   }
 }

@@ -1,13 +1,11 @@
 /**
- * The sessions of the replicated state: which writes of a sender are applied, and the outcomes that it
- * may not have heard.
+ * Replicated sessions for deduplicating writes: which of a sender's writes have been applied, and
+ * the outcomes that the sender has not acknowledged (protocol/commands/session-lines.ts).
  *
- * In: the runs of servers and the numbered writes of clients in the log (protocol/commands/session-lines.ts).
- * Out: for each, whether it is to be applied, or what came of it before.
- *
- * A run is applied if it is the next of its session. So each takes effect once, and in order, however
- * often and by whomever it was proposed. The writes of a client come through several servers, so they
- * are applied in any order, each once. All of this depends on the log alone, log time included.
+ * A server forwards writes in numbered batches (runs). A run is applied only if it is next in its
+ * session, so it takes effect once and in order, however often it is proposed. A client's
+ * idempotent writes arrive through several servers, so each is applied once but in any order. All
+ * state depends only on the log, including log time.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import type { ShardPlace } from '../../protocol/cluster/shard-map.ts'
@@ -22,59 +20,58 @@ import {
 } from '../../protocol/commands/session-lines.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 
-/** More are not opened. */
 export const SESSIONS_MAX = { servers: 1_000, clients: 10_000 } as const
-/** How far a client's numbers may be ahead of what it has heard. */
+/** How far a client's sequence number may be ahead of its last acknowledged outcome. */
 export const NUMBERS_AHEAD_MAX = 10_000
-/** Of all clients. With more, the sessions end that were idle for longest, until half of it is left. */
+/** Total for all clients. At this limit the least recently used sessions end until half remain. */
 const CLIENT_OUTCOMES_MAX = 100_000
-/** A session without an entry for so much log time is over. */
+/** A session expires after this much log time without an entry. */
 export const SESSION_MS = 60_000
-/** At most this much counts between two entries: while nobody could write, no session grows old. */
+/** Maximum time counted between two entries, so that sessions do not expire during an outage. */
 export const SILENCE_MS_MAX = 5_000
-/** Of the values in the outcomes of a session; further ones are kept without. */
+/** Value bytes retained per session; further outcomes are kept without their values. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024
 
 export interface Outcome {
   readonly reply: CommandReply
-  /** The command's place in the log. */
+  /** The command's sequence number. */
   readonly place: number
 }
 
-/** More than a leader can put into its log. */
+/** More than a leader can append per millisecond. */
 const IDS_PER_MS = 1_000
 
-const HEARD_BEFORE = 'SERVER_ERROR outcome unknown: it was heard before'
+const ALREADY_ACKNOWLEDGED = 'SERVER_ERROR outcome unknown: it was heard before'
 const TOO_FAR_AHEAD = 'SERVER_ERROR not stored: its number is too far ahead of what was heard'
 
 interface Session {
   readonly id: number
   readonly isClient: boolean
-  /** The user that opened it, where there are users. */
+  /** The user who opened the session, if authentication is enabled. */
   readonly owner: number | undefined
-  /** The newest run that is applied; 0 for a client. */
+  /** The last applied run; 0 for a client. */
   run: number
-  /** The outcomes of all later ones are kept. */
+  /** The last acknowledged sequence number (a serialized name). Later outcomes are kept. */
   heard: number
   readonly outcomes: Map<number, Outcome[]>
   valueBytes: number
-  /** The time of its newest entry, by the clock of all sessions. */
+  /** Time of the session's last entry, on `#clockMs`. */
   usedMs: number
 }
 
 export class Sessions {
   readonly #sessions = new Map<number, Session>()
-  /** Log time, but for long silences. */
+  /** Log time, excluding long gaps between entries. */
   #clockMs = 0
   #clientCount = 0
-  /** The outcomes that are kept for clients. */
+  /** Number of outcomes kept for clients. */
   #clientOutcomeCount = 0
 
   get count(): number {
     return this.#sessions.size
   }
 
-  /** @returns whether there was room for another session of a server. */
+  /** Opens a server session. @returns false if the session limit is reached. */
   open(id: number): boolean {
     if (this.#sessions.size - this.#clientCount >= SESSIONS_MAX.servers) return false
     this.#addNew(id, false)
@@ -82,10 +79,10 @@ export class Sessions {
   }
 
   /**
-   * Its id has the time in it, so that no other cluster has one like it: a program may go on when all data
-   * is deleted and its servers begin anew.
-   * @param shard This one; null in logs of earlier versions, if the cluster has no other.
-   * @returns the id of a new session of a client; null if there is no room for it.
+   * Opens a client session. The ID includes the time so that it is unique across clusters: a client
+   * may keep running while all data is deleted and the servers are recreated.
+   * @param shard This shard; null in an unsharded log written by an earlier version.
+   * @returns the session ID; null if the session limit is reached.
    */
   openForClient(timeMs: number, shard: ShardPlace | null, owner?: number): number | null {
     if (this.#clientCount >= SESSIONS_MAX.clients) return null
@@ -107,12 +104,12 @@ export class Sessions {
     this.#clientOutcomeCount += session.outcomes.size
   }
 
-  /** So much log time has passed. */
+  /** Advances the session clock by elapsed log time. */
   pass(ms: number): void {
     this.#clockMs += Math.min(ms, SILENCE_MS_MAX)
   }
 
-  /** Ends those that were not used for long. */
+  /** Ends idle sessions. */
   expire(): void {
     for (const session of this.#sessions.values()) {
       if (this.#clockMs - session.usedMs > SESSION_MS) this.#end(session)
@@ -135,15 +132,15 @@ export class Sessions {
   }
 
   /**
-   * A run is next in the log.
-   * @returns where its outcomes go if it is to be applied; otherwise those that it had, or the reply
-   * that says why there are none.
+   * Starts the next run in the log.
+   * @returns for a new run, the array that collects its outcomes; otherwise its earlier outcomes,
+   *   or an error reply.
    */
   begin(run: Run): { readonly isNew: boolean; readonly outcomes: Outcome[] | string } {
     const session = this.#sessions.get(run.session)
     if (!session || session.isClient) return { isNew: false, outcomes: NO_SESSION }
     session.usedMs = this.#clockMs
-    // Only runs that are applied have outcomes, whatever number a broken sender names.
+    // Only applied runs have outcomes, whatever number a faulty sender acknowledges.
     const last = Math.min(run.heard, session.run)
     for (let heard = session.heard + 1; heard <= last; heard++) this.#forget(session, heard)
     session.heard = Math.max(session.heard, run.heard)
@@ -159,7 +156,7 @@ export class Sessions {
     return { isNew: true, outcomes }
   }
 
-  /** Notes an outcome. Its value does not change any more. */
+  /** Records an outcome. The reply's value must not change afterwards. */
   note(id: number, outcomes: Outcome[], reply: CommandReply, place: number): void {
     const valueBytes = reply.item?.value?.length ?? 0
     const session = this.#sessions.get(id)
@@ -172,8 +169,8 @@ export class Sessions {
   }
 
   /**
-   * A numbered write of a client is next in the log.
-   * @returns null if it is to be applied; otherwise what came of it, or why it is not applied.
+   * Starts the next idempotent client write in the log.
+   * @returns null if it must be applied; otherwise its earlier outcome or an error reply.
    */
   beginOnce({ session: id, number, heard, owner }: Once): Outcome | string | null {
     if (this.#clientOutcomeCount >= CLIENT_OUTCOMES_MAX) this.#endIdleClients()
@@ -183,7 +180,7 @@ export class Sessions {
     session.usedMs = this.#clockMs
     if (heard > session.heard) {
       session.heard = heard
-      // They are nearly in order. One that is behind a newer one goes with that.
+      // Outcomes are nearly sorted. One stored after a newer one is dropped together with it.
       for (const known of session.outcomes.keys()) {
         if (known > heard) break
         session.outcomes.delete(known)
@@ -192,7 +189,7 @@ export class Sessions {
     }
     const [known] = session.outcomes.get(number) ?? []
     if (known) return known
-    if (number <= session.heard) return HEARD_BEFORE
+    if (number <= session.heard) return ALREADY_ACKNOWLEDGED
     return number > session.heard + NUMBERS_AHEAD_MAX ? TOO_FAR_AHEAD : null
   }
 
@@ -201,17 +198,17 @@ export class Sessions {
     this.#clientOutcomeCount++
   }
 
-  /** Whether a client's write is applied already, so that to log it again takes no room. */
+  /** Whether a client's write is already applied, so that logging it again stores no new data. */
   isApplied({ session, number }: Once): boolean {
     return this.outcomesOf(session, number) !== undefined
   }
 
-  /** The newest run that is applied; 0 if there is none. */
+  /** The last applied run; 0 if there is none. */
   runOf(id: number): number {
     return this.#sessions.get(id)?.run ?? 0
   }
 
-  /** What came of a run; undefined if that is not known here. */
+  /** The outcomes of a run; undefined if they are not stored. */
   outcomesOf(id: number, run: number): readonly Outcome[] | undefined {
     return this.#sessions.get(id)?.outcomes.get(run)
   }
@@ -225,7 +222,7 @@ export class Sessions {
 
   // ---------------------------------------------------------------- in keystore files
 
-  /** Each session as text, under its id. */
+  /** Yields each session's ID and its JSON encoding. */
   *encoded(): Generator<readonly [id: string, text: string]> {
     for (const { id, isClient, owner, run, heard, usedMs, outcomes } of this.#sessions.values()) {
       const kept = [...outcomes].map(([number, of]) => {
@@ -264,7 +261,7 @@ interface EncodedSession {
   ])[]
 }
 
-/** JSON has neither bytes nor numbers as large as a CAS unique may be. */
+/** JSON cannot represent raw bytes or 64-bit CAS uniques, so both are encoded as strings. */
 type EncodedReply =
   | string
   | {

@@ -1,15 +1,12 @@
 /**
  * The replicated state machine: applies log entries to the items, and returns the replies.
  *
- * It is deterministic: its state and its replies depend only on the entries that were applied, in
- * order. So replicas that have applied the same index are equal. It never refuses a command for a
- * local reason. Its clock is log time, which is the time of the newest entry applied, and items
- * expire by that alone.
+ * It is deterministic: its state and replies depend only on the applied entries, so replicas at the
+ * same index are identical. It never rejects a command for a local reason. Items expire by log
+ * time, which is the time of the last applied entry. An item's access time and fetched bit are
+ * local to each server and are neither replicated nor persisted.
  *
- * Whether and when this server's own clients last read an item is not a part of that state, and is
- * in no file.
- *
- * Source of the rules: memcached's doc/protocol.txt and the behaviour of 1.6.45.
+ * The rules follow memcached's doc/protocol.txt and the behaviour of version 1.6.45.
  */
 
 import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
@@ -55,11 +52,10 @@ import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { type Outcome, Sessions } from './sessions.ts'
 
-/** What the state machine needs to know of a log entry. */
 export interface AppliedEntry {
   readonly index: number
   readonly timeMs: number
-  /** The buffer that has the entry's body from `bodyStart` to `end`. */
+  /** The buffer that holds the entry's body from `bodyStart` to `end`. */
   readonly memory: Buffer
   readonly bodyStart: number
   readonly end: number
@@ -67,18 +63,18 @@ export interface AppliedEntry {
 }
 
 /**
- * A part of a walk over all items. Nothing is held for a walk between two parts: it may take any
- * time, and go on at another server. An item that is there from the first part to the last is in
- * exactly one, whatever is written meanwhile. One that comes or goes may be in one or not.
+ * One page of a scan over all items. Scans are stateless, so they may take any time and continue on
+ * another server. An item that exists throughout the scan appears exactly once, regardless of
+ * concurrent writes. An item added or removed during the scan may or may not appear.
  */
 export interface ItemsPart {
-  /** Live items. They are good only as long as nothing is applied. */
+  /** Live items; valid only until the next entry is applied. */
   readonly items: readonly (readonly [key: string, item: StoredItem])[]
-  /** The key behind which the next part begins; null if this part is the last. */
+  /** The key after which the next page starts; null on the last page. */
   readonly last: string | null
 }
 
-/** What a keystore file says of the state besides the items. */
+/** The state in a keystore file, other than the items. */
 export interface MachineState {
   readonly index: number
   readonly timeMs: number
@@ -87,21 +83,18 @@ export interface MachineState {
   readonly config: Config
 }
 
-/** Where there are shards each `flush_all` has a number, and counts once in each of them. */
+/** In a sharded cluster each `flush_all` has a sequence number and is applied once per shard. */
 export interface Flushes {
-  /** That of the newest one that was carried out. */
+  /** Sequence number of the last applied `flush_all`. */
   readonly done: number
-  /** That of the one that is pending, or that has cancelled it, so that no piece brings it back; else 0. */
+  /** Number of the pending flush or of its cancellation, so that no migration revives it; or 0. */
   readonly next: number
 }
 
-/**
- * Applying an entry sweeps at most this many parts of the items, however much log time has passed
- * since the last one. Parts that are left out are swept when their turn comes again.
- */
+/** Maximum slices swept per entry. Skipped slices are swept in the next cycle. */
 const SWEEPS_MAX = 2
 
-/** Entries that Raft writes itself. They have no commands. */
+/** Entries that Raft itself appends. They contain no commands. */
 const RAFT_VERBS = ['noop', 'time', 'config']
 
 const NO_FLUSHES: Flushes = { done: 0, next: 0 }
@@ -125,21 +118,21 @@ const NOT_A_NUMBER: CommandReply = {
   line: 'CLIENT_ERROR cannot increment or decrement non-numeric value',
 }
 
-/** The run of a session whose commands are being applied. */
+/** The forwarded batch (run) whose commands are being applied. */
 interface CurrentRun extends Run {
-  /** Whether it is applied now, and not told what came of it before. */
+  /** False if the run is a duplicate or is rejected, so that its commands are not applied. */
   readonly isNew: boolean
   readonly outcomes: Outcome[] | string
-  /** How many of its commands are done. */
+  /** Number of commands processed so far. */
   done: number
 }
 
 export class StateMachine {
   readonly #items: ItemStore
   readonly sessions = new Sessions()
-  /** Whose commands are being applied; null if they belong to no session. */
+  /** null if the current commands belong to no session. */
   #run: CurrentRun | null = null
-  /** The plain commands that are applied next; the same objects are used again and again. */
+  /** Reusable objects for the next fast-path commands. */
   readonly #plains = Array.from({ length: PREFETCH_MAX }, () => new PlainCommand())
   #appliedIndex = 0
   #timeMs = 0
@@ -153,7 +146,7 @@ export class StateMachine {
   #itemSizeMax = ITEM_SIZE_MAX
   /** Whether an entry may have more than one command. */
   #hasGroups = false
-  /** Is added to all places, so that they are above the CAS uniques of items that came from other shards. */
+  /** Offset that keeps sequence numbers above the CAS uniques of items from other shards. */
   #firstPlace = 0
 
   /** @param items Empty. A store that was cleared reuses its memory. */
@@ -165,7 +158,7 @@ export class StateMachine {
     return this.#appliedIndex
   }
 
-  /** Log time: that of the newest entry applied. */
+  /** Log time: the time of the last applied entry. */
   get timeMs(): number {
     return this.#timeMs
   }
@@ -178,15 +171,12 @@ export class StateMachine {
     return this.#flushes
   }
 
-  /**
-   * The configuration in force at the newest entry applied. The log may have newer ones, and may no
-   * longer have this one.
-   */
+  /** The last applied configuration. The log may hold newer ones, or have compacted this one. */
   get config(): Config {
     return this.#config
   }
 
-  /** An entry from which on that configuration is in force. */
+  /** An index from which `config` is in force. */
   get configIndex(): number {
     return this.#configIndex
   }
@@ -195,39 +185,34 @@ export class StateMachine {
     return this.#items
   }
 
-  /** Whether anything can change only because time passes. */
+  /** Whether the passage of time alone can change the state. */
   get hasExpiring(): boolean {
     return this.#items.hasExpiring || this.#flushAtMs !== 0
   }
 
   /**
-   * The live item under `key`, as of the newest entry applied.
-   * @param nowS If given, notes that a client has read the item at this time, in Unix seconds. What
-   *   is returned is from before.
+   * Returns the live item under `key`, as of the last applied entry.
+   * @param nowS If given, records a client read at this time; see `ItemStore.get`.
    */
   get(key: string, nowS?: number): StoredItem | undefined {
     return this.#ifLive(this.#items.get(key, nowS))
   }
 
-  /** Like `get`; the value is good only until the next entry is applied. */
+  /** Like `get`, but the value is valid only until the next entry is applied. */
   look(key: string, nowS?: number): StoredItem | undefined {
     return this.#ifLive(this.#items.look(key, nowS))
   }
 
-  /**
-   * Like `look`, for answers to clients. The same object is returned each time, so it is good only
-   * until the next call or entry.
-   */
+  /** Like `look`, for client replies. The result is valid only until the next call or entry. */
   find(key: string, nowS: number): FoundItem | null {
     const found = this.#items.find(key, nowS)
     return found && isExpired(found.expiresAtMs, this.#timeMs) ? null : found
   }
 
   /**
-   * The next part of a walk over all items.
-   * @param after The `last` of the part before; null for the first part.
-   * @param looksMax How many items in memory to look at: for some minutes all may be expired.
-   * @param range Only keys with such hashes are looked at.
+   * Returns the next page of a scan over the items in a hash range.
+   * @param after The previous page's `last`; null for the first page.
+   * @param looksMax Maximum items to examine, including expired ones that are not yet swept.
    */
   itemsAfter(after: string | null, looksMax: number, range = ALL_HASHES): ItemsPart {
     const looked = this.#items.itemsAfter(after, looksMax, range)
@@ -237,12 +222,12 @@ export class StateMachine {
     }
   }
 
-  /** What a `get` with these options would do now. Changes nothing. */
+  /** Dry run of a `get` with these options. */
   preview(item: Item | undefined, options: Options): GetResult {
     return getItem(item, options, 0, this.#timeMs)
   }
 
-  /** Takes over the state of a keystore file, except for the items: see `restoreItem`. */
+  /** Restores the state from a keystore file, except for the items: see `restoreItem`. */
   restore({ index, timeMs, flushAtMs, flushes, config }: MachineState): void {
     this.#appliedIndex = index
     this.#timeMs = timeMs
@@ -252,7 +237,7 @@ export class StateMachine {
     this.#configure(config, index)
   }
 
-  /** @param accessedS The time to note as the item's last use, in Unix seconds. */
+  /** @param accessedS The item's last access time, in Unix seconds. */
   restoreItem(key: string, item: Item, accessedS = 0): void {
     const { flags, expiresAtMs, casUnique, marks, value } = item
     const stored = { flags, expiresAtMs, casUnique, marks, value, isFetched: false, accessedS }
@@ -261,8 +246,8 @@ export class StateMachine {
 
   /**
    * Applies the next entry of the log.
-   * @param onReply Is called for each command of the entry, in order, with the reply and the
-   *   command's place in the log, which is the CAS unique that it gives.
+   * @param onReply Called for each command, in order, with its reply and its sequence number, which
+   *   is also the CAS unique that it assigns.
    * @returns the last reply.
    */
   apply(entry: AppliedEntry, onReply?: (reply: CommandReply, place: number) => void): CommandReply {
@@ -273,7 +258,7 @@ export class StateMachine {
     if (entry.config) this.#configure(entry.config, entry.index)
     const { memory, bodyStart, end } = entry
     let reply = NOTHING
-    let replyPlace = 0
+    let replySequence = 0
     let count = 0
     for (let at = bodyStart; at < end; ) {
       if (hasVerb(memory, 'by', at)) {
@@ -285,7 +270,7 @@ export class StateMachine {
       }
       if (this.#run && !this.#run.isNew) {
         at = commandEnd(memory, at, end)
-        const before = this.#outcomeBefore(this.#run, this.#placeOf(entry.index, count++))
+        const before = this.#outcomeBefore(this.#run, this.#sequenceOf(entry.index, count++))
         reply = before.reply
         onReply?.(reply, before.place)
         this.#endCommand()
@@ -294,7 +279,7 @@ export class StateMachine {
       const plainCount = this.#readPlain(memory, at, end)
       for (let each = 0; each < plainCount; each++) {
         const plain = this.#plains[each] as PlainCommand
-        const place = this.#placeOf(entry.index, count++)
+        const place = this.#sequenceOf(entry.index, count++)
         reply = this.#applyPlain(plain, place)
         at = plain.end
         this.#noteInRun(reply, place)
@@ -302,7 +287,7 @@ export class StateMachine {
         this.#endCommand()
       }
       if (plainCount > 0) continue
-      replyPlace = this.#placeOf(entry.index, count)
+      replySequence = this.#sequenceOf(entry.index, count)
       if (count === 0 && RAFT_VERBS.includes(verbAt(memory, at))) {
         at = end
       } else {
@@ -311,34 +296,34 @@ export class StateMachine {
         if (at === -1) throw new Error(`entry ${entry.index} does not end with a command`)
         const command = memory.subarray(commandStart, at)
         if (isOnceAt(command, 0)) {
-          const outcome = this.#applyOnce(command, replyPlace)
+          const outcome = this.#applyOnce(command, replySequence)
           reply = outcome.reply
-          replyPlace = outcome.place
-        } else reply = this.#applyOther(command, replyPlace)
-        this.#noteInRun(reply, replyPlace)
+          replySequence = outcome.place
+        } else reply = this.#applyOther(command, replySequence)
+        this.#noteInRun(reply, replySequence)
       }
       count++
-      onReply?.(reply, replyPlace)
+      onReply?.(reply, replySequence)
       this.#endCommand()
     }
-    this.#appliedIndex = entry.index // set last, so that no read sees a part of the entry
+    this.#appliedIndex = entry.index // set last, so that no read sees a partially applied entry
     return reply
   }
 
-  /** The highest place that any command applied so far can have. */
+  /** Upper bound on the sequence numbers of the commands applied so far. */
   get appliedPlace(): number {
-    return this.#placeOf(this.#appliedIndex + 1, 0) - 1
+    return this.#sequenceOf(this.#appliedIndex + 1, 0) - 1
   }
 
   /**
-   * The place of a command in the log: a number of its own, higher for later commands. While there
-   * are members of earlier versions, each entry has only one command, and its index is the place.
+   * A command's unique, increasing sequence number. While the cluster has members of earlier
+   * versions, each entry holds one command, whose sequence number is the entry's index.
    */
-  #placeOf(index: number, count: number): number {
+  #sequenceOf(index: number, count: number): number {
     return this.#firstPlace + (this.#hasGroups ? index * GROUP_COMMANDS_MAX + count : index)
   }
 
-  /** Reads plain commands into `#plains`, up to the first other command. @returns how many. */
+  /** Parses consecutive fast-path commands into `#plains`. @returns their count. */
   #readPlain(memory: Buffer, start: number, end: number): number {
     let count = 0
     for (let at = start; at < end && count < PREFETCH_MAX; count++) {
@@ -351,7 +336,7 @@ export class StateMachine {
     return count
   }
 
-  /** Does the same as `#applyCommand` for a plain command, directly from the entry's bytes. */
+  /** Fast path of `#applyCommand` that works directly on the entry's bytes. */
   #applyPlain(command: PlainCommand, place: number): CommandReply {
     if (command.isDelete) {
       const expiredAtMs = this.#items.deleteAt(command)
@@ -362,7 +347,7 @@ export class StateMachine {
     const expiresAtMs = expiryOf(exptime, this.#timeMs)
     if (isExpired(expiresAtMs, this.#timeMs)) this.#items.deleteAt(command)
     else {
-      // Without a spread: V8 may copy that field by field, which took a fifth of a follower's time.
+      // No spread: V8 may copy it field by field, which took a fifth of a follower's CPU time.
       this.#items.setAt(command, {
         flags,
         expiresAtMs,
@@ -375,7 +360,7 @@ export class StateMachine {
     return STORED
   }
 
-  /** While `apply` reports a reply: to which run it belongs, and where in it; null if to none. */
+  /** During `onReply`: the command's run and its position in it; null outside a run. */
   get run(): Pick<CurrentRun, 'session' | 'run' | 'done' | 'isNew'> | null {
     return this.#run
   }
@@ -391,7 +376,7 @@ export class StateMachine {
     if (this.#run && ++this.#run.done === this.#run.count) this.#run = null
   }
 
-  /** What came of the next command of a run that is not applied now. */
+  /** The recorded outcome of the next command of a run that is not being applied. */
   #outcomeBefore({ outcomes, done }: CurrentRun, place: number): Outcome {
     const known = typeof outcomes === 'string' ? undefined : outcomes[done]
     return known ?? { reply: { line: String(outcomes) }, place }
@@ -419,13 +404,13 @@ export class StateMachine {
     if (command.length === OPEN.length) {
       return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
     }
-    // A cluster that is not divided may be later: its sessions are the first shard's then.
+    // If the cluster is sharded later, its existing sessions belong to shard 0.
     const shard = shardToOpenIn(command) ?? (this.#knowsShards ? { index: 0, count: 1 } : null)
     const id = this.sessions.openForClient(this.#timeMs, shard, ownerIn(command))
     return id === null ? TOO_MANY_SESSIONS : { line: `${SESSION_REPLY} ${id}` }
   }
 
-  /** Applies a client's numbered write, unless that was done before. @returns its outcome. */
+  /** Applies a client's idempotent write, unless it is a duplicate. @returns its outcome. */
   #applyOnce(bytes: Buffer, place: number): Outcome {
     const once = readOnce(bytes, 0)
     const before = this.sessions.beginOnce(once)
@@ -446,10 +431,10 @@ export class StateMachine {
       : this.#applyCommand(parseCommand(command), place)
   }
 
-  /** Adds an item that migrates from another shard. */
+  /** Stores an item that is migrating from another shard. */
   #applyLoad(command: Buffer): CommandReply {
     const { key, flush, leftMs, flags, casUnique, marks, value } = itemToLoad(command)
-    if (flush < this.#flushes.done) return NOT_STORED // it would have been flushed here
+    if (flush < this.#flushes.done) return NOT_STORED // this shard has since applied a flush
     const expiresAtMs = leftMs === 0 ? 0 : this.#timeMs + leftMs
     this.#put(key, { flags, expiresAtMs, casUnique, marks, value })
     return STORED
@@ -507,8 +492,7 @@ export class StateMachine {
       this.#put(key, item)
       return STORED
     }
-    // With `stale`, a value that comes late is still stored, but marked as out of date. If a client
-    // was told to bring a new value, that stays so.
+    // With `stale`, a late value is still stored but marked stale. The `WON` bit is preserved.
     const isLate = options.has('stale') && expected !== 0 && expected < current.casUnique
     if (!isLate) return EXISTS
     const { expiresAtMs, marks } = current
@@ -516,7 +500,7 @@ export class StateMachine {
     return STORED
   }
 
-  /** Applies append and prepend. The flags and exptime given count only if a new item is made. */
+  /** Applies append and prepend. The given flags and exptime are used only for a new item. */
   #applyJoin({ verb, key, options, value }: Command, item: Item): CommandReply {
     const current = this.look(key)
     if (!current) {
@@ -586,7 +570,7 @@ export class StateMachine {
       expiresAtMs: this.#expiryIn(options, 'exptime', current.expiresAtMs),
       casUnique,
       marks: isLonger ? 0 : current.marks,
-      // A shorter number keeps the length of the old value: blanks follow it.
+      // A shorter number is padded with spaces to the old length.
       value: Buffer.from(line.padEnd(value.length, ' ')),
     }
     this.#put(key, after, isLonger ? undefined : current)
@@ -601,13 +585,13 @@ export class StateMachine {
   }
 
   /**
-   * Replaces a pending flush. An exptime of 0 or less removes all items now. A time that is already
-   * over does nothing more than to cancel the pending flush.
+   * Replaces any pending flush. An exptime of 0 or less removes all items now; an absolute time in
+   * the past only cancels the pending flush.
    */
   #applyFlush({ exptime, number: given }: Command, place: number): CommandReply {
     const { done, next } = this.#flushes
     const number = given || (this.#numbersFlushes ? place : 0)
-    // It was here before, or a later one was.
+    // Skip a duplicate, or a flush that a later one has superseded.
     if (given > 0 && given <= (exptime <= 0 ? done : Math.max(done, next))) return OK
     if (exptime <= 0) {
       this.#flush(number)
@@ -623,12 +607,12 @@ export class StateMachine {
     return configProtocol(this.#config) >= SINCE.shards
   }
 
-  /** Earlier versions sent a flush to all shards themselves: with a number those would carry it out again. */
+  /** Earlier versions send a flush to every shard themselves; numbering it would repeat it. */
   get #numbersFlushes(): boolean {
     return this.#config.shard?.index === 0 && this.#knowsShards
   }
 
-  /** Removes all items. A pending flush stays if it is a later one. */
+  /** Removes all items. A pending flush with a higher number is kept. */
   #flush(number: number): void {
     const { done, next } = this.#flushes
     this.#items.clear()
@@ -640,8 +624,7 @@ export class StateMachine {
 
   /**
    * Stores an item, or removes it if it is null or has expired.
-   * @param before The old item, if the new one counts as the same. Then the new one keeps when, and
-   *   whether, clients have read it.
+   * @param before The previous item, if its access time and fetched bit should carry over.
    */
   #put(key: string, item: Item | null, before?: StoredItem): void {
     if (!item || isExpired(item.expiresAtMs, this.#timeMs)) {
@@ -693,18 +676,18 @@ export class StateMachine {
     this.#hasGroups = mayGroup(config)
     const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
     this.#firstPlace = firstPlace
-    // One that was pending when the cluster was divided needs a number, to count for keys that leave.
+    // A flush pending since before sharding needs a number, so that it applies to migrated keys.
     if (this.#numbersFlushes && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
-      this.#flushes = { done: this.#flushes.done, next: this.#placeOf(index, 0) }
+      this.#flushes = { done: this.#flushes.done, next: this.#sequenceOf(index, 0) }
     }
-    // A shard that was founded later has heard of no flush before.
+    // A newly bootstrapped shard has not seen the earlier flushes.
     if (plan && plan.flush > this.#flushes.done) this.#flush(plan.flush)
   }
 
   /**
-   * Moves log time on. Expired items are hidden at once, but removed only later: with each second
-   * one part of all hashes is swept. Which parts depends only on log time before and after, so
-   * a replica that begins with a keystore file goes on exactly like the one that wrote it.
+   * Advances log time. Expired items are hidden immediately and removed later: each second sweeps
+   * one slice of the hash space. The slices depend only on the old and new log time, so a replica
+   * restored from a keystore file behaves exactly like the one that wrote it.
    */
   #advanceTime(timeMs: number): void {
     const fromSecond = this.#timeS

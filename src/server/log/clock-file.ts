@@ -1,32 +1,31 @@
 /**
- * The `clock` file: log time, and what this server's clocks said at that moment. A server that
- * starts computes from it what log time is now, even if the wall clock was set while it ran.
+ * The `clock` file: a log time and the local clock readings taken at that moment. At startup it
+ * yields the current log time, even if the wall clock was changed while the server ran.
  *
- *     clock <log time> <time passed> <wall clock> <start of the machine, or -> <crc32>\n
+ *     clock <log time> <uptime> <wall clock> <boot ID, or -> <crc32>\n
  *
- * All in milliseconds. `time passed` counts since the machine started, so it tells how long ago the
- * file was written, unless the machine was restarted since: then only the wall clock can tell. The
- * file is written again only if a start would get a wrong log time from it, which is seldom.
- * Without it, or if it is damaged, the wall clock is taken as log time, as in older versions.
+ * Times are in milliseconds. The uptime gives the age of the file; after a reboot the wall clock is
+ * used instead. The file is rewritten only when it would yield a wrong log time, which is rare. If
+ * it is missing or corrupt, log time starts at the wall clock, as in older versions.
  */
 import type { Disk, Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
 
 export const CLOCK = 'clock'
-/** The file is written again if the log time that follows from it is wrong by more than this. */
-const WRONG_MS = 500
+/** Maximum error in the derived log time before the file is rewritten. */
+const DRIFT_MS_MAX = 500
 
 export interface ClockReading {
   readonly logTimeMs: number
-  /** Time since the machine started, from `Clock.passedMs`. */
+  /** Machine uptime, from `Clock.passedMs`. */
   readonly passedMs: number
   readonly wallMs: number
-  /** Names this start of the machine; empty if the system has no name for it. */
+  /** Boot ID; empty if the system provides none. */
   readonly boot: string
 }
 
-/** @returns null if there is no such file, or it is damaged. */
+/** @returns null if the file is missing or corrupt. */
 export async function readClock(disk: Disk, directory: string): Promise<ClockReading | null> {
   const bytes = await disk.readFile(`${directory}/${CLOCK}`).catch(() => null)
   const [line = ''] = bytes?.toString('latin1').split('\n') ?? []
@@ -40,24 +39,22 @@ export async function readClock(disk: Disk, directory: string): Promise<ClockRea
   }
 }
 
-/** Computes log time now from a saved reading and what the clocks say now. */
+/** Computes the current log time from a saved reading and the current clocks. */
 export function logTimeAt(
   saved: ClockReading | null,
   { passedMs, wallMs, boot }: Omit<ClockReading, 'logTimeMs'>,
 ): number {
   if (!saved) return Math.floor(wallMs)
-  const isSameStart = boot !== '' && boot === saved.boot && passedMs >= saved.passedMs
-  const sinceMs = isSameStart ? passedMs - saved.passedMs : wallMs - saved.wallMs
+  const isSameBoot = boot !== '' && boot === saved.boot && passedMs >= saved.passedMs
+  const sinceMs = isSameBoot ? passedMs - saved.passedMs : wallMs - saved.wallMs
   return Math.floor(saved.logTimeMs + Math.max(0, sinceMs))
 }
 
-/** What this server's clocks say now. */
 export function readingOf(io: Io): Omit<ClockReading, 'logTimeMs'> {
   const { clock } = io
   return { passedMs: clock.passedMs(), wallMs: clock.wallMs(), boot: io.process.boot }
 }
 
-/** Writes the file, so that the next start can compute log time from it. */
 export async function saveClock(
   io: Io,
   directory: string,
@@ -70,7 +67,7 @@ export async function saveClock(
   return now
 }
 
-/** Keeps the file right while the server runs. */
+/** Keeps the file accurate while the server runs. */
 export class ClockFile {
   readonly #io: Io
   readonly #directory: string
@@ -83,13 +80,10 @@ export class ClockFile {
     this.#saved = saved
   }
 
-  /**
-   * Writes the file if it has become wrong. To be called now and then; the next call tries again
-   * if the file can't be written.
-   */
+  /** Rewrites the file if it has drifted. Call periodically; the next call retries a failure. */
   update(logTimeMs: number): void {
     const now = { ...readingOf(this.#io), logTimeMs }
-    if (this.#saving || !this.#misleads(now)) return
+    if (this.#saving || !this.#hasDrifted(now)) return
     this.#saving = saveClock(this.#io, this.#directory, logTimeMs)
       .then((saved) => {
         this.#saved = saved
@@ -100,19 +94,19 @@ export class ClockFile {
       })
   }
 
-  /** Resolves once the file is not being written. */
+  /** Resolves once no write is in flight. */
   async settled(): Promise<void> {
     await this.#saving
   }
 
-  /** Whether a start would get a wrong log time from the file, after a machine restart or not. */
-  #misleads(now: ClockReading): boolean {
+  /** Whether the file would yield a wrong log time at startup, with or without a reboot. */
+  #hasDrifted(now: ClockReading): boolean {
     const saved = this.#saved
     if (saved?.boot !== now.boot) return true
-    const wrongMs = [
+    const driftMs = [
       logTimeAt(saved, now) - now.logTimeMs,
       logTimeAt(saved, { ...now, boot: '' }) - now.logTimeMs,
     ]
-    return wrongMs.some((ms) => Math.abs(ms) > WRONG_MS)
+    return driftMs.some((ms) => Math.abs(ms) > DRIFT_MS_MAX)
   }
 }

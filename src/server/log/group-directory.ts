@@ -1,6 +1,6 @@
 /**
- * Where a Raft group's files are: in `groups/<group>`. After a recovery that raised the cluster's
- * epoch they are in `groups/<group>.<epoch>-<server>`, beside the old directory, which stays.
+ * A Raft group's files are in `groups/<group>`. After a recovery raises the cluster epoch they are
+ * in `groups/<group>.<epoch>-<server>`, and the old directory is kept.
  */
 import { recoveryOf } from '../../protocol/cluster/cluster-id.ts'
 

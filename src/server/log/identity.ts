@@ -1,6 +1,6 @@
 /**
- * The `identity` file: who this server is, and which cluster its data belongs to. It has the same
- * checked line twice, so that one copy may be damaged, and is always replaced as a whole.
+ * The `identity` file: the server ID and the cluster that owns the data. It holds two copies of one
+ * checksummed line, to survive the corruption of either, and is replaced atomically.
  *
  *     raftcached 1 <server id> <cluster id, or -> <crc32>\n
  */
@@ -10,12 +10,9 @@ import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
 
 const FORMAT = 1
 const COPY_COUNT = 2
-/**
- * Name of the file that says that a backup is being restored here. As long as there is no identity
- * beside it, no server may start on this directory.
- */
+/** Marks a restore in progress. A server refuses to start if it exists without an identity. */
 export const RESTORING = 'restoring'
-/** Files of a server: where one of them exists without an identity, no new identity is made. */
+/** If any of these files exists without an identity, the identity was lost: do not create one. */
 const DATA_NAMES = ['vote', 'groups']
 
 export interface Identity {
@@ -24,7 +21,7 @@ export interface Identity {
   readonly clusterId: string | null
 }
 
-/** Reads the identity in `directory`. An empty directory gets a new one, with a new server id. */
+/** Reads the identity in `directory`, or creates one with a new server ID if there is no data. */
 export async function loadIdentity(
   disk: Disk,
   directory: string,
@@ -44,26 +41,26 @@ export async function loadIdentity(
       `${path}: damaged; move ${directory} away and start again as a new server, or restore the file`,
     )
   }
-  const isWhole = readIdentityCopies(bytes).every((copy) => copy.identity !== null)
-  if (!isWhole) await saveIdentity(disk, directory, identity)
-  await removeMark(disk, directory)
+  const isIntact = readIdentityCopies(bytes).every((copy) => copy.identity !== null)
+  if (!isIntact) await saveIdentity(disk, directory, identity)
+  await removeRestoreMarker(disk, directory)
   return identity
 }
 
 /**
- * Removes the `restoring` file. If it stayed and the identity were lost later, this would look like
- * an unfinished restore, which may be begun again from the start.
+ * Removes the `restoring` marker. Otherwise a later loss of the identity would look like an
+ * unfinished restore, which a new restore may overwrite.
  */
-async function removeMark(disk: Disk, directory: string): Promise<void> {
+async function removeRestoreMarker(disk: Disk, directory: string): Promise<void> {
   if (!(await disk.list(directory)).includes(RESTORING)) return
-  // A restore that was killed may not have synced the identity's name. It must be durable before
-  // `restoring` goes, so that one of the two files always exists.
+  // A killed restore may not have synced the identity's directory entry. Sync it before removing
+  // the marker, so that one of the two files always exists.
   await disk.syncDirectory(directory)
   await disk.remove(`${directory}/${RESTORING}`)
   await disk.syncDirectory(directory)
 }
 
-/** @throws Error if there is an unfinished restore, or data of a server that lost its identity. */
+/** @throws Error on an unfinished restore, or on server data that has lost its identity. */
 function assertNew(directory: string, names: readonly string[]): void {
   const otherwise = `move ${directory} away and start again as a new server`
   if (names.includes(RESTORING)) {
@@ -80,11 +77,11 @@ function assertNew(directory: string, names: readonly string[]): void {
 
 export interface IdentityCopy {
   readonly offset: number
-  /** null where the line does not verify. */
+  /** null if the line is invalid. */
   readonly identity: Identity | null
 }
 
-/** Both copies are equally long: the second is found even if the line end before it is damaged. */
+/** The copies have equal length, so the second is found even if the newline before it is lost. */
 export function readIdentityCopies(bytes: Buffer): IdentityCopy[] {
   const text = bytes.toString('latin1')
   const half = Math.ceil(text.length / COPY_COUNT)
@@ -95,7 +92,7 @@ export function readIdentityCopies(bytes: Buffer): IdentityCopy[] {
   ]
 }
 
-/** @returns null where no copy verifies. */
+/** @returns null if neither copy is valid. */
 export function decodeIdentity(bytes: Buffer): Identity | null {
   return readIdentityCopies(bytes).find(({ identity }) => identity !== null)?.identity ?? null
 }

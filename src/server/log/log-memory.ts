@@ -1,66 +1,64 @@
 /**
- * Memory for the records of new entries. It consists of pieces that are filled one after the other,
- * so that neighbouring records are written and sent together, and that are used again later.
+ * Buffer pool for the records of new entries. Buffers are filled sequentially, so adjacent records
+ * are written and sent together.
  *
- * If each write took new memory, V8 would run a full garbage collection once or twice a second: it
- * counts memory outside the heap as if it were inside, until the objects that refer to it are
- * collected.
+ * Allocating for each write would make V8 run a full garbage collection once or twice a second,
+ * because it counts off-heap memory as heap until the objects that refer to it are collected.
  *
- * In: the last index of the log, and the first index that anybody still reads. Promises: a piece is
- * used again only once nobody reads any entry in it. It is filled with zeros then, so whoever reads
- * it all the same finds no valid record.
+ * A buffer is reused only when none of its entries can still be read. It is zeroed first, so a
+ * stray reader finds no valid record.
  */
 
 export const PIECE_BYTES = 256 * 1024
 /**
- * How many free pieces, and how many full ones, are kept. Those beyond are left to the garbage
- * collector; full pieces become many if somebody reads old entries for long.
+ * Limits on the free and full buffers tracked; the excess is left to the garbage collector. Full
+ * buffers accumulate while a reader holds on to old entries.
  */
 const SPARE_MAX = 16
 const FULL_MAX = 64
 
-interface FullPiece {
+interface FullBuffer {
   readonly bytes: Buffer
-  /** No entry in this piece has a higher index; null until `release` has said which that is. */
+  /** Upper bound on the entry indexes in this buffer; null until `release` sets it. */
   lastIndex: number | null
 }
 
 export class LogMemory {
-  /** The piece that is being filled, and how many of its bytes are used. */
+  /** The buffer being filled, and the number of bytes used in it. */
   bytes: Buffer
   used = 0
-  readonly #pieceBytes: number
-  /** The oldest first. */
-  readonly #full: FullPiece[] = []
+  readonly #bufferBytes: number
+  /** Oldest first. */
+  readonly #full: FullBuffer[] = []
   readonly #spare: Buffer[] = []
 
-  constructor(pieceBytes = PIECE_BYTES) {
-    this.#pieceBytes = pieceBytes
-    this.bytes = Buffer.allocUnsafeSlow(pieceBytes)
+  constructor(bufferBytes = PIECE_BYTES) {
+    this.#bufferBytes = bufferBytes
+    this.bytes = Buffer.allocUnsafeSlow(bufferBytes)
   }
 
-  /** Makes sure that `length` bytes are free after `used`, in a new piece if need be. */
+  /** Ensures that `length` bytes are free after `used`, switching buffers if necessary. */
   makeRoom(length: number): void {
     if (this.used + length <= this.bytes.length) return
     this.#full.push({ bytes: this.bytes, lastIndex: null })
     if (this.#full.length > FULL_MAX) this.#full.shift()
-    const spare = length <= this.#pieceBytes ? this.#spare.pop() : undefined
-    this.bytes = spare ?? Buffer.allocUnsafeSlow(Math.max(this.#pieceBytes, length))
+    const spare = length <= this.#bufferBytes ? this.#spare.pop() : undefined
+    this.bytes = spare ?? Buffer.allocUnsafeSlow(Math.max(this.#bufferBytes, length))
     this.used = 0
   }
 
   /**
-   * Takes back the pieces that nobody reads any more.
-   * @param firstIndex Nobody reads entries before this one any more, nor any that they replaced.
-   * @param lastIndex The highest index of all entries made until now that somebody may still read.
+   * Recycles buffers that are no longer read.
+   * @param firstIndex Earlier entries, and any that they replaced, are no longer read.
+   * @param lastIndex The highest index among the entries created so far that may still be read.
    */
   release(firstIndex: number, lastIndex: number): void {
-    for (const piece of this.#full) piece.lastIndex ??= lastIndex
+    for (const full of this.#full) full.lastIndex ??= lastIndex
     for (let oldest = this.#full[0]; oldest; oldest = this.#full[0]) {
       const { bytes, lastIndex } = oldest
       if (lastIndex === null || lastIndex >= firstIndex) return
       this.#full.shift()
-      const isSpare = bytes.length === this.#pieceBytes && this.#spare.length < SPARE_MAX
+      const isSpare = bytes.length === this.#bufferBytes && this.#spare.length < SPARE_MAX
       if (isSpare) this.#spare.push(bytes.fill(0))
     }
   }

@@ -1,23 +1,23 @@
 /**
- * The durable log: a directory of segments.
+ * The write-ahead log: a directory of segments.
  *
- * In: entries in log order, each possibly superseding ones at its index and
- * after. Out: `onStable` once they are durable, in order. While one write and
- * its sync run the next batch gathers (group commit). What a keystore file
- * covers is cut off, by whole segments (`cutTo`).
+ * Entries are appended in log order; each supersedes any stored entries at or after its index.
+ * `onStable` reports them, in order, once they are durable. The next batch accumulates while a
+ * write is in flight (group commit). `cutTo` compacts the log by deleting whole segments that a
+ * keystore file covers.
  *
- * Promises: an entry reported stable is read back after any crash; what was
- * never durable is either read back whole or cut. Damage before the last seal
- * ends the log there, and the log then says what it owes: the entry up to which
- * it was durable before (`owed`, written into every segment until that is reached
- * again). Segments that hold the damaged range stay until then. Damage after the
- * last seal is the torn tail of a crash, and cut. Everything past the last seal
- * is written again to a new segment and
- * synced at open, because after a failed sync the page cache may show what the
- * disk never got; a segment is appended to only by the process that began it.
- * After any failed write or sync the log is poisoned: `onFailure`, and nothing
- * more is written. Only for lack of space may a write be made again (`withRoom`): the same bytes in
- * the same place, before anything else, so that nothing of the first attempt is left.
+ * Invariants:
+ * - An entry reported stable survives any crash. Any other entry is read back whole or discarded.
+ * - Corruption before the last seal truncates the log there. The last entry that had been durable
+ *   becomes the repair target. Every segment header records it, and the corrupt segments are kept,
+ *   until the log reaches it again. Corruption after the last seal is a torn write and is
+ *   discarded.
+ * - On open, everything after the last seal is rewritten to a new segment and synced, because after
+ *   a failed sync the page cache may hold data that never reached the disk. Only the process that
+ *   created a segment appends to it.
+ * - A failed write or sync poisons the log: `onFailure` is called and nothing more is written. Only
+ *   an out-of-space write is retried (`withRoom`): first, and with the same bytes at the same
+ *   offset, so that nothing of the failed attempt remains.
  */
 import { Durations } from '../../io/durations.ts'
 import {
@@ -39,34 +39,35 @@ import {
   encodeSegmentHeader,
   type ReadableFile,
   readSegmentHeader,
+  type SegmentHeader,
   segmentName,
   segmentSequence,
 } from './segment.ts'
 import { LogDamagedError, StoredEntries } from './stored-entries.ts'
 
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
-/** So many segments in a row that hold so little of one together become one at a start. */
+/** At startup, a run of this many segments is merged if it totals at most this share of one. */
 const SHORT_COUNT_MIN = 8
 const SHORT_COUNT_MAX = 64
 const SHORT_SHARE = 1 / 16
-/** How long the newest batch stays without a seal while nothing follows it. */
+/** Idle time after which the last batch is sealed. */
 const IDLE_SEAL_MS = 10
 
-/** What was to be scrubbed goes: nobody needs it any more. */
-class CutError extends Error {}
+/** Aborts a scrub whose segments were compacted away. */
+class CompactedError extends Error {}
 
-/** What the log held when it was opened. */
+/** The contents of the log when it was opened. */
 export interface LogSummary {
   /** The entry before the first. */
   readonly base: EntryId
   readonly termRuns: readonly EntryId[]
   readonly configs: readonly { readonly index: number; readonly config: Config }[]
   readonly lastIndex: number
-  /** 0 where the log holds no entries. */
+  /** 0 if the log is empty. */
   readonly lastTimeMs: number
-  /** The newest commit index that a seal names. */
+  /** The highest commit index recorded in a seal. */
   readonly commitIndex: number
-  /** What the log once had durably and now lacks; 0/0 where it has it all. */
+  /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
   readonly owed: EntryId
   readonly damage: LogDamage | null
 }
@@ -74,23 +75,23 @@ export interface LogSummary {
 export interface LogStoreOptions {
   readonly disk: Disk
   readonly timers: Timers
-  /** Measures syncs. */
+  /** Used to time syncs. */
   readonly clock?: Clock
   /** `…/groups/<group>/log`. */
   readonly directory: string
   readonly clusterId: string
   readonly group: number
-  /** A segment as long as this is followed by the next. */
+  /** Size at which a new segment is started. */
   readonly segmentBytes?: number
-  /** The entry as of which a keystore file holds everything. */
+  /** The last entry that the keystore file covers. */
   readonly covered?: EntryId
-  /** That file came from a leader: where the log does not have its entry, it starts behind it. */
+  /** The file is a leader's snapshot: if the log lacks `covered`, it restarts after that entry. */
   readonly isCoverNews?: boolean
-  /** Nothing is changed; then nothing can be appended. */
+  /** Modifies no file; appending is not allowed. */
   readonly readOnly?: boolean
-  /** Called at the start for each entry found; it may be superseded by one that comes later. */
+  /** Called during open for each entry found. A later entry may supersede it. */
   readonly onScanned?: (entry: LogEntry) => void
-  /** Called at the start, in between: entries found up to here are not. */
+  /** Called during open: entries up to this index can no longer be superseded. */
   readonly onCommitted?: (commitIndex: number) => void
 }
 
@@ -99,13 +100,13 @@ export const SEGMENT_BYTES = 16 * 1024 * 1024
 export class LogStore {
   onStable: (id: EntryId) => void = () => {}
   onFailure: (error: Error) => void = () => {}
-  /** Does what writes; may do it again, where there was no space for it. */
+  /** Runs a write, and may retry it after an out-of-space error. */
   withRoom: WithRoom = (write) => write()
-  /** Whether the disk has enough room that some of it may be taken ahead. */
+  /** Whether the disk has enough free space for preallocation. */
   hasRoomAhead: () => boolean = () => true
-  /** The newest commit index, written into seals. */
+  /** The current commit index, written into seals. */
   commitIndex = 0
-  /** How long syncs took; all 0 without a clock. */
+  /** Sync durations; all 0 without a clock. */
   readonly syncTimes = new Durations()
 
   readonly #options: LogStoreOptions
@@ -113,34 +114,33 @@ export class LogStore {
   readonly #writer: RecordWriter
   #segments: Segment[] = []
   /**
-   * The newest segment's file, and once more: what is written through that is durable at once. All
-   * others are open only while something is read from them, as there may be more than a process may open.
+   * Two handles on the newest segment: a plain one, and one whose writes are durable on return.
+   * Other segments are open only during reads, since their number may exceed the open file limit.
    */
   #newestFile: DiskFile | null = null
   #durableFile: DiskFile | null = null
-  /** Behind what it holds. */
   #preallocation: Preallocation | null = null
-  /** Of the newest segment. */
+  /** First index of the newest segment. */
   #firstIndex = 1
   #terms = new TermRuns()
-  #owed: EntryId = NO_ENTRY
+  #repairTarget: EntryId = NO_ENTRY
   readonly #entries: StoredEntries
   #size = 0
   #queue: LogEntry[] = []
   #isWriting = false
-  /** The newest durable entry, and whether a seal names it. */
+  /** The last durable entry, and whether a seal covers it. */
   #last: EntryId = NO_ENTRY
   #isSealed = true
-  /** The last bytes of the newest segment, where nothing has made them durable: a seal of its own. */
+  /** An idle seal at the end of the newest segment that has not been synced yet. */
   #looseSeal: Buffer | null = null
   #isSealDue = false
   #syncCount = 0
-  /** After it nothing is written any more. */
+  /** Once set, nothing more is written. */
   #failure: Error | null = null
   #isOpen = false
   #isClosed = false
   #onIdle: (() => void)[] = []
-  /** What is cut while these read stays until they have ended. */
+  /** Reads in flight. Compacted segments are not deleted until these finish. */
   readonly #readers = new Set<Promise<unknown>>()
   #removal: Promise<void> = Promise.resolve()
 
@@ -151,15 +151,15 @@ export class LogStore {
     this.#writer = new RecordWriter(options.clusterId)
   }
 
-  /** Whether a log was begun in this directory. */
+  /** Whether this directory contains a log. */
   static async exists(disk: Disk, directory: string): Promise<boolean> {
     return (await disk.list(directory)).some((name) => segmentSequence(name) !== null)
   }
 
   /**
-   * Reads what is there, and makes a new segment to go on with.
-   * @throws LogDamagedError where this is not the log of the keystore or of the cluster;
-   * nothing has changed then.
+   * Reads the existing log and starts a new segment to append to.
+   * @throws LogCorruptError, leaving the log unchanged, if it does not match the keystore or
+   *   cluster.
    */
   static async open(options: LogStoreOptions): Promise<{ log: LogStore; summary: LogSummary }> {
     const log = new LogStore(options)
@@ -173,7 +173,7 @@ export class LogStore {
     }
   }
 
-  /** How often the log's files were synced since it was opened, the open included. */
+  /** Number of syncs, including those made while opening. */
   get syncCount(): number {
     return this.#syncCount
   }
@@ -185,25 +185,25 @@ export class LogStore {
   }
 
   /**
-   * Durable entries from `firstIndex` to `lastIndex`, of about `bytesMax` together, at least one.
-   * @throws LogDamagedError naming file, offset and index.
+   * Reads durable entries in the given range: about `bytesMax` in total, and at least one.
+   * @throws LogCorruptError with the file, offset and index.
    */
   read(firstIndex: number, lastIndex: number, bytesMax: number): Promise<LogEntry[]> {
     return this.#reading(this.#entries.read(firstIndex, lastIndex, bytesMax))
   }
 
   /**
-   * Reads all but what is being written once more; the newest segment is ended for it. It is
-   * over once something is cut: that can be closed then, and what stays was written lately.
-   * @param through What the files are read through.
-   * @returns the first damage.
+   * Rotates the newest segment, then verifies all closed segments. Stops early on compaction, so
+   * that the old segments can be deleted; the remaining ones were written recently.
+   * @param through Wraps each file that is read.
+   * @returns the first corruption found.
    */
   async scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogDamage | null> {
     await this.endSegment()
     try {
       return await this.#reading(this.#scrub(through))
     } catch (error) {
-      if (error instanceof CutError) return null
+      if (error instanceof CompactedError) return null
       throw error
     }
   }
@@ -211,34 +211,35 @@ export class LogStore {
   async #scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogDamage | null> {
     const segments = this.#segments.map((segment) => ({
       ...segment,
-      file: segment === this.#segment ? emptied(segment) : through(this.#untilCut(segment.file)),
+      file:
+        segment === this.#segment ? emptied(segment) : through(this.#untilCompacted(segment.file)),
     }))
     const { index } = this.#terms.base
-    const rotted = await findRottedHeader(segments.slice(0, -1))
-    if (rotted) return rotted
+    const corrupt = await findCorruptHeader(segments.slice(0, -1))
+    if (corrupt) return corrupt
     const visitor = { onEntry: () => {}, onCommitted: () => {} }
     return (await scanLog(segments, index, index, this.#reader, visitor)).damage
   }
 
-  /** What was cut stays until whoever reads has found out. */
-  #untilCut(file: ReadableFile): ReadableFile {
+  /** Fails reads after a compaction, since the scrub would otherwise delay deleting segments. */
+  #untilCompacted(file: ReadableFile): ReadableFile {
     const [oldest] = this.#segments
     return {
       size: () => file.size(),
       read: async (offset, length) => {
-        if (this.#segments[0] !== oldest) throw new CutError()
+        if (this.#segments[0] !== oldest) throw new CompactedError()
         return file.read(offset, length)
       },
     }
   }
 
   /**
-   * A durable keystore file holds everything up to `index`: segments that hold nothing
-   * else go, unless the log owes something.
-   * @returns the index behind which the log starts from now on.
+   * Compacts the log: deletes the segments that a durable keystore file covers entirely, unless the
+   * log needs repair.
+   * @returns the index of the entry before the log's new first entry.
    */
   cutTo(index: number): number {
-    const covered = this.#cut(index)
+    const covered = this.#compact(index)
     const readers = [...this.#readers]
     this.#removal = this.#removal
       .then(() => Promise.allSettled(readers))
@@ -247,36 +248,36 @@ export class LogStore {
     return this.#terms.base.index
   }
 
-  /** Resolves when the segments that were cut are gone. */
+  /** Resolves when the compacted segments have been deleted. */
   async removed(): Promise<void> {
     await this.#removal
   }
 
-  #cut(index: number): Segment[] {
+  #compact(index: number): Segment[] {
     const keptAt = this.#segments.findLastIndex(
       ({ header }) => header && header.firstIndex <= index + 1,
     )
     const kept = this.#segments[keptAt]?.header
-    if (keptAt <= 0 || !kept || this.#isOwing) return []
+    if (keptAt <= 0 || !kept || this.#needsRepair) return []
     this.#terms.cutTo(Math.max(this.#terms.base.index, kept.firstIndex - 1))
     const cut = this.#segments.splice(0, keptAt)
     this.#entries.cutBefore(this.#segments[0] as Segment)
     return cut
   }
 
-  /** The log starts anew, durably, behind an entry that a snapshot holds; `cutTo` then removes the old. */
+  /** Durably restarts the log after a snapshot's last entry. `cutTo` deletes the old segments. */
   async reset(base: EntryId): Promise<void> {
     this.#queue = []
     await this.#beginWriting()
     if (!this.#failure) {
-      this.#startAnew(base)
+      this.#restartAfter(base)
       await this.#beginSegment()
     }
     this.#becomeIdle()
     if (this.#failure) throw this.#failure
   }
 
-  /** Where the newest segment holds anything, another one follows. */
+  /** Starts a new segment, unless the newest one is empty. */
   async endSegment(): Promise<void> {
     await this.#beginWriting()
     const isEmpty = this.#last.index < this.#firstIndex
@@ -292,14 +293,14 @@ export class LogStore {
     }
   }
 
-  /** Writes what is queued and a last seal, so that the next open finds a clean end. */
+  /** Writes the queued entries and a final seal, so that the next open finds a clean end. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#beginWriting()
     if (!this.#failure) await this.#writeBatches(() => true)
     if (!this.#failure && !this.#options.readOnly) {
       await this.#sealLast().catch((error) => {
-        // Without it the next start finds what a crash leaves.
+        // Without the seal, the next start recovers as after a crash.
         if (!isOutOfSpace(error)) throw error
       })
     }
@@ -308,7 +309,7 @@ export class LogStore {
   }
 
   async #sealLast(): Promise<void> {
-    // A seal says that all before it is durable; one written while idle is not yet.
+    // A seal asserts that all bytes before it are durable, and an idle seal is not yet.
     if (this.#looseSeal) await this.#sync(this.#newest)
     this.#looseSeal = null
     await this.#writeAll([this.#takeSeal([])])
@@ -324,13 +325,13 @@ export class LogStore {
 
   async #writeQueue(): Promise<void> {
     this.#isWriting = true
-    // Whoever waits for the log has its turn after a batch.
+    // Yield to waiting operations after each batch.
     await this.#writeBatches(() => this.#onIdle.length === 0)
     this.#becomeIdle()
     this.#sealSoon()
   }
 
-  /** Seals once nothing was written for a while. A timer for each batch costs more than its seal. */
+  /** Seals the log once it is idle. Resetting a timer per batch would cost more than the seal. */
   #sealSoon(): void {
     if (this.#isSealDue || this.#failure || this.#isClosed) return
     this.#isSealDue = true
@@ -342,9 +343,9 @@ export class LogStore {
     })
   }
 
-  async #writeBatches(mayGoOn: () => boolean): Promise<void> {
+  async #writeBatches(mayContinue: () => boolean): Promise<void> {
     try {
-      while (this.#queue.length > 0 && !this.#failure && mayGoOn()) {
+      while (this.#queue.length > 0 && !this.#failure && mayContinue()) {
         const isNew = this.#mustRotate
         const batch = this.#takeBatch(isNew ? (this.#queue[0]?.index ?? 0) : this.#firstIndex)
         if (isNew) await this.#startSegment(batch)
@@ -363,13 +364,13 @@ export class LogStore {
     else if (this.#queue.length > 0 && !this.#failure) void this.#writeQueue()
   }
 
-  /** Waits for the write that is under way, and keeps others from beginning one until `#becomeIdle`. */
+  /** Acquires the write lock; `#becomeIdle` releases it. */
   async #beginWriting(): Promise<void> {
     while (this.#isWriting) await new Promise<void>((resolve) => this.#onIdle.push(resolve))
     this.#isWriting = true
   }
 
-  /** What goes back behind the first index of its segment begins one, and so does what comes late. */
+  /** Rotate if the segment is full, or if the next entry precedes the segment's first index. */
   get #mustRotate(): boolean {
     const { segmentBytes = SEGMENT_BYTES } = this.#options
     return (this.#queue[0]?.index ?? 0) < this.#firstIndex || this.#size >= segmentBytes
@@ -384,17 +385,14 @@ export class LogStore {
     this.#isSealed = false
   }
 
-  /**
-   * An entry that a queued one supersedes is not durable in its place, even if
-   * the same entry is queued again behind that.
-   */
+  /** Entries superseded by a queued entry are not reported, even if they are queued again later. */
   #reportStable(batch: readonly LogEntry[]): void {
     const queuedFrom = lowestIndex(this.#queue)
     const last = batch.findLast(({ index }) => index < queuedFrom)
     if (last) this.onStable({ term: last.term, index: last.index })
   }
 
-  /** The next entries, up to one that belongs before `firstIndex`. */
+  /** Dequeues a batch, stopping at the first entry below `firstIndex`. */
   #takeBatch(firstIndex: number): LogEntry[] {
     let bytes = 0
     let count = 0
@@ -407,10 +405,10 @@ export class LogStore {
     return this.#queue.splice(0, count)
   }
 
-  /** A seal for the end of the file, in front of `batch`. */
+  /** Creates the seal to write at the end of the file, before `batch`. */
   #takeSeal(batch: readonly LogEntry[]): Buffer {
     this.#isSealed = true
-    // What is committed may be entries still to be written, in the place of those that stand here.
+    // The commit index may refer to unwritten entries that will replace those on disk.
     const writtenTo = Math.min(lowestIndex(batch), lowestIndex(this.#queue)) - 1
     const commitIndex = Math.min(this.commitIndex, writtenTo)
     const { term, index } = this.#last
@@ -418,10 +416,9 @@ export class LogStore {
   }
 
   /**
-   * A seal on its own needs no sync: lost, it only makes the next open write
-   * more again. The batch after it starts without another one, because that would
-   * claim that these bytes are durable, but with this one once more: a durable write
-   * is about its own bytes only.
+   * An idle seal needs no sync: losing it only makes the next open rewrite more. The next batch
+   * cannot start with a new seal, which would assert that this one is durable. It rewrites this
+   * seal instead, because a synchronous write covers only its own bytes.
    */
   async #sealIdle(): Promise<void> {
     if (this.#isWriting || this.#isSealed || this.#failure || this.#isClosed) return
@@ -432,7 +429,7 @@ export class LogStore {
       this.#size += seal.length
       this.#looseSeal = seal
       if (this.#preallocation?.isMadeBefore(this.#size))
-        await this.#untilRoomIsMade(this.#preallocation)
+        await this.#awaitPreallocation(this.#preallocation)
       await this.withRoom(() => this.#newest.write([seal], offset))
     } catch (error) {
       this.#poison(error)
@@ -453,7 +450,7 @@ export class LogStore {
     this.#looseSeal = null
     this.#syncCount++
     if (this.#preallocation?.isMadeBefore(this.#size))
-      await this.#untilRoomIsMade(this.#preallocation)
+      await this.#awaitPreallocation(this.#preallocation)
     const all = loose ? [loose, ...chunks] : chunks
     let beganMs = 0
     await this.withRoom(() => {
@@ -463,15 +460,15 @@ export class LogStore {
     this.#synced(beganMs)
   }
 
-  #roomIn(file: DiskFile): Preallocation {
+  #preallocationFor(file: DiskFile): Preallocation {
     const { segmentBytes = SEGMENT_BYTES } = this.#options
     const sync = () => this.#sync(file)
     return new Preallocation(file, segmentBytes, sync, (error) => this.#poison(error))
   }
 
-  /** @throws where that has failed: nothing is written any more. */
-  async #untilRoomIsMade(room: Preallocation): Promise<void> {
-    await room.settled()
+  /** @throws if preallocation has poisoned the log. */
+  async #awaitPreallocation(preallocation: Preallocation): Promise<void> {
+    await preallocation.settled()
     if (this.#failure) throw this.#failure
   }
 
@@ -531,8 +528,8 @@ export class LogStore {
     return { term: this.#terms.termAt(index), index }
   }
 
-  get #isOwing(): boolean {
-    return !isUpToDate(this.#last, this.#owed)
+  get #needsRepair(): boolean {
+    return !isUpToDate(this.#last, this.#repairTarget)
   }
 
   // ---------------------------------------------------------------- reading
@@ -559,7 +556,7 @@ export class LogStore {
     await this.#findSegments()
     const { covered = NO_ENTRY, isCoverNews, readOnly, onScanned, onCommitted } = this.#options
     if (this.#segments.length === 0) {
-      this.#startAnew(covered)
+      this.#restartAfter(covered)
       if (!readOnly) await this.#startSegment([])
       return this.#summary(null, [], 0, 0)
     }
@@ -582,36 +579,36 @@ export class LogStore {
       this.#terms = terms
       this.#last = this.#entryId(lastIndex)
       this.commitIndex = scanned.commitIndex
-    } else this.#startAnew(covered)
-    this.#owed = scanned.owed
-    if (!this.#isOwing) this.#owed = NO_ENTRY
-    if (!readOnly) await (isHeld ? this.#goOn(unsealedFirst) : this.#startSegment([]))
+    } else this.#restartAfter(covered)
+    this.#repairTarget = scanned.owed
+    if (!this.#needsRepair) this.#repairTarget = NO_ENTRY
+    if (!readOnly) await (isHeld ? this.#resume(unsealedFirst) : this.#startSegment([]))
     return isHeld
       ? this.#summary(damage, configs, lastTimeMs, scanned.commitIndex)
       : this.#summary(damage, [], 0, covered.index)
   }
 
   /**
-   * Always in a new file: after a failed sync even the last seal may be readable and not durable,
-   * and what is appended behind it would vouch for it.
+   * Always continues in a new segment: after a failed sync even the last seal may be readable but
+   * not durable, and a seal appended after it would assert that it is.
    */
-  async #goOn(unsealedFirst: number | null): Promise<void> {
+  async #resume(unsealedFirst: number | null): Promise<void> {
     const tail =
       unsealedFirst === null ? [] : await this.read(unsealedFirst, this.#last.index, Infinity)
     await this.#startSegment(tail)
     await this.#writeAll([this.#takeSeal([])])
-    if (!this.#isOwing) {
+    if (!this.#needsRepair) {
       await this.#removeSuperseded()
-      await this.#joinShort()
+      await this.#mergeShort()
     }
-    await this.#remove(this.#cut(this.#options.covered?.index ?? 0))
+    await this.#remove(this.#compact(this.#options.covered?.index ?? 0))
   }
 
   async #findSegments(): Promise<void> {
     const { disk, directory, clusterId, group, readOnly = false } = this.#options
     if (!readOnly) {
       await disk.makeDirectory(directory)
-      // A name that is readable may not be durable, if the process before died in between.
+      // A visible file name may not be durable if the previous process died before syncing it.
       await disk.syncDirectory(directory)
     }
     for (const name of await disk.list(directory)) {
@@ -633,11 +630,11 @@ export class LogStore {
   }
 
   /**
-   * Open only while it is read.
+   * Returns a handle that opens the file for each read.
    *
-   * What the device can't read any more is damage like any other once the log is open: no record
-   * verifies there, and what it held is in memory. Not before: it might have said how far the log
-   * had come, and what was acknowledged would be forgotten.
+   * Once the log is open, unreadable sectors are treated as corruption: they read as zeros, and
+   * their contents are still in memory. During open they are fatal: they may be the only record of
+   * how far the log reached, so acknowledged entries could be forgotten.
    */
   #fileAt(path: string): ReadableFile {
     const { disk, readOnly = false } = this.#options
@@ -666,7 +663,7 @@ export class LogStore {
     }
   }
 
-  /** Whether the log goes on from what is covered; else it has to start anew behind that. */
+  /** Whether the log contains the `covered` entry. If not, it must restart after that entry. */
   #holds(covered: EntryId, { terms, lastIndex, damage }: ScannedLog): boolean {
     const { index, term } = covered
     if (index >= terms.base.index && index <= lastIndex && terms.termAt(index) === term) return true
@@ -676,7 +673,7 @@ export class LogStore {
     )
   }
 
-  #startAnew(base: EntryId): void {
+  #restartAfter(base: EntryId): void {
     this.#terms = new TermRuns(base)
     this.#entries.clear(base.index + 1)
     this.#last = base
@@ -690,14 +687,14 @@ export class LogStore {
   ): LogSummary {
     const { base, runs: termRuns } = this.#terms
     const { index: lastIndex } = this.#last
-    const owed = this.#isOwing ? this.#owed : NO_ENTRY
+    const owed = this.#needsRepair ? this.#repairTarget : NO_ENTRY
     return { base, termRuns, configs, lastIndex, lastTimeMs, commitIndex, owed, damage }
   }
 
   /**
-   * Segments that hold nothing any more would pile up with every crash. They go newest first, each
-   * for good before the next, and none in front of one that stays: that one may begin, in its first
-   * line, right behind what only the other still holds, and would then stand behind a gap.
+   * Deletes fully superseded segments, which would accumulate with every crash. Deletes newest
+   * first, each durably, and stops at the first segment that must stay: its header may continue
+   * from an entry that only an earlier segment holds, so deleting that would leave a gap.
    */
   async #removeSuperseded(): Promise<void> {
     for (;;) {
@@ -709,10 +706,10 @@ export class LogStore {
   }
 
   /**
-   * Each start leaves a segment, however little it holds. The first of those behind the last long one
-   * takes in the others, but for what is in the newest. A crash may leave any of these: they say the same once more.
+   * Every start creates a segment, however small. Merges the trailing short segments, except the
+   * newest, into the first of them. Any that a crash leaves behind only duplicate entries.
    */
-  async #joinShort(): Promise<void> {
+  async #mergeShort(): Promise<void> {
     const firstAt = await this.#findShort()
     const first = this.#segments[firstAt]
     const joinedCount = this.#segments.length - 1 - firstAt
@@ -726,11 +723,11 @@ export class LogStore {
     await disk.syncDirectory(directory)
     this.#entries.moved(entries, first, this.#segment, firstLine.length)
     const others = this.#segments.splice(firstAt + 1, joinedCount - 1)
-    // Oldest first, each for good: one that stays is followed by all that came behind it.
+    // Oldest first, each durably, so that any survivor is still followed by all its successors.
     for (const segment of others) await this.#remove([segment])
   }
 
-  /** Where the segments begin that hold little together, each going on from the one before; the newest is none of them. */
+  /** Position of the first of the short, contiguous segments that precede the newest one. */
   async #findShort(): Promise<number> {
     const { segmentBytes = SEGMENT_BYTES } = this.#options
     let bytes = 0
@@ -749,16 +746,16 @@ export class LogStore {
     return firstAt
   }
 
-  /** Begins a segment with these entries: new ones, or the newest once more. */
+  /** Starts a segment with `entries`, which are either new or a rewrite of the log's tail. */
   async #startSegment(entries: readonly LogEntry[]): Promise<void> {
-    if (this.#preallocation) await this.#untilRoomIsMade(this.#preallocation)
+    if (this.#preallocation) await this.#awaitPreallocation(this.#preallocation)
     const { disk, directory, clusterId, group } = this.#options
     const sequence = (this.#segments.at(-1)?.sequence ?? 0) + 1
     const path = `${directory}/${segmentName(sequence)}`
     const firstIndex = entries[0]?.index ?? this.#last.index + 1
     const termBefore = this.#terms.termAt(firstIndex - 1)
-    const owed = this.#isOwing ? this.#owed : NO_ENTRY
-    const header = { clusterId, group, firstIndex, termBefore, owed }
+    const owed = this.#needsRepair ? this.#repairTarget : NO_ENTRY
+    const header: SegmentHeader = { clusterId, group, firstIndex, termBefore, owed }
     const firstLine = encodeSegmentHeader(header)
     const chunks = [firstLine, ...coalesce(entries)]
     const file = await this.withRoom(() => this.#createSegment(path, chunks))
@@ -769,7 +766,7 @@ export class LogStore {
     this.#newestFile = file
     this.#durableFile = durableFile
     for (const each of before) await each?.close()
-    this.#preallocation = this.#roomIn(file)
+    this.#preallocation = this.#preallocationFor(file)
     this.#segments.push({
       sequence,
       path,
@@ -784,7 +781,7 @@ export class LogStore {
     this.#isSealed = entries.length === 0
   }
 
-  /** Under a temporary name, durably. */
+  /** Writes the segment durably under a temporary name. */
   async #createSegment(path: string, chunks: readonly Buffer[]): Promise<DiskFile> {
     const { disk } = this.#options
     const file = await disk.open(`${path}.tmp`, { create: true })
@@ -799,16 +796,16 @@ export class LogStore {
   }
 }
 
-/** The walk over the segments goes by their first lines as they are in memory. */
-async function findRottedHeader(segments: readonly Segment[]): Promise<LogDamage | null> {
+/** Rereads the segment headers, because `scanLog` uses the copies in memory. */
+async function findCorruptHeader(segments: readonly Segment[]): Promise<LogDamage | null> {
   for (const { path, file, header } of segments) {
-    const isRotted = header && !(await readSegmentHeader(file, path)).header
-    if (isRotted) return { path, offset: 0, index: header.firstIndex }
+    const isCorrupt = header && !(await readSegmentHeader(file, path)).header
+    if (isCorrupt) return { path, offset: 0, index: header.firstIndex }
   }
   return null
 }
 
-/** A segment's file as it was before any record. */
+/** A view of a segment that contains only its header. */
 function emptied({ file, start }: Segment): ReadableFile {
   return {
     size: async () => start,

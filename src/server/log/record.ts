@@ -1,17 +1,16 @@
 /**
- * Log records: entries to bytes and back. The same bytes go to the log's files and to followers.
+ * Encodes and decodes log records. The same bytes are written to disk and sent to followers.
  *
  *     <index> <term> <time, ms> <body bytes> <crc32>\n<body>
  *
- * The body is one or more canonical commands (see protocol/commands/commands.ts), or one of the log's own:
- * `noop`, `time`, `config <json>`. It always ends with `\r\n`. The checksum covers the cluster id,
- * the header before it and the body, so a value that looks like a record, or a record of another
- * cluster, does not verify.
+ * The body holds canonical commands (protocol/commands/commands.ts) or one of `noop`, `time` and
+ * `config <json>`, and always ends with `\r\n`. The checksum covers the cluster ID, the header and
+ * the body, so a value that looks like a record, or another cluster's record, is rejected.
  *
- * Between records there are seals, `seal <index> <term> <commit index> <offset> <crc32>\n`. A seal
- * says that every byte before it, up to the entry `index` of `term`, was durable when the seal was
- * written, and that entries up to `commit index` were committed. It names its own offset in the
- * file, so a copy of a seal inside a value does not count as one.
+ * Records are interleaved with seals: `seal <index> <term> <commit index> <offset> <crc32>\n`. A
+ * seal is a durability marker. It asserts that all preceding bytes, up to entry `index` of `term`,
+ * were durable when it was written, and that entries up to `commit index` were committed. It
+ * includes its own file offset, so a copy of a seal inside a value is not mistaken for one.
  */
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands/commands.ts'
@@ -28,27 +27,23 @@ const LOWER_A = 97
 /** The first letter of `seal`; records begin with a digit. */
 const SEAL_START = 115
 const HEADER_BYTES_MAX = 100
-/** The checksum, eight hex digits, and the line end. */
+/** Eight hex digits and a newline. */
 const CRC_BYTES = 9
-/** The longest body of a valid record: a value of the largest size, and its command line. */
+/** Maximum body size: the largest value plus its command line. */
 export const BODY_BYTES_MAX = ITEM_SIZE_BOUNDS.max + 4 * 1024
-/** The longest body of an entry that has more than one command. */
+/** Maximum body size of an entry with several commands. */
 const GROUP_BYTES_MAX = 32 * 1024
 
 /**
- * An entry, and where its record is in memory that it shares with neighbouring entries. There are
- * hundreds of thousands of entries, and a `Buffer` object for each would take more memory than all
- * its other fields.
+ * An entry and the position of its record in a shared buffer. With hundreds of thousands of
+ * entries, a `Buffer` object for each would use more memory than all the other fields.
  */
 export class LogEntry implements Entry {
   readonly index: number
   readonly term: number
   readonly timeMs: number
   readonly memory: Buffer
-  /**
-   * Offsets in `memory`: where the record begins, where its body begins, and where both end. The
-   * last two change while commands are added to the entry.
-   */
+  /** Offsets in `memory`. `bodyStart` and `end` change while commands are added. */
   readonly start: number
   bodyStart: number
   end: number
@@ -88,7 +83,7 @@ export class LogEntry implements Entry {
   }
 }
 
-/** Copies an entry into `memory`: that of the message it came in is used again at once. */
+/** Copies an entry into `memory`, because the buffer of the message is reused immediately. */
 export function keepEntry(entry: LogEntry, memory: LogMemory): LogEntry {
   const { index, term, timeMs, start, bodyStart, end, bytes: length, config } = entry
   memory.makeRoom(length)
@@ -107,17 +102,17 @@ export function keepEntry(entry: LogEntry, memory: LogMemory): LogEntry {
   )
 }
 
-/** `index` and `term` are those of the last entry before the seal. */
+/** `index` and `term` identify the last entry before the seal. */
 export interface Seal extends EntryId {
   readonly commitIndex: number
   readonly offset: number
 }
 
-/** Encodes entries one after the other into shared memory, so that neighbours are sent as one. */
+/** Encodes entries sequentially into shared buffers, so that adjacent ones are sent together. */
 export class RecordWriter {
   readonly #seed: number
   readonly #memory: LogMemory
-  /** The newest entry, if more commands may be added to it, and how many commands it has. */
+  /** The newest entry while it still accepts commands, and its command count. */
   #open: LogEntry | null = null
   #commandCount = 0
 
@@ -126,7 +121,7 @@ export class RecordWriter {
     this.#memory = memory
   }
 
-  /** Copies the payload, so the caller may use its memory again at once. */
+  /** Copies the payload, so the caller may reuse its buffer immediately. */
   readonly createEntry = ({ index, term }: EntryId, timeMs: number, payload: Payload): LogEntry => {
     const body = bodyOf(payload)
     this.#memory.makeRoom(HEADER_BYTES_MAX + body.length)
@@ -144,14 +139,13 @@ export class RecordWriter {
   }
 
   /**
-   * Adds commands to the newest entry. Its header is wrong from then on, until `closeEntry`.
-   * @param count How many commands there are in `command`.
-   * @returns false if there is no room for them, or the entry is not the newest.
+   * Adds `count` commands to the newest entry. Its header is invalid until `closeEntry`.
+   * @returns false if the commands do not fit or the entry is not the newest.
    */
   readonly extendEntry = (entry: LogEntry, command: Uint8Array, count: number): boolean => {
     if (entry !== this.#open || this.#commandCount + count > GROUP_COMMANDS_MAX) return false
     const { memory, start, bodyStart, end, index, term, timeMs } = entry
-    if (memory !== this.#memory.bytes || end !== this.#memory.used) return false // other records follow it
+    if (memory !== this.#memory.bytes || end !== this.#memory.used) return false // not last
     const bodyBytes = end - bodyStart + command.length
     // The header may need one more digit for the body's length, which moves the body.
     const bodyStartAfter = start + headerBytes(index, term, timeMs, bodyBytes)
@@ -165,7 +159,7 @@ export class RecordWriter {
     return true
   }
 
-  /** Completes the entry's record: no more commands are added to it. */
+  /** Finalizes the record; no more commands can be added. */
   readonly closeEntry = (entry: LogEntry): void => {
     if (entry !== this.#open) return
     this.#open = null
@@ -205,17 +199,16 @@ function headerBytes(index: number, term: number, timeMs: number, bodyBytes: num
 }
 
 function writeCrc(bytes: Buffer, start: number, crc: number): void {
-  for (let place = 0; place < 8; place++) {
-    const digit = (crc >>> (28 - 4 * place)) & 15
-    bytes[start + place] = digit < 10 ? ZERO + digit : LOWER_A - 10 + digit
+  for (let at = 0; at < 8; at++) {
+    const digit = (crc >>> (28 - 4 * at)) & 15
+    bytes[start + at] = digit < 10 ? ZERO + digit : LOWER_A - 10 + digit
   }
   bytes[start + 8] = LF
 }
 
 /**
- * `short`: the bytes end before the record does. `length` is that of the whole record, or 0 if the
- * bytes end before its header says so.
- * `bad`: there is no valid record here.
+ * `short`: the input ends inside the record. `length` is the full record size, or 0 if the header
+ * is incomplete. `bad`: no valid record starts here.
  */
 export type RecordRead =
   | { readonly kind: 'entry'; readonly entry: LogEntry; readonly end: number }
@@ -243,7 +236,7 @@ export class RecordReader {
     return isShort ? { kind: 'short', length: recordBytes } : BAD
   }
 
-  /** Reads all records of a message's payload; null if one is damaged or cut short. */
+  /** Reads all records in a message payload; null if any is corrupt or truncated. */
   readAll(bytes: Buffer): LogEntry[] | null {
     const entries: LogEntry[] = []
     for (let offset = 0; offset < bytes.length; ) {
@@ -255,7 +248,7 @@ export class RecordReader {
     return entries
   }
 
-  /** @returns null if there is no valid record, or only a part of one: then `#fields.isShort`. */
+  /** @returns null if the record is invalid or incomplete (`#fields.isShort`). */
   #readEntryAt(bytes: Buffer, offset: number): LogEntry | null {
     const fields = this.#fields
     fields.begin(bytes, offset)
@@ -294,19 +287,19 @@ export class RecordReader {
 const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /**
- * Reads the fields of a record's header byte by byte, without making strings, because a start reads
- * millions of them. After a field that is not valid nothing more is read.
+ * Parses header fields without creating strings, because startup reads millions of records. Parsing
+ * stops at the first invalid field.
  */
 class Fields {
   /** The offset of the next byte to read. */
   at = 0
   isBad = false
-  /** The bytes end before the header does. */
+  /** The input ends inside the record. */
   isShort = false
-  /** The length of the whole record, if the header is whole and the body is cut short; else 0. */
+  /** Full record size if the header is complete but the body is truncated; otherwise 0. */
   recordBytes = 0
   #bytes = NO_BYTES
-  /** Fields are read up to here: the end of the bytes, or of the longest possible header. */
+  /** End of the input or of the longest possible header, whichever comes first. */
   #limit = 0
 
   begin(bytes: Buffer, offset: number): void {
@@ -341,7 +334,7 @@ class Fields {
     return 0
   }
 
-  /** Reads eight hex digits in lower case and the line end. */
+  /** Reads eight lowercase hex digits and the newline. */
   crc(): number {
     const bytes = this.#bytes
     const end = Math.min(this.#limit, this.at + CRC_BYTES - 1)
@@ -361,13 +354,12 @@ class Fields {
     return value >>> 0
   }
 
-  /** The header is not valid: nothing more of it is read. */
   #fail(): void {
     if (!this.isShort) this.isBad = true
     this.#limit = 0
   }
 
-  /** A field did not end before `#limit`: the bytes are cut short, or the header is too long. */
+  /** A field reached `#limit`: either the input is truncated or the header is too long. */
   #runOut(): void {
     if (this.isBad || this.isShort) return
     if (this.#limit === this.#bytes.length) this.isShort = true
@@ -389,20 +381,20 @@ function configIn(bytes: Buffer, start: number, end: number): Config | undefined
   return JSON.parse(bytes.toString('utf8', start + CONFIG_PREFIX.length, end)) as Config
 }
 
-/** The records of these entries, with one buffer for all that are neighbours in memory. */
+/** Returns the entries' records, merging those that are adjacent in memory into one buffer. */
 export function coalesce(entries: readonly LogEntry[]): Buffer[] {
-  const pieces: Buffer[] = []
+  const buffers: Buffer[] = []
   let memory = NO_BYTES
   let start = 0
   let end = 0
   for (const entry of entries) {
     if (entry.start !== end || entry.memory !== memory) {
-      if (end > start) pieces.push(memory.subarray(start, end))
+      if (end > start) buffers.push(memory.subarray(start, end))
       memory = entry.memory
       start = entry.start
     }
     end = entry.end
   }
-  if (end > start) pieces.push(memory.subarray(start, end))
-  return pieces
+  if (end > start) buffers.push(memory.subarray(start, end))
+  return buffers
 }

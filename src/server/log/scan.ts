@@ -1,21 +1,18 @@
 /**
- * Reads a log at a start: walks over its segments once and finds out what they hold.
+ * Read-only scan of the log at startup. Finds the terms, configurations and positions of the
+ * entries that the keystore file does not cover, and any corruption.
  *
- * In: the segments, and the entry up to which the keystore file covers the log. Out: terms,
- * configurations and positions of the entries after that one, and what is damaged. Reads only.
+ * The scan starts at the last segment that begins at or before the first uncovered entry. No
+ * segment has records below its first index, so earlier segments are irrelevant. Each later header
+ * gives the term of the entry before its first. If the scan found the same term there, then by
+ * Raft's Log Matching property all earlier entries are those the log held when that segment was
+ * created. Anything else before it is a torn write, superseded, or corruption already handled.
  *
- * The walk starts at the last segment that begins no later than with the first entry that is not
- * covered. No segment has records below its first index, so nothing before that segment counts any
- * more. The header of each later segment says the term of the entry before its first. If the walk
- * has found the same term there, then by Raft's log matching all entries before are the ones that
- * the log had when that segment was begun. Anything else before it is a torn tail, was superseded,
- * or is damage that an earlier start has already dealt with.
+ * Invalid bytes at the end of the last segment are a torn write, unless a seal follows them or the
+ * keystore file is ahead of the log. In those cases they are corruption.
  *
- * After the last good record of the last segment there may be a torn tail. If a seal follows it, or
- * the keystore file has later entries than the log, it is damage instead.
- *
- * Damage ends the walk. What follows the damage is only searched for how far the log had come
- * (`owed`), because entries up to there may have been acknowledged.
+ * Corruption ends the scan. The remainder is searched only for the furthest entry the log had
+ * reached (the repair target), because entries up to it may have been acknowledged.
  */
 import { furthest, isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
@@ -33,16 +30,16 @@ export interface Segment {
   readonly sequence: number
   readonly path: string
   readonly file: ReadableFile
-  /** null if the first line is damaged. */
+  /** null if the header line is corrupt. */
   readonly header: SegmentHeader | null
-  /** Where records start. */
+  /** Offset of the first record. */
   readonly start: number
 }
 
 export interface LogDamage {
   readonly path: string
   readonly offset: number
-  /** The first entry that can't be read. */
+  /** The first unreadable entry. */
   readonly index: number
 }
 
@@ -51,26 +48,23 @@ export interface ScannedLog {
   readonly configs: readonly { readonly index: number; readonly config: Config }[]
   readonly lastIndex: number
   readonly lastTimeMs: number
-  /** The newest commit index that a seal names. */
+  /** The highest commit index recorded in a seal. */
   readonly commitIndex: number
-  /** The lowest index written after the last seal; null if nothing was. */
+  /** The lowest index written after the last seal; null if none. */
   readonly unsealedFirst: number | null
-  /** The last entry that the log once had, if it lacks that now; else 0/0. */
+  /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
   readonly owed: EntryId
   readonly damage: LogDamage | null
 }
 
 export interface ScanVisitor {
-  /** Called for each entry that counts. A later one with the same or a lower index replaces it. */
+  /** Called for each valid entry. A later call with the same or a lower index supersedes it. */
   onEntry(entry: LogEntry, segment: Segment, offset: number): void
-  /** Entries up to `commitIndex` are not replaced any more. */
+  /** Entries up to `commitIndex` can no longer be superseded. */
   onCommitted(commitIndex: number): void
 }
 
-/**
- * @param hadIndex The log once had all entries up to this one durably. If it ends before, that is
- *   damage and not the torn tail of a crash.
- */
+/** @param hadIndex Known to have been durable: a log that ends earlier is corrupt, not torn. */
 export async function scanLog(
   segments: readonly Segment[],
   coveredIndex: number,
@@ -107,15 +101,15 @@ export async function scanLog(
         visitor.onCommitted(walk.commitIndex)
       },
     })
-    // If a later segment continues from an entry that the walk has, nothing in between counts.
+    // If a later segment continues from a scanned entry, skip everything in between.
     next = segments.findIndex(
       ({ header }, after) => after > at && header && walk.isFollowedBy(header),
     )
     if (next !== -1) continue
-    const isWhole = await isRoomFrom(segment.file, end)
+    const isIntact = await isRoomFrom(segment.file, end)
     const isLast = at + 1 === segments.length
-    if (isLast && (isWhole || (await isTorn(segment, end)))) break
-    const [bad, offset] = isWhole ? [segments[at + 1] ?? segment, 0] : [segment, end]
+    if (isLast && (isIntact || (await isTorn(segment, end)))) break
+    const [bad, offset] = isIntact ? [segments[at + 1] ?? segment, 0] : [segment, end]
     damage = { path: bad.path, offset, index: walk.lastIndex + 1 }
     owed = furthest(owed, await reachOf(segments, segments.indexOf(bad), offset, reader))
     break
@@ -127,7 +121,7 @@ export async function scanLog(
   return { terms, configs, lastIndex, lastTimeMs, commitIndex, unsealedFirst, owed, damage }
 }
 
-/** The furthest entry that any header, record or seal from this place on names. */
+/** The furthest entry mentioned by any header, record or seal from this position on. */
 async function reachOf(
   segments: readonly Segment[],
   first: number,
@@ -145,7 +139,7 @@ async function reachOf(
     const from = header ? Math.max(isAll ? 0 : offset, start) : await findFirst(file, reader)
     const last = await findLastSeal(file, from, reader)
     if (last) reached(last.seal)
-    // Records after the last seal may be durable, and acknowledged, though no seal says so yet.
+    // Records after the last seal may also be durable and acknowledged.
     await scanSegment(file, last?.end ?? from, reader, {
       onEntry: (entry) => {
         reached(entry)
@@ -157,7 +151,7 @@ async function reachOf(
   return reach
 }
 
-/** What a walk over the segments has found so far. */
+/** The state of a scan in progress. */
 class Walk {
   readonly terms: TermRuns
   configs: { index: number; config: Config }[] = []
@@ -172,7 +166,7 @@ class Walk {
     this.lastIndex = index
   }
 
-  /** Whether a segment with this header continues the log that the walk has found so far. */
+  /** Whether a segment with this header continues the log scanned so far. */
   isFollowedBy({ firstIndex, termBefore }: SegmentHeader): boolean {
     const before = firstIndex - 1
     if (before > this.lastIndex || before < this.terms.base.index) return false

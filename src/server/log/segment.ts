@@ -1,16 +1,14 @@
 /**
- * One file of the log: a checked header line, then records and seals.
+ * A log segment: a checksummed header line, followed by records and seals.
  *
- *     log 2 <cluster id> <group> <first index> <term before> <owed term> <owed index> <crc32>\n
+ *     log 2 <cluster id> <group> <first index> <term before> <repair term> <repair index> <crc32>\n
  *
- * Files are only appended to (over the empty lines of room.ts, if there are any), so entries are
- * replaced by writing others later: a segment supersedes all entries of earlier segments from its
- * first index on, and a record all earlier entries from its own index on. No record in a segment
- * has an index below the segment's first.
+ * Segments are append-only (apart from overwriting preallocated space), so entries are replaced by
+ * later writes: a segment supersedes all earlier entries from its first index on, and a record from
+ * its own index on. No record has an index below its segment's first index.
  *
- * `term before` is the term of the entry before the first, which is in an earlier segment or
- * covered by the keystore file. `owed` is the last entry that the log had before damage cut it
- * short (see LogStore), or `0 0`.
+ * `term before` is the term of the entry before the first. The repair target is the last entry that
+ * the log held before corruption truncated it (see LogStore), or `0 0`.
  */
 
 import type { DiskFile } from '../../io/io.ts'
@@ -18,7 +16,6 @@ import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
 import type { EntryId } from '../raft/types.ts'
 import { BODY_BYTES_MAX, type LogEntry, type RecordReader, type Seal } from './record.ts'
 
-/** A file that is only read. */
 export type ReadableFile = Pick<DiskFile, 'read' | 'size'>
 
 const FORMAT = 2
@@ -31,7 +28,7 @@ export interface SegmentHeader {
   readonly firstIndex: number
   /** The term of the entry before the first. */
   readonly termBefore: number
-  /** The last entry that this log once had durably, if it lacks that now; else 0/0. */
+  /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
   readonly owed: EntryId
 }
 
@@ -52,8 +49,8 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
 }
 
 /**
- * @returns the header, or null if it is damaged, and where records start.
- * @throws Error where another version of this program wrote it.
+ * @returns the header (null if corrupt) and the offset of the first record.
+ * @throws Error if the segment has an unsupported format.
  */
 export async function readSegmentHeader(
   file: ReadableFile,
@@ -72,14 +69,14 @@ export async function readSegmentHeader(
 }
 
 export interface SegmentVisitor {
-  /** @returns false if this entry can't follow those before it. It is then treated as damage. */
+  /** @returns false if the entry cannot follow its predecessors; this counts as corruption. */
   onEntry(entry: LogEntry, offset: number): boolean
   onSeal(seal: Seal): void
 }
 
 /**
- * Walks the records of a segment from `offset` on.
- * @returns where the last good record ends; less than the file's size where damage follows.
+ * Scans the records of a segment from `offset` on.
+ * @returns the end offset of the last valid record.
  */
 export async function scanSegment(
   file: ReadableFile,
@@ -103,13 +100,13 @@ export async function scanSegment(
       at = read.end
     }
     if (bytes.length < wanted) return position + at
-    // If not even one record fits into what was read, read a longer piece next time.
+    // If the chunk did not hold even one record, double its size.
     wanted = at === 0 ? 2 * wanted : SCAN_CHUNK_BYTES
     position += at
   }
 }
 
-/** Finds where records start if the first line is damaged, and maybe its line end too. */
+/** Finds the first record when the header line, possibly including its newline, is corrupt. */
 export async function findFirst(file: ReadableFile, reader: RecordReader): Promise<number> {
   const bytes = await file.read(0, 2 * HEADER_BYTES_MAX + BODY_BYTES_MAX)
   for (let at = 0; at < Math.min(bytes.length, HEADER_BYTES_MAX); at++) {
@@ -135,7 +132,7 @@ export async function findLastSeal(
       if (read.kind !== 'seal' || read.seal.offset !== lineStart) continue
       found = { seal: read.seal, end: lineStart + read.end }
     }
-    // Pieces overlap, so that a seal across the border of two is whole in one of them.
+    // Chunks overlap, so that a seal on a boundary is complete in one of them.
     position += Math.max(1, bytes.length - HEADER_BYTES_MAX)
     if (bytes.length < SCAN_CHUNK_BYTES) break
   }

@@ -1,7 +1,4 @@
-/**
- * Finds entries in the segments of the log, and reads them. It remembers the position of an entry
- * about every 64 KiB, and reads on from there.
- */
+/** Reads entries from the segments, using a sparse index with one mark about every 64 KiB. */
 import { basename } from 'node:path'
 import { type LogEntry, RecordReader } from './record.ts'
 import type { Segment } from './scan.ts'
@@ -11,7 +8,7 @@ const READ_CHUNK_BYTES = 256 * 1024
 
 export class LogDamagedError extends Error {}
 
-/** From `offset` of `segment` on, entries follow each other without a gap, beginning with `index`. */
+/** Consecutive entries, beginning with `index`, start at `offset` in `segment`. */
 interface Mark {
   readonly index: number
   readonly segment: Segment
@@ -21,20 +18,19 @@ interface Mark {
 export class StoredEntries {
   readonly #reader: RecordReader
   #marks: Mark[] = []
-  /** The index after the newest entry. An entry with another index starts a new run of marks. */
+  /** The index after the newest entry. Any other index starts a new run of marks. */
   #nextIndex = 1
 
   constructor(clusterId: string) {
     this.#reader = new RecordReader(clusterId)
   }
 
-  /** Forgets all entries. */
   clear(nextIndex: number): void {
     this.#marks = []
     this.#nextIndex = nextIndex
   }
 
-  /** Notes where an entry was written. It replaces the entries from its index on. */
+  /** Records an entry's position. The entry supersedes all entries from its index on. */
   add(entry: LogEntry, segment: Segment, offset: number): void {
     const isNewRun = entry.index !== this.#nextIndex
     while ((this.#marks.at(-1)?.index ?? 0) >= entry.index) this.#marks.pop()
@@ -44,12 +40,12 @@ export class StoredEntries {
     this.#nextIndex = entry.index + 1
   }
 
-  /** Forgets the entries of all segments before this one. */
+  /** Drops the marks of all earlier segments. */
   cutBefore(segment: Segment): void {
     this.#marks = this.#marks.slice(this.#firstMarkOf(segment))
   }
 
-  /** Entries of the segments from `first` to before `newest` were written again, into `first`. */
+  /** Updates the marks after the segments before `newest` were merged into `first`. */
   moved(entries: readonly LogEntry[], first: Segment, newest: Segment, offset: number): void {
     const newestMarks = this.#marks.slice(this.#firstMarkOf(newest))
     const nextIndex = this.#nextIndex
@@ -64,13 +60,13 @@ export class StoredEntries {
   }
 
   /**
-   * Reads entries of about `bytesMax` bytes together, and at least one.
-   * @throws LogDamagedError naming file, offset and index.
+   * Reads about `bytesMax` bytes of entries, and at least one entry.
+   * @throws LogCorruptError with the file, offset and index.
    */
   async read(firstIndex: number, lastIndex: number, bytesMax: number): Promise<LogEntry[]> {
     const entries: LogEntry[] = []
     let bytes = 0
-    // A copy: what is cut meanwhile stays readable until nobody reads.
+    // Copy the marks: segments compacted meanwhile stay readable until this read finishes.
     const marks = this.#marks.slice(this.#markAt(firstIndex), this.#markAt(lastIndex) + 2)
     for (const [at, mark] of marks.entries()) {
       const stopIndex = Math.min(marks[at + 1]?.index ?? Infinity, lastIndex + 1)
@@ -85,14 +81,14 @@ export class StoredEntries {
     return entries
   }
 
-  /** Entries of one run, up to before `stopIndex`. */
+  /** Yields the entries of one run, up to but excluding `stopIndex`. */
   async *#entriesFrom(mark: Mark, stopIndex: number): AsyncGenerator<LogEntry> {
     let position = mark.offset
     let wanted = READ_CHUNK_BYTES
     for (let next = mark.index; next < stopIndex; ) {
       const bytes = await mark.segment.file.read(position, wanted)
       let at = 0
-      /** Of a record that is there in part. */
+      /** Full size of a partially read record. */
       let length = 0
       while (next < stopIndex) {
         const read = this.#reader.read(bytes, at)
@@ -101,7 +97,7 @@ export class StoredEntries {
           break
         }
         if (read.kind === 'bad' || (read.kind === 'entry' && read.entry.index !== next)) {
-          throw damaged(mark.segment, position + at, next)
+          throw corruptionAt(mark.segment, position + at, next)
         }
         at = read.end
         if (read.kind === 'seal') continue
@@ -109,24 +105,24 @@ export class StoredEntries {
         next++
       }
       if (next >= stopIndex) return
-      // A length that is damaged points behind the end; what was asked for is there.
-      if (bytes.length < wanted && at === 0) throw damaged(mark.segment, position, next)
+      // The entry must exist, so a record that extends past the end has a corrupt length.
+      if (bytes.length < wanted && at === 0) throw corruptionAt(mark.segment, position, next)
       wanted = Math.max(length, at === 0 && length === 0 ? 2 * wanted : READ_CHUNK_BYTES)
       position += at
     }
   }
 
-  /** Which mark to start from to find the entry `index`. */
+  /** Position of the mark from which to search for entry `index`. */
   #markAt(index: number): number {
     return Math.max(0, this.#countMarks((mark) => mark.index <= index) - 1)
   }
 
-  /** Entries with a higher index never stand in an earlier segment. */
+  /** Relies on marks being ordered by segment as well as by index. */
   #firstMarkOf({ sequence }: Segment): number {
     return this.#countMarks(({ segment }) => segment.sequence < sequence)
   }
 
-  /** How many marks there are before the first one that is not `isBefore`. */
+  /** Binary search: the number of leading marks that satisfy `isBefore`. */
   #countMarks(isBefore: (mark: Mark) => boolean): number {
     let low = 0
     let high = this.#marks.length
@@ -140,7 +136,7 @@ export class StoredEntries {
   }
 }
 
-function damaged(segment: Segment, offset: number, index: number): LogDamagedError {
+function corruptionAt(segment: Segment, offset: number, index: number): LogDamagedError {
   return new LogDamagedError(
     `${basename(segment.path)}: damaged at byte ${offset}, entry ${index} (${segment.path})`,
   )

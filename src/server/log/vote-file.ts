@@ -2,8 +2,8 @@
  * The `vote` file: this server's term and vote, which must be durable before any message that
  * depends on them is sent.
  *
- * It has two copies of one checked line, each in its own block. Each copy is synced before the
- * other is written, so a torn write leaves one of them whole:
+ * It holds two copies of one checksummed line, each in its own block. Each copy is synced before
+ * the other is written, so a torn write leaves one of them intact:
  *
  *     vote <term> <server id voted for, or -> <crc32>\n
  */
@@ -14,11 +14,11 @@ import type { HardState } from '../raft/types.ts'
 const COPY_BYTES = 4096
 const COPY_COUNT = 2
 
-/** Neither copy verifies: this server may have voted, and nobody knows for whom. */
+/** Both copies are corrupt, so this server may have cast a vote that is now unknown. */
 export class VoteDamagedError extends Error {}
 
 export class VoteFile {
-  /** Runs a write; may run it again later if the disk had no space for it. */
+  /** Runs a write, and may retry it after an out-of-space error. */
   withRoom: WithRoom = (write) => write()
   readonly #file: DiskFile
   readonly #seed: number
@@ -28,7 +28,7 @@ export class VoteFile {
     this.#seed = seed
   }
 
-  /** Creates the file, and makes it and its name durable. `owner` is the server id. */
+  /** Durably creates the file. `owner` is the server ID. */
   static async create(
     disk: Disk,
     directory: string,
@@ -43,9 +43,9 @@ export class VoteFile {
   }
 
   /**
-   * Reads the newer copy and writes it over both, over the other one first: what can be read may
-   * not be durable, and the next write must find two good copies.
-   * @throws VoteDamagedError if neither copy verifies.
+   * Reads the newer copy and rewrites both, the older first: readable data may not be durable, and
+   * the next write relies on two valid copies.
+   * @throws VoteCorruptError if neither copy is valid.
    */
   static async open(
     disk: Disk,
@@ -74,7 +74,7 @@ export class VoteFile {
   async #writeCopy({ term, vote }: HardState, at: number): Promise<void> {
     const line = checkedLine(`vote ${term} ${vote || '-'}`, this.#seed)
     const copy = Buffer.from(line.padEnd(COPY_BYTES - 1, ' ').concat('\n'))
-    // Even overwriting may need space: some file systems write changed blocks to another place.
+    // Even an overwrite may need free space on a copy-on-write file system.
     await this.withRoom(async () => {
       await this.#file.write([copy], at * COPY_BYTES)
       await this.#file.datasync()
@@ -88,13 +88,12 @@ export class VoteFile {
 
 export interface VoteCopy {
   readonly offset: number
-  /** null where the line does not verify. */
+  /** null if the line is invalid. */
   readonly hardState: HardState | null
-  /** Whether the block is whole, and blank after the line. A start does not look at that part. */
+  /** Whether the block is complete and blank after the line. Startup ignores the padding. */
   readonly isPadded: boolean
 }
 
-/** Reads both copies and changes nothing. */
 export async function readVoteCopies(file: DiskFile, owner: string): Promise<VoteCopy[]> {
   const copies: VoteCopy[] = []
   for (let offset = 0; offset < COPY_COUNT * COPY_BYTES; offset += COPY_BYTES) {
@@ -106,7 +105,7 @@ export async function readVoteCopies(file: DiskFile, owner: string): Promise<Vot
   return copies
 }
 
-/** A copy that the device can't read any more counts as damaged; the other copy may be good. */
+/** An unreadable copy is treated as corrupt, since the other copy may be valid. */
 async function readCopy(file: DiskFile, offset: number): Promise<Buffer> {
   try {
     return await file.read(offset, COPY_BYTES)
@@ -116,7 +115,7 @@ async function readCopy(file: DiskFile, offset: number): Promise<Buffer> {
   }
 }
 
-/** The position of the copy that counts; -1 if neither verifies. */
+/** Position of the newest valid copy; -1 if neither is valid. */
 export function newestCopy(copies: readonly VoteCopy[]): number {
   let newestAt = -1
   for (const [at, { hardState }] of copies.entries()) {
@@ -132,7 +131,7 @@ function decode(line: string, seed: number): HardState | null {
   return { term: Number(term), vote: vote === '-' || vote === undefined ? '' : vote }
 }
 
-/** A server votes once in a term, so of two copies of one term the one with a vote is newer. */
+/** A server votes once per term, so within a term the copy with a vote is newer. */
 function isNewer(a: HardState, b: HardState): boolean {
   return a.term > b.term || (a.term === b.term && a.vote !== '' && b.vote === '')
 }

@@ -1,9 +1,7 @@
 /**
- * Begins a group's directory with items from elsewhere: writes a keystore file, and a log whose
- * first entry, right after that file's, is a configuration of one server.
- *
- * What an earlier attempt has left is overwritten. Nothing of this counts until the identity file
- * names the cluster.
+ * Initializes a group directory from existing items: writes a keystore file, and a log whose first
+ * entry is a single-server configuration. Overwrites any earlier attempt. The result takes effect
+ * only when the identity file names the cluster.
  */
 import type { Disk, Io } from '../../io/io.ts'
 import { indexGap } from '../../protocol/index-gap.ts'
@@ -25,7 +23,7 @@ export interface GroupBeginning {
   readonly directory: string
   readonly clusterId: string
   readonly group: number
-  /** The last entry that is in the items. */
+  /** The last entry applied to the items. */
   readonly last: EntryId
   /** Log time at that entry, and now. */
   readonly timeMs: number
@@ -36,7 +34,7 @@ export interface GroupBeginning {
   readonly config: Config
 }
 
-/** @returns the first entry of the log, which has a term of its own. */
+/** @returns the first log entry, which starts a new term. */
 export async function beginGroup(
   io: Io,
   { directory, clusterId, group, last, timeMs, nowMs, flushAtMs, flushes, config }: GroupBeginning,

@@ -1,7 +1,7 @@
 /**
- * Begins a shard anew of which no server is left (`store recover --lost`): writes the data of a survivor that
- * has no items. From there on it is like any recovery (shards/recovered.ts), so the shard gets the hashes that no
- * other one has, and a piece that was on its way to it.
+ * Recreates a shard that has lost all its servers (`store recover --lost`) by writing the data of
+ * an empty survivor. Normal shard recovery then assigns it the hash ranges that no other shard
+ * owns, and any range that was migrating to it.
  */
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'

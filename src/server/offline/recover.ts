@@ -1,12 +1,10 @@
 /**
- * Brings a cluster back after a majority of the disks is lost for good (`store recover`). One
- * survivor goes on alone from its data, under a raised epoch of the cluster id, and every entry of
- * its log counts as committed. Members of the epoch before can't speak with it any more, and can
- * come back only as new servers.
+ * Recovers a cluster that has permanently lost a majority of its disks (`store recover`). One
+ * survivor continues alone under a new epoch of the cluster ID, and its whole log is treated as
+ * committed. Members of the old epoch are rejected and can rejoin only as new servers.
  *
- * Everything that the survivor has is written under the new id, into a directory of its own: a
- * keystore file, and a log that begins after it. Then the identity file names the new id, in one
- * step. Until then nothing has happened, and what was there before stays as it is.
+ * The survivor's state is written to a new group directory, as a keystore file and a log. Replacing
+ * the identity file then switches to it atomically. The old data is left untouched.
  */
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -29,22 +27,19 @@ export interface Recovery {
   readonly serverId: string
   readonly clusterId: string
   readonly newClusterId: string
-  /** Which shard of the cluster the server has; null if there is one. */
+  /** The server's shard; null in an unsharded cluster. */
   readonly shard: ShardPlace | null
-  /** The last entry that was known to be committed. */
+  /** The last entry known to be committed. */
   readonly commitIndex: number
-  /**
-   * These tell which of two survivors has more that counts: the one with the higher term, then the
-   * one with the higher index.
-   */
+  /** Used to choose between survivors: prefer the higher term, then the higher index. */
   readonly lastTerm: number
   readonly lastIndex: number
   readonly lastTimeMs: number
 }
 
 /**
- * @param isForced If false, nothing is changed.
- * @throws Error if the directory is in use, belongs to no cluster, or is damaged.
+ * @param isForced If false, this is a dry run.
+ * @throws Error if the directory is in use, belongs to no cluster, or is corrupt.
  */
 export async function recover(
   io: Io,
@@ -66,7 +61,7 @@ export async function recover(
     const { commitIndex, lastIndex, lastTimeMs, configs } = restored.raftLog
     const own = configs.findLast((each) => memberOf(each.config, serverId))?.config
     const member = own && memberOf(own, serverId)
-    // Settings are taken from the newest configuration, which may be one without this server.
+    // Settings come from the newest configuration, which may not include this server.
     const config = configs.at(-1)?.config
     if (!member || !config)
       throw new Error(`${directory}: no configuration in its log includes this server`)
@@ -75,8 +70,8 @@ export async function recover(
     if (isForced) {
       const members = [{ ...member, voter: true }]
       const { shard } = config
-      const isDivided = shard !== undefined && shard.count > 1
-      const unsure = isDivided
+      const isSharded = shard !== undefined && shard.count > 1
+      const unsure = isSharded
         ? { shard: { ...shard, moves: { ...movesOf(shard), isUnsure: true } } }
         : {}
       const alone: Config = { ...config, ...unsure, members, floor: 2 }
@@ -95,11 +90,11 @@ export async function recover(
       const { term } = await beginGroup(io, beginning, restored.machine.items)
       const shards = await readShardFile(io, directory, clusterId)
       await saveIdentity(disk, directory, { serverId, clusterId: newClusterId })
-      // Its checksum has the group's id in it.
+      // Rewrite the shard file, because its checksum includes the group ID.
       if (shards) await writeShardFile(io, directory, newClusterId, shards)
       await raiseVote(disk, directory, serverId, term)
-      // Whoever recovers this directory decides that it is the one that counts, and not a copy.
-      // What the other servers had does not count any more.
+      // Recovery declares this directory authoritative, even if it is a copy. The state of the
+      // other servers no longer matters.
       await forgetPlace(disk, directory)
     }
     await restored.store.close()
@@ -111,7 +106,7 @@ export async function recover(
   }
 }
 
-/** Applies every entry of the log, committed or not: from now on they all count. */
+/** Applies every log entry, whether committed or not. */
 async function applyAll({ machine, store, raftLog }: Restored): Promise<void> {
   const { lastIndex } = raftLog
   while (machine.appliedIndex < lastIndex) {
@@ -121,10 +116,7 @@ async function applyAll({ machine, store, raftLog }: Restored): Promise<void> {
   }
 }
 
-/**
- * Raises the term in the vote file to that of the log, as it must never be lower. The vote before
- * means nothing in the new epoch.
- */
+/** Raises the vote file's term to the log's, which must not exceed it. The old vote is void. */
 async function raiseVote(
   disk: Disk,
   directory: string,

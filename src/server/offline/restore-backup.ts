@@ -1,14 +1,12 @@
 /**
- * Turns a backup into the data of a new cluster's first servers (`store restore`): of one, or of one for
- * each shard.
+ * Creates a new cluster's first servers, one per shard, from a backup (`store restore`).
  *
- * The items are there as of the backup's last entry, with their expiry times and CAS uniques. The
- * cluster id and the server ids are new, and each log begins after the items, with that server as the
- * only member. The cluster is like one that was just formed: a shard takes writes once a second server
- * has joined it.
+ * Items keep their expiry times and CAS uniques. The cluster and server IDs are new, and each
+ * server is the only member of its shard. As in any new cluster, a shard accepts writes once a
+ * second server has joined it.
  *
- * The identity files are written last. Until then a directory is no server's, and has a mark that
- * says so. By that mark a second attempt knows what it may overwrite.
+ * The identity files are written last. Until then a `restoring` marker in each directory tells a
+ * second attempt that it may overwrite the contents.
  */
 import type { Disk, Io, Lock } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
@@ -34,10 +32,10 @@ import { beginGroup } from './begin-group.ts'
 
 const GROUP = 0
 
-/** A server that gets the items of a shard, or all of them. */
+/** A server that receives the items of one shard, or all items in an unsharded cluster. */
 export interface FirstServer {
   readonly directory: string
-  /** Where it will be reached, as far as is known. */
+  /** The server's expected address. */
   readonly address: Omit<ServerAddress, 'id'>
 }
 
@@ -49,19 +47,18 @@ export interface RestoredServer {
 export interface RestoredBackup {
   readonly clusterId: string
   readonly servers: readonly RestoredServer[]
-  /** The id of the cluster that the backup was taken from. */
+  /** ID of the cluster from which the backup was taken. */
   readonly from: string
-  /** The shard that the file has alone, as one of a server's own files; null if it has all keys. */
+  /** Set if the file covers only one shard, as a server's keystore file does; otherwise null. */
   readonly part: ShardPlace | null
   readonly index: number
-  /** When the backup was taken, in the time that people see. */
+  /** Wall-clock time of the backup. */
   readonly timeMs: number
 }
 
 /**
- * @param servers One for each shard that the new cluster gets.
- * @throws Error if a directory is not empty, or if the backup is damaged; it names the file and
- * the byte.
+ * @param servers One per shard of the new cluster.
+ * @throws Error if a directory is not empty or the backup is corrupt.
  */
 export async function restoreBackup(
   io: Io,
@@ -72,19 +69,19 @@ export async function restoreBackup(
   for (const { directory } of servers) await assertFree(disk, directory)
   const locks: Lock[] = []
   const clusterId = random.hex(8)
-  const restored: Begun[] = []
+  const restored: PreparedServer[] = []
   try {
     for (const [index, server] of servers.entries()) {
       const place = servers.length === 1 ? null : { index, count: servers.length }
-      restored.push(await beginServer(io, path, server, clusterId, place, locks))
+      restored.push(await prepareServer(io, path, server, clusterId, place, locks))
     }
-    // From here on there are only small files to write.
+    // Only small files remain to be written.
     for (const { serverId, group, directory } of restored) {
       await saveIdentity(disk, directory, { serverId, clusterId: group })
       await disk.remove(`${directory}/${RESTORING}`)
       await disk.syncDirectory(directory)
     }
-    const { header } = restored[0] as Begun
+    const { header } = restored[0] as PreparedServer
     const { clusterId: from, index, config } = header
     const timeMs = wallTimeOf(header, header.timeMs)
     const { shard } = config
@@ -95,25 +92,25 @@ export async function restoreBackup(
   }
 }
 
-interface Begun extends RestoredServer {
+interface PreparedServer extends RestoredServer {
   readonly group: string
   readonly directory: string
   readonly header: KeystoreHeader
 }
 
 /**
- * Writes everything but the identity file.
- * @param place Which shard the server gets; null if there is one.
- * @param locks Gets the directory's.
+ * Writes everything except the identity file.
+ * @param place The server's shard; null in an unsharded cluster.
+ * @param locks The directory's lock is appended to this list.
  */
-async function beginServer(
+async function prepareServer(
   io: Io,
   path: string,
   { directory, address }: FirstServer,
   clusterId: string,
   place: ShardPlace | null,
   locks: Lock[],
-): Promise<Begun> {
+): Promise<PreparedServer> {
   const { disk } = io
   const isOwn = (key: string) => !place || shardOfKey(key, place.count) === place.index
   const { machine, header } = await loadKeystore(
@@ -128,15 +125,15 @@ async function beginServer(
   const lock = await disk.lock(`${directory}/lock`)
   if (!lock) throw new Error(`${directory} is in use by another process`)
   locks.push(lock)
-  // Another process may have finished meanwhile, as reading a backup takes some time.
+  // Another process may have finished a restore while the backup was being read.
   await assertFree(disk, directory)
   const serverId = io.random.hex(4)
   const group = groupIdOf(clusterId, place?.index ?? 0)
   const { term, timeMs } = header
-  // The time that has passed since the backup was taken has passed for its items, too.
+  // The time since the backup counts toward the items' expiry.
   const passedMs = Math.max(0, io.clock.wallMs() - wallTimeOf(header, timeMs))
   const times = { timeMs, nowMs: Math.floor(timeMs + passedMs) }
-  const flushAtMs = 0 // no delayed flush: whoever restores wants the items
+  const flushAtMs = 0 // drop any delayed flush, which would delete the restored items
   const members = [{ ...address, id: serverId, voter: true }]
   const config = configFor(header.config, members, place)
   await replaceFile(disk, directory, RESTORING, [])
@@ -148,7 +145,7 @@ async function beginServer(
   return { serverId, group, directory, header, itemCount: machine.items.count }
 }
 
-/** The settings of the cluster that was backed up, for a new one. */
+/** Carries the settings of the backed-up cluster over to the new one. */
 function configFor(
   { shard: _, ...settings }: Config,
   members: readonly Member[],
@@ -159,18 +156,14 @@ function configFor(
   return { ...config, protocol: Math.max(configProtocol(config), SINCE.shards), shard: place }
 }
 
-/**
- * Names that a new volume may already have when it is mounted as the directory: what a file system
- * check finds, quotas, snapshots of the volume, and hidden names (.snapshot, .Trash-1000,
- * .DS_Store).
- */
-const OF_VOLUMES =
+/** Names that a freshly mounted volume may contain: fsck, quota, snapshot and hidden files. */
+const VOLUME_FILES =
   /^(lost\+found|a?quota\.(user|group)|#snapshot|@eaDir|System Volume Information|\..*)$/
 
-/** Makes sure that nothing is overwritten, except what an earlier attempt has left. */
+/** Throws unless the directory is empty or holds only an unfinished restore. */
 export async function assertFree(disk: Disk, directory: string): Promise<void> {
   const all = await disk.list(directory)
-  const names = all.filter((name) => name !== 'lock' && !OF_VOLUMES.test(name))
+  const names = all.filter((name) => name !== 'lock' && !VOLUME_FILES.test(name))
   const isUnfinished = names.includes(RESTORING) && !names.includes('identity')
   if (isUnfinished || names.every((name) => name === `${RESTORING}.tmp`)) return
   throw new Error(`${directory} is not empty: specify an empty or new directory`)

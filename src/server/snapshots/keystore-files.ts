@@ -1,10 +1,9 @@
 /**
- * Decides when this server writes its keystore file, writes it, and then cuts the log.
+ * Schedules and writes this server's keystore file (its local snapshot), then compacts the log.
  *
- * In: how much the log grows, requests for a file, and news of damage. Out: keystore files, each of
- * which replaces the one before, written while everything else goes on. The next one is due when
- * the log has grown by the size of the last file, and at least a segment, or by a random share of
- * that.
+ * Each file is written in the background and replaces the previous one. The next file is due when
+ * the log has grown by a random share of the last file's size or of a segment, whichever is larger.
+ * Files are also written on request and to repair corruption.
  */
 import { type Io, isOutOfSpace } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -18,12 +17,12 @@ import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
-const LACKS_ROOM = 'this server is running out of disk space'
+const LOW_DISK_SPACE = 'this server is running out of disk space'
 
 export interface KeystoreFilesOptions {
   readonly io: Io
   readonly logger: Logger
-  /** The directory of the group's files. */
+  /** The group directory. */
   readonly directory: string
   readonly group: number
   readonly clusterId: string
@@ -31,37 +30,34 @@ export interface KeystoreFilesOptions {
   readonly raft: Raft<LogEntry>
   readonly store: LogStore
   readonly disk: DiskWatch
-  /** The state machine now; a snapshot replaces it. */
+  /** The current state machine; installing a snapshot replaces it. */
   readonly machine: () => StateMachine
-  /** Why no file may be begun now, or null. */
+  /** The reason that a write must not start now, or null. */
   readonly whyNot: () => string | null
-  /** How far log time is ahead of the time that people see. */
+  /** How far log time is ahead of wall-clock time. */
   readonly aheadMs: () => number
-  /** Other servers still need the entries after this one, even if the file covers them. */
+  /** Other servers still need the entries after this index, even if the file covers them. */
   readonly keptFromIndex: () => number
-  /** Whether the server is stopping: then the log is not cut any more. */
+  /** Whether the server is stopping, in which case the log is no longer compacted. */
   readonly isStopped: () => boolean
   readonly onFailure: (error: unknown) => void
 }
 
 export class KeystoreFiles {
   readonly #options: KeystoreFilesOptions
-  /** How much the log has grown since the last file, and how large that is. */
+  /** Log growth since the last file, and the size of that file. */
   grownBytes: number
   bytes: number
-  /**
-   * The share of the full growth at which the next file is due. It is random, or all servers would
-   * write their files at once.
-   */
+  /** Share of the full growth at which the next file is due; random, to stagger the servers. */
   #share: number
-  /** The last entry that is in the newest file. */
+  /** The last entry that the newest file covers. */
   #index: number
   /** How many files this process has written. */
   #count = 0
   readonly #abandoned = new AbortController()
-  #underWay: Promise<void> | null = null
-  /** Whether the log has entries that only other servers need. */
-  #isLogKept = false
+  #inFlight: Promise<void> | null = null
+  /** Whether the log retains entries only for other servers. */
+  #isLogRetained = false
 
   constructor(
     options: KeystoreFilesOptions,
@@ -78,25 +74,24 @@ export class KeystoreFiles {
     return `${this.#options.directory}/${KEYSTORE}`
   }
 
-  /** The last entry that is in the newest file. */
   get index(): number {
     return this.#index
   }
 
-  /** Cuts the log again if it has entries for others, who may not need them any more. */
+  /** Retries compaction if entries were retained for other servers. */
   cutIfKept(): void {
-    if (this.#isLogKept) this.cutLog()
+    if (this.#isLogRetained) this.cutLog()
   }
 
   /**
-   * Cuts the log to what the newest file does not have. More of it may go than right after that file
-   * was written: the segment that was the newest then is followed by others.
+   * Compacts the log up to the newest file. A later call may delete more, once the segment that was
+   * active when the file was written has been rotated.
    */
   cutLog(): void {
     const { raft, store, keptFromIndex, isStopped } = this.#options
     if (isStopped()) return
     const index = Math.min(this.#index, keptFromIndex())
-    this.#isLogKept = index < this.#index
+    this.#isLogRetained = index < this.#index
     raft.compact(store.cutTo(index))
   }
 
@@ -104,40 +99,40 @@ export class KeystoreFiles {
     const { disk } = this.#options
     const { grownBytes } = this
     const isGrown = grownBytes > disk.growthUntilFile(this.#fullBytes)
-    // While writes are refused the log grows no more: then there would be too little room for ever.
+    // A log that refuses writes stops growing, so waiting for growth would never free space.
     if (disk.isFileOwed || isGrown || (grownBytes > 0 && disk.isShortBy(grownBytes))) this.begin()
   }
 
-  /** By how much the log grows until a file is due, if there is enough room. */
+  /** Log growth that triggers the next file when disk space is sufficient. */
   get #fullBytes(): number {
     return Math.max(this.#options.segmentBytes, this.bytes) * this.#share
   }
 
-  /** Writes a file while everything goes on, unless one is under way or none may be begun. */
+  /** Starts a background write, unless one is in flight or `whyNot` forbids it. */
   begin(): void {
-    if (this.#underWay || this.#options.whyNot() !== null) return
+    if (this.#inFlight || this.#options.whyNot() !== null) return
     const before = this.#count
-    this.#underWay = this.#write()
+    this.#inFlight = this.#write()
       .catch(this.#options.onFailure)
       .finally(() => {
-        this.#underWay = null
-        // If there is little room, the next one may be due by now.
+        this.#inFlight = null
+        // If disk space is low, the next file may already be due.
         if (this.#count > before) this.beginIfDue()
       })
   }
 
   /**
-   * To be called when a majority has the log up to `heldIndex` without this server.
+   * Call when a quorum that excludes this server has stored the log up to `heldIndex`.
    *
-   * If the log has taken the room of the next keystore file, it could never be cut again. So the
-   * part that the others have is deleted first, and the file is written from memory right after. A
-   * server that crashes in between has lost that part, and has to get it again, as after damage.
+   * A log that occupies the space needed for the next keystore file could never be compacted. So
+   * the replicated prefix is deleted first, and the file is then written from memory. After a crash
+   * in between, the server must fetch that prefix again, as after corruption.
    */
   makeWay(heldIndex: number): void {
     const { logger, raft, store, disk, whyNot } = this.#options
     const machine = this.#options.machine()
     const index = Math.min(heldIndex, machine.appliedIndex)
-    if (this.#underWay || whyNot() !== null || index <= this.#index) return
+    if (this.#inFlight || whyNot() !== null || index <= this.#index) return
     if (!disk.lacksOnly(machine.items.bytes, this.grownBytes)) return
     logger.warn(
       { index },
@@ -147,72 +142,72 @@ export class KeystoreFiles {
     raft.compact(store.cutTo(index))
   }
 
-  /** Nobody will read these items again: no file is finished from now on. */
+  /** Aborts the current write and all later ones, because the data is being discarded. */
   abandon(): void {
     this.#abandoned.abort()
   }
 
   /** Resolves once no file is being written. */
   async settled(): Promise<void> {
-    await this.#underWay
+    await this.#inFlight
   }
 
-  /** Writes the last file of this process, if the next start then has less log to read. */
+  /** Writes a final file at shutdown if that shortens the log replay at the next start. */
   async writeLast(): Promise<void> {
     if (this.grownBytes > 0 && !this.#abandoned.signal.aborted) await this.#write()
   }
 
   /**
-   * Writes a file, unless the newest one has everything that is applied by now.
-   * @returns its path, where that file is, or a newer one.
+   * Ensures that the keystore file covers every entry applied so far.
+   * @returns the file's path.
    */
   async writeNow(): Promise<string> {
     const index = this.#options.machine().appliedIndex
     while (this.#index < index) {
-      if (this.#options.disk.room !== 'enough') throw new Error(LACKS_ROOM)
+      if (this.#options.disk.room !== 'enough') throw new Error(LOW_DISK_SPACE)
       const before = this.#count
       this.begin()
-      if (!this.#underWay) throw new Error(this.#options.whyNot() ?? LACKS_ROOM)
-      await this.#underWay
-      // The items may take more room by now than when that was checked.
-      if (this.#count === before) throw new Error(LACKS_ROOM)
+      if (!this.#inFlight) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
+      await this.#inFlight
+      // The items may have grown since the free space was checked.
+      if (this.#count === before) throw new Error(LOW_DISK_SPACE)
     }
     return this.path
   }
 
   /**
-   * Writes a new keystore file after damage was found on the disk. What was lost is still in
-   * memory; once that file holds it, the damaged copy is not needed any more.
-   * @returns whether the file has been written.
+   * Repairs on-disk corruption by writing a new keystore file from memory, which makes the corrupt
+   * data obsolete.
+   * @returns whether the file was written.
    */
   async repair(what: string): Promise<boolean> {
     const { logger, store } = this.#options
     logger.warn({}, `${what}; writing a new keystore file to replace it`)
-    await store.endSegment() // later entries need not be deleted with it
-    await this.#underWay // a file that is under way may lack some of it
+    await store.endSegment() // keep later entries out of the corrupt segment
+    await this.#inFlight // a file in flight may not cover the corrupt entries
     const before = this.#count
     this.begin()
-    await this.#underWay
+    await this.#inFlight
     if (this.#count > before) return true
     logger.warn({}, 'could not write a keystore file: the next scrub will retry')
     return false
   }
 
-  /** To be called when a snapshot has replaced the keystore file, and the log begins after it. */
+  /** Call after a snapshot has replaced the keystore file and the log has been reset. */
   replaced(index: number, bytes: number): void {
     this.#index = index
     this.bytes = bytes
     this.grownBytes = 0
-    this.#isLogKept = false
+    this.#isLogRetained = false
     this.#options.disk.isFileOwed = false
   }
 
   async #write(): Promise<void> {
     const { io, logger, disk, isStopped } = this.#options
     const { appliedIndex, items } = this.#options.machine()
-    // After the last look at the disk the log may have been cut: at a stop nobody looks again.
+    // The log may have been compacted since the last disk check, and checks end at shutdown.
     const mayHaveRoom = disk.isFileOwed && isStopped()
-    // Without a new file, the next start only has to read more of the log.
+    // Skipping the file is safe: the next start only replays more of the log.
     if (appliedIndex === 0 || !(mayHaveRoom || disk.hasRoomFor(items.bytes))) return
     const { grownBytes } = this
     try {
@@ -220,7 +215,7 @@ export class KeystoreFiles {
     } catch (error) {
       if (this.#abandoned.signal.aborted) return
       if (!isOutOfSpace(error)) throw error
-      // Something else has filled the disk. The file before and the log are still there.
+      // Something else has filled the disk. The previous file and the log are intact.
       await io.disk.remove(`${this.path}.tmp`).catch(() => {}) // there may be none
       this.grownBytes += grownBytes
       await disk.lacked(items.bytes)
@@ -231,8 +226,7 @@ export class KeystoreFiles {
   async #writeTo(to: ReplacingDisk): Promise<void> {
     const { clusterId, group, io, directory, raft, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
-    // The log is cut by whole segments. If there is little room, the newest is ended, so that it
-    // can go too.
+    // Compaction deletes whole segments, so when space is low, rotate the newest one too.
     const isTight = disk.room !== 'enough' || disk.growthUntilFile(segmentBytes) < segmentBytes
     if (isTight && !isStopped()) await store.endSegment()
     const machine = this.#options.machine()
@@ -265,7 +259,7 @@ export class KeystoreFiles {
   }
 }
 
-/** @returns what people's clocks show at this log time; undefined if they agree. */
+/** @returns the wall-clock time at this log time; undefined if the two agree. */
 function wallMsOf(timeMs: number, aheadMs: number): number | undefined {
   return Math.abs(aheadMs) > APART_MS ? Math.floor(timeMs - aheadMs) : undefined
 }

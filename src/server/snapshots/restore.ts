@@ -1,14 +1,12 @@
 /**
- * Restores a group's data at the start of a server: reads the keystore file and the log, and
- * returns a state machine and what the Raft core starts from.
+ * Loads a group's keystore file and log at startup, and returns the state machine and the initial
+ * state of the Raft core.
  *
- * The keystore file covers the beginning of the log. The entries after that are applied up to the
- * newest index that is known to be committed. If the server stopped after it had received a
- * complete snapshot, and before it had installed it, the snapshot replaces the keystore file.
+ * Entries after the keystore file are replayed up to the highest known commit index. A snapshot
+ * that was fully received but not yet installed replaces the keystore file.
  *
- * Damage in the log costs nothing if the keystore file also covers everything after the damage.
- * Otherwise the missing entries have to come from other servers: the log remembers up to where
- * (`owed`).
+ * Log corruption is harmless if the keystore file covers all the lost entries. Otherwise they must
+ * be replicated from other servers, and the log records the last of them as its repair target.
  */
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -29,7 +27,7 @@ import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
 
-/** A snapshot that is complete and has not replaced the keystore file yet. */
+/** A complete snapshot that has not yet replaced the keystore file. */
 export const SNAPSHOT = 'snapshot'
 /** A snapshot that is still being received. */
 export const SNAPSHOT_PART = 'snapshot.part'
@@ -45,7 +43,7 @@ export interface RestoreOptions {
   readonly group: number
   readonly clusterId: string
   readonly segmentBytes?: number
-  /** Changes no file; nothing can be appended to the log. */
+  /** Modifies no file; appending to the log is not allowed. */
   readonly readOnly?: boolean
 }
 
@@ -57,7 +55,7 @@ export interface Restored {
   /** How much the log has grown since the keystore file was written. */
   readonly grownBytes: number
   readonly keystoreBytes: number
-  /** The last entry that is in the keystore file; 0 if there is no such file. */
+  /** The last entry that the keystore file covers; 0 if there is no file. */
   readonly keystoreIndex: number
 }
 
@@ -66,7 +64,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   const at = groupDirectory(directory, group, clusterId)
   const progress = new Progress(options)
   if (!readOnly) await prepare(io.disk, at)
-  const { machine, header, bytes: keystoreBytes, isNews } = await load(options, at, progress)
+  const { machine, header, bytes: keystoreBytes, isSnapshot } = await load(options, at, progress)
   const replay = new Replay(machine)
   let scannedBytes = 0
   const logOptions: LogStoreOptions = {
@@ -77,21 +75,21 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     clusterId,
     group,
     covered: header ? { term: header.term, index: header.index } : NO_ENTRY,
-    isCoverNews: isNews,
+    isCoverNews: isSnapshot,
     readOnly,
     onScanned: (entry) => {
       replay.add(entry)
       scannedBytes += entry.bytes
-      progress.say(() => `read ${mib(scannedBytes)} of the log, to entry ${entry.index}`)
+      progress.log(() => `read ${mib(scannedBytes)} of the log, to entry ${entry.index}`)
     },
-    // Entries that are known to be committed while the log is scanned need not be read again.
+    // Apply committed entries during the scan, to avoid reading them twice.
     onCommitted: (index) => replay.applyTo(index),
     ...(segmentBytes ? { segmentBytes } : {}),
   }
   const { log: store, summary } = await LogStore.open(logOptions)
   const configs = configsOf(header, summary)
   report(options, summary)
-  if (isNews && !readOnly) await adoptSnapshot(io.disk, at)
+  if (isSnapshot && !readOnly) await adoptSnapshot(io.disk, at)
   if (machine.appliedIndex > summary.lastIndex) {
     throw new LogDamagedError(`${at}: the log does not continue from the keystore file`)
   }
@@ -101,14 +99,14 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     if (entries.length === 0) throw new Error(`entry ${first} is missing from the log`)
     for (const entry of entries) replay.add(entry)
     replay.applyTo(summary.commitIndex)
-    progress.say(() => `applied entry ${machine.appliedIndex} of ${summary.commitIndex}`)
+    progress.log(() => `applied entry ${machine.appliedIndex} of ${summary.commitIndex}`)
   }
   const commitIndex = machine.appliedIndex
   store.commitIndex = commitIndex
   const { base, owed, termRuns, lastIndex } = summary
   const tail = commitIndex < lastIndex ? await store.read(commitIndex + 1, lastIndex, Infinity) : []
   const inForce = configs.findLast(({ index }) => index <= commitIndex)
-  const raftLog = {
+  const raftLog: RaftLogState<LogEntry> = {
     base,
     owed,
     termRuns,
@@ -123,16 +121,13 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   return { machine, store, summary, raftLog, grownBytes, keystoreBytes, keystoreIndex }
 }
 
-/** Makes the snapshot that was received the keystore file. */
+/** Replaces the keystore file with the received snapshot. */
 export async function adoptSnapshot(disk: Disk, at: string): Promise<void> {
   await disk.rename(`${at}/${SNAPSHOT}`, `${at}/${KEYSTORE}`)
   await disk.syncDirectory(at)
 }
 
-/**
- * Makes the keystore file's name durable, since the log was cut to that file, and deletes files
- * that were never finished.
- */
+/** Syncs the keystore file's name, on which compaction relies, and deletes unfinished files. */
 async function prepare(disk: Disk, at: string): Promise<void> {
   await disk.makeDirectory(at)
   await disk.syncDirectory(at)
@@ -142,8 +137,8 @@ async function prepare(disk: Disk, at: string): Promise<void> {
 }
 
 /**
- * Loads the items from the keystore file, or from a snapshot if that is newer. The older file is
- * read only if the newer one is damaged, so that the items are in memory once.
+ * Loads the newer of the keystore file and the snapshot. The older file is read only if the newer
+ * one is corrupt, so that the items are in memory only once.
  */
 async function load(options: RestoreOptions, at: string, progress: Progress) {
   const { disk } = options.io
@@ -151,17 +146,17 @@ async function load(options: RestoreOptions, at: string, progress: Progress) {
   const items = new ItemStore()
   const loadFrom = async (path: string) => {
     const loaded = await loadFile(options, path, items, progress)
-    return { ...loaded, isNews: path === snapshot && loaded.header !== null }
+    return { ...loaded, isSnapshot: path === snapshot && loaded.header !== null }
   }
   if (!(await disk.list(at)).includes(SNAPSHOT)) return loadFrom(keystore)
   const isNewer = (await indexOf(disk, snapshot)) > (await indexOf(disk, keystore))
   let loaded = await loadFrom(isNewer ? snapshot : keystore)
   if (!loaded.header) loaded = await loadFrom(isNewer ? keystore : snapshot)
-  if (!loaded.isNews && !options.readOnly) await disk.remove(snapshot)
+  if (!loaded.isSnapshot && !options.readOnly) await disk.remove(snapshot)
   return loaded
 }
 
-/** The last entry in a file of items; 0 if the file is missing or its first line is damaged. */
+/** The last index that a keystore file covers; 0 if it is missing or its header is corrupt. */
 async function indexOf(disk: Disk, path: string): Promise<number> {
   try {
     return (await readKeystoreHeader(disk, path))?.index ?? 0
@@ -187,7 +182,7 @@ async function loadFile(
   let readBytes = 0
   const disk = readOnlyDisk(io.disk, (bytes) => {
     readBytes += bytes
-    progress.say(() => `read ${mib(readBytes)} of ${path}`)
+    progress.log(() => `read ${mib(readBytes)} of ${path}`)
   })
   try {
     return await loadKeystore(disk, path, clusterId, items)
@@ -203,11 +198,10 @@ async function loadFile(
 }
 
 /**
- * Loads a file of items into a state machine; an empty one if there is no such file.
- * @param clusterId The cluster that it has to belong to; null for any.
+ * Loads a keystore file into a new state machine, which is empty if the file does not exist.
+ * @param clusterId The expected cluster; null accepts any.
  * @param items An empty store to load into.
- * @param isWanted Says which items to load.
- * @throws KeystoreDamagedError
+ * @throws KeystoreCorruptError
  */
 export async function loadKeystore(
   disk: Pick<Disk, 'list' | 'open'>,
@@ -231,7 +225,7 @@ export async function loadKeystore(
     throw new Error(`${path} belongs to cluster ${header.clusterId}`)
   }
   machine.restore(header)
-  // Only now is it sure that they are whole.
+  // Sessions are parsed only after the checksum has been verified.
   for (const [id, text] of sessions) machine.sessions.restore(id, text)
   const file = await disk.open(path, { create: false })
   const bytes = await file.size()
@@ -244,20 +238,19 @@ type Configs = readonly { readonly index: number; readonly config: Config }[]
 function configsOf(header: KeystoreHeader | null, { configs, base }: LogSummary): Configs {
   if (!header) return configs
   const { index, config } = header
-  // Configurations that the log still has from before the keystore file are the same as in the
-  // file, and have their own index.
+  // If the log still holds the file's configuration, prefer that entry: it has the true index.
   const known = configs.filter((each) => each.index > base.index)
   const before = known.findLast((each) => each.index <= index)
   return before ? known : [{ index, config }, ...known]
 }
 
 function report({ logger }: RestoreOptions, { damage, owed, lastIndex }: LogSummary): void {
-  const isOwing = owed.index > 0
-  if (!damage && !isOwing) return
+  const needsRepair = owed.index > 0
+  if (!damage && !needsRepair) return
   const where = damage
     ? `${damage.path}: damaged at byte ${damage.offset}, entry ${damage.index}`
     : `the log was damaged before and ends at entry ${lastIndex}`
-  const what = isOwing
+  const what = needsRepair
     ? `entries up to ${owed.index} (term ${owed.term}) must be replicated from another server`
     : 'no required entries are missing'
   logger.warn({}, `${where}; ${what}`)
@@ -265,10 +258,10 @@ function report({ logger }: RestoreOptions, { damage, owed, lastIndex }: LogSumm
 
 /** Applies entries once they are known to be committed. */
 class Replay {
-  /** The size of all entries that were applied. */
+  /** Total size of the applied entries. */
   grownBytes = 0
   readonly #machine: StateMachine
-  /** Entries that are not known to be committed yet, in order. */
+  /** Entries not yet known to be committed, in order. */
   #entries: LogEntry[] = []
 
   constructor(machine: StateMachine) {
@@ -293,20 +286,20 @@ class Replay {
   }
 }
 
-/** Logs every second how far a start has come, if it takes long. */
+/** Logs the progress of a slow start once per second. */
 class Progress {
   readonly #options: RestoreOptions
-  #saidMs: number
+  #loggedMs: number
 
   constructor(options: RestoreOptions) {
     this.#options = options
-    this.#saidMs = options.io.clock.monotonicMs()
+    this.#loggedMs = options.io.clock.monotonicMs()
   }
 
-  say(what: () => string): void {
+  log(what: () => string): void {
     const nowMs = this.#options.io.clock.monotonicMs()
-    if (nowMs - this.#saidMs < PROGRESS_MS) return
-    this.#saidMs = nowMs
+    if (nowMs - this.#loggedMs < PROGRESS_MS) return
+    this.#loggedMs = nowMs
     this.#options.logger.info({}, `starting: ${what()}`)
   }
 }

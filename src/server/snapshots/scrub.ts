@@ -1,10 +1,7 @@
 /**
- * Reads all of a group's files from time to time, slowly, so that damage is found while this server
- * still has in memory what the disk has lost.
- *
- * In: the group's log and keystore file. Out: `onDamage`, with the place. The caller then writes a
- * new keystore file: it holds everything that is applied, and the segments that it covers are
- * deleted, among them the damaged one.
+ * Periodically rereads a group's log and keystore file at a throttled rate, to find corruption
+ * while the lost data is still in memory. On `onCorruption` the caller writes a new keystore file,
+ * after which compaction deletes the corrupt segment.
  */
 import { type Disk, sleep, type Timer, type Timers } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
@@ -13,8 +10,8 @@ import type { LogStore } from '../log/log-store.ts'
 import type { ReadableFile } from '../log/segment.ts'
 
 export const SCRUB_INTERVAL_MS = 24 * 60 * 60 * 1_000
-/** After this many bytes it pauses, so that others can use the disk. */
-const PIECE_BYTES = 1024 * 1024
+/** The scrub pauses after this many bytes, to leave disk bandwidth for other work. */
+const CHUNK_BYTES = 1024 * 1024
 const PAUSE_MS = 20
 
 export interface ScrubberOptions {
@@ -40,7 +37,7 @@ export class Scrubber {
     this.#arm()
   }
 
-  /** Resolves when nothing is being read any more. */
+  /** Resolves once no read is in flight. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -87,7 +84,7 @@ export class Scrubber {
 
   async #pace(bytes: number): Promise<void> {
     this.#readBytes += bytes
-    if (this.#readBytes >= PIECE_BYTES) {
+    if (this.#readBytes >= CHUNK_BYTES) {
       this.#readBytes = 0
       await sleep(this.#options.timers, PAUSE_MS)
     }

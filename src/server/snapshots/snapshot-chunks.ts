@@ -1,22 +1,20 @@
 /**
- * Transfers snapshots between servers: a leader sends its keystore file to a peer that lacks
- * entries which the log no longer has.
+ * Snapshot transfer: a leader sends its keystore file to a peer that needs compacted entries.
  *
  *     leader                                   peer
- *     snap id, size, at 0, nothing      ->
+ *     snap id, size, at 0, no data      ->
  *                                       <-     snapResp id, more from 0
  *     snap id, at 0, 256 KiB            ->     writes them to snapshot.part
  *                                       <-     snapResp id, more from 262,144
- *     ...                                      all there: synced, checked, `snapshot`, loaded
+ *     ...                                      complete: sync, verify, rename, load
  *                                       <-     snapResp id, done
  *
- * A piece is sent when the one before it is acknowledged, and at a limited rate, so the transfer
- * takes no more memory on either side when the file is larger. After a silence the leader offers
- * the file again, and the peer says where to go on. The file is read through one open handle, so it
- * stays the same when a newer keystore file replaces it.
+ * Each chunk is sent after the previous one is acknowledged, at a throttled rate, so memory use is
+ * independent of the file size. After a timeout the leader repeats the offer, and the peer replies
+ * with the offset to resume from. The file is read through one open handle, so a newer keystore
+ * file does not affect the transfer.
  *
- * Promises: `onReceived` is called with a file that is complete, has the right checksum, and is
- * durable under its name.
+ * `onReceived` is called only for a complete, verified file that is durable under its final name.
  */
 import {
   type Disk,
@@ -37,22 +35,19 @@ import type { ServerId } from '../raft/types.ts'
 import { SNAPSHOT, SNAPSHOT_PART } from './restore.ts'
 
 export const SNAPSHOT_PIECE_BYTES = 256 * 1024
-/** The rate to one peer. It is low, so that clients hardly notice when a server joins. */
+/** Rate limit per peer; low, so that a joining server barely affects clients. */
 const BYTES_PER_MS = (32 * 1024 * 1024) / 1_000
-/** The rate if the log grows much meanwhile: in the end writes would wait for this peer. */
+/** Rate limit while the log is growing so fast that writes would end up waiting for this peer. */
 const URGENT_BYTES_PER_MS = 16 * BYTES_PER_MS
-/** How many times larger urgent pieces are: a busy server takes a while to answer each. */
-const URGENT_PIECES = 8
-/** A piece may leave this long before it is due. */
+/** Size multiplier for urgent chunks, since a busy server is slow to acknowledge each chunk. */
+const URGENT_CHUNKS = 8
+/** A chunk may be sent this long before it is due. */
 const EARLY_MS = 2
-/** Without an answer for this long, the offer is made again. */
+/** Timeout after which the offer is repeated. */
 const OFFER_MS = 500
-/** A peer silent for this long gets no more offers, until the core asks again. */
-const SILENT_MS = 5_000
-/**
- * How long a peer that has the whole file may take until it acknowledges its last entry, as it does
- * for any entry of the log.
- */
+/** Timeout after which the transfer ends, until the Raft core requests another. */
+const PEER_TIMEOUT_MS = 5_000
+/** Time allowed for a peer with the whole file to acknowledge its last entry through Raft. */
 const SETTLE_MS = 1_000
 
 export interface SenderOptions {
@@ -61,11 +56,11 @@ export interface SenderOptions {
   readonly pieceBytes: number
   readonly send: (message: Unsigned<Snap>) => void
   readonly isUrgent: () => boolean
-  /** The peer has taken a piece. */
+  /** The peer has responded. */
   readonly onMoved: (to: ServerId) => void
-  /** The transfer is over. The core finds out by itself whether the peer has what it lacked. */
+  /** The transfer has ended. The Raft core determines whether the peer has caught up. */
   readonly onEnded: (to: ServerId) => void
-  /** A peer found the file damaged, or it can't be read here: it has to be written again. */
+  /** The file is unreadable or a peer found it corrupt, so it must be rewritten. */
   readonly onDamaged: () => void
 }
 
@@ -77,16 +72,16 @@ interface Transfer {
   readonly id: string
   file: DiskFile | null
   size: number
-  /** How much of the file the peer has. */
+  /** Bytes that the peer has received. */
   offset: number
-  heardMs: number
-  /** The last piece: its offset, when it was sent first, and when it may be taken for lost. */
+  lastReplyMs: number
+  /** The last chunk's offset, when it was first sent, and when it may be considered lost. */
   sentOffset: number
   sentMs: number
   lostMs: number
-  /** How long the piece before it took to be answered. */
+  /** Round-trip time of the previous chunk. */
   tripMs: number
-  /** When the next piece may go. */
+  /** When the next chunk may be sent. */
   dueMs: number
   isReading: boolean
   timer: Timer | null
@@ -109,7 +104,7 @@ export class SnapshotSender {
       file: null,
       size: 0,
       offset: 0,
-      heardMs: io.clock.monotonicMs(),
+      lastReplyMs: io.clock.monotonicMs(),
       sentOffset: Number.POSITIVE_INFINITY,
       sentMs: 0,
       lostMs: 0,
@@ -122,7 +117,7 @@ export class SnapshotSender {
     void this.#open(transfer)
   }
 
-  /** To be called when this server does not lead any more, or stops. */
+  /** Call on losing leadership and at shutdown. */
   stop(): void {
     for (const transfer of this.#transfers.values()) this.#forget(transfer)
   }
@@ -130,20 +125,19 @@ export class SnapshotSender {
   answered({ from, id, state, offset }: SnapResp): void {
     const transfer = this.#transfers.get(from)
     if (!transfer?.file || transfer.id !== id) return
-    transfer.heardMs = this.#options.io.clock.monotonicMs()
+    transfer.lastReplyMs = this.#options.io.clock.monotonicMs()
     this.#options.onMoved(from)
     if (state === 'damaged') {
       this.#options.onDamaged()
       this.#end(transfer)
     } else if (state === 'done') {
-      // The core learns it from the peer's acknowledgements. If they don't come, it sends another
-      // snapshot.
+      // The Raft core waits for the peer's acknowledgement, or else sends another snapshot.
       transfer.timer?.cancel()
       transfer.timer = this.#options.io.timers.after(SETTLE_MS, () => this.#end(transfer))
-    } else if (offset !== transfer.sentOffset || transfer.heardMs >= transfer.lostMs) {
-      if (offset > transfer.sentOffset) transfer.tripMs = transfer.heardMs - transfer.sentMs
+    } else if (offset !== transfer.sentOffset || transfer.lastReplyMs >= transfer.lostMs) {
+      if (offset > transfer.sentOffset) transfer.tripMs = transfer.lastReplyMs - transfer.sentMs
       transfer.offset = offset
-      void this.#sendPiece(transfer)
+      void this.#sendChunk(transfer)
     }
   }
 
@@ -161,7 +155,7 @@ export class SnapshotSender {
 
   #offer(transfer: Transfer): void {
     const { io, send } = this.#options
-    if (io.clock.monotonicMs() - transfer.heardMs > SILENT_MS) return this.#end(transfer)
+    if (io.clock.monotonicMs() - transfer.lastReplyMs > PEER_TIMEOUT_MS) return this.#end(transfer)
     const { to, id, size, offset } = transfer
     send({ type: 'snap', to, id, size, offset, piece: Buffer.alloc(0) })
     this.#arm(transfer)
@@ -172,22 +166,22 @@ export class SnapshotSender {
     transfer.timer = this.#options.io.timers.after(OFFER_MS, () => this.#offer(transfer))
   }
 
-  async #sendPiece(transfer: Transfer): Promise<void> {
+  async #sendChunk(transfer: Transfer): Promise<void> {
     const { to, id, size, offset, file, dueMs } = transfer
     const { clock, timers } = this.#options.io
     const earlyMs = dueMs - clock.monotonicMs()
     if (earlyMs > EARLY_MS) {
       transfer.timer?.cancel()
-      transfer.timer = timers.after(earlyMs, () => this.#sendPiece(transfer))
+      transfer.timer = timers.after(earlyMs, () => this.#sendChunk(transfer))
       return
     }
     this.#arm(transfer)
     if (!file || transfer.isReading || offset >= size) return
     try {
       const { pieceBytes, isUrgent } = this.#options
-      // Over a slow link a large piece would take so long that the peer seemed silent.
+      // On a slow link, a large chunk would make the peer appear unresponsive.
       const isLarge = isUrgent() && transfer.tripMs < OFFER_MS
-      const length = isLarge ? URGENT_PIECES * pieceBytes : pieceBytes
+      const length = isLarge ? URGENT_CHUNKS * pieceBytes : pieceBytes
       const piece = await this.#reading(transfer, () => file.read(offset, length))
       if (!this.#isCurrent(transfer)) return
       if (piece.length === 0) return this.#failed(transfer, null)
@@ -201,11 +195,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Notes that a piece is sent, and from when on it may be taken for lost.
-   *
-   * The peer may still answer older offers after the piece has left, and before it has arrived.
-   * Over a slow link there are several such answers for each piece. If each made the leader send
-   * the piece again, there would be ever more of them.
+   * Records when a chunk was sent and when it may be considered lost. On a slow link, several
+   * replies to older offers arrive while a chunk is in flight. Resending the chunk for each of them
+   * would multiply the traffic without bound.
    */
   #noteSent(transfer: Transfer, offset: number): void {
     const nowMs = this.#options.io.clock.monotonicMs()
@@ -214,7 +206,7 @@ export class SnapshotSender {
     transfer.lostMs = nowMs + Math.max(OFFER_MS, 2 * transfer.tripMs, nowMs - transfer.sentMs)
   }
 
-  /** Reads a transfer's file, and closes it afterwards if the transfer was ended meanwhile. */
+  /** Reads a transfer's file, and closes it afterwards if the transfer ended meanwhile. */
   async #reading<T>(transfer: Transfer, read: () => Promise<T>): Promise<T> {
     transfer.isReading = true
     try {
@@ -225,7 +217,7 @@ export class SnapshotSender {
     }
   }
 
-  /** @param error null if the file is shorter than it was. */
+  /** @param error null if the file has shrunk. */
   #failed(transfer: Transfer, error: unknown): void {
     if (error === null || isUnreadable(error)) this.#options.onDamaged()
     this.#end(transfer)
@@ -260,13 +252,13 @@ export interface ReceivedSnapshot {
 
 export interface ReceiverOptions {
   readonly disk: Disk
-  /** The directory of the group's files. */
+  /** The group directory. */
   readonly directory: string
   readonly clusterId: string
   readonly send: (message: Unsigned<SnapResp>) => void
-  /** Takes a complete snapshot. Resolves when it is installed, or was not needed. */
+  /** Handles a complete snapshot. Resolves when it is installed or found unnecessary. */
   readonly onReceived: (snapshot: ReceivedSnapshot) => Promise<void>
-  /** The leader offers a snapshot that was received already: it has not learned of that yet. */
+  /** The leader is still offering a snapshot that was already received. */
   readonly onKnown: (header: KeystoreHeader) => void
   /** This server's disk failed. */
   readonly onFailure: (error: unknown) => void
@@ -280,14 +272,14 @@ interface Arrival {
   offset: number
   isBusy: boolean
   state: SnapResp['state']
-  /** Set when the whole snapshot is here and installed. */
+  /** Set once the snapshot is installed. */
   header: KeystoreHeader | null
 }
 
 export class SnapshotReceiver {
   readonly #options: ReceiverOptions
   #arrival: Arrival | null = null
-  /** One step at a time: each is awaited before the next begins. */
+  /** The current step. Steps never overlap. */
   #work: Promise<void> = Promise.resolve()
   #isStopped = false
 
@@ -295,15 +287,12 @@ export class SnapshotReceiver {
     this.#options = options
   }
 
-  /**
-   * Takes an offer or a piece.
-   * @param snap Its piece is valid only during the call.
-   */
+  /** Handles an offer or a chunk. The chunk's buffer is valid only during the call. */
   receive({ from, id, size, offset, piece }: Snap): void {
     if (this.#isStopped) return
     const known = this.#arrival
     if (known?.from !== from || known.id !== id || known.size !== size) {
-      // A snapshot that is being written or loaded is not given up for another one.
+      // Never abandon a snapshot for another while it is being written or loaded.
       if (known?.isBusy) return
       const arrival: Arrival = {
         from,
@@ -327,12 +316,12 @@ export class SnapshotReceiver {
     }
   }
 
-  /** What has come so far of one that is on its way goes. */
+  /** Discards a partially received snapshot. */
   giveUp(): void {
     const arrival = this.#arrival
     if (this.#isStopped || !arrival?.file || arrival.isBusy) return
     arrival.isBusy = true
-    this.#work = this.#giveUp(arrival)
+    this.#work = this.#discard(arrival)
   }
 
   async stop(): Promise<void> {
@@ -348,7 +337,7 @@ export class SnapshotReceiver {
         if (!this.#isStopped) this.#answer(arrival)
       },
       async (error) => {
-        if (isOutOfSpace(error)) return this.#giveUp(arrival)
+        if (isOutOfSpace(error)) return this.#discard(arrival)
         arrival.isBusy = false
         if (error instanceof KeystoreDamagedError) {
           arrival.state = 'damaged'
@@ -358,11 +347,8 @@ export class SnapshotReceiver {
     )
   }
 
-  /**
-   * Something else has filled the disk. The snapshot is treated as if lost on the way, so the
-   * leader offers it again.
-   */
-  async #giveUp({ file }: Arrival): Promise<void> {
+  /** Discards the partial file when the disk is full. The leader will repeat its offer. */
+  async #discard({ file }: Arrival): Promise<void> {
     const { disk, directory } = this.#options
     await file?.close().catch(() => {})
     await disk.remove(`${directory}/${SNAPSHOT_PART}`).catch(() => {}) // there may be none
@@ -395,7 +381,7 @@ export class SnapshotReceiver {
     const reading = readOnlyDisk(disk, () => {
       if (this.#isStopped) throw new Error('this server is stopping')
     })
-    // Only checked here: loading it costs the old items, which a damaged file could not replace.
+    // Verify before loading: loading destroys the old items, even if the file proves corrupt.
     const header = await readKeystore(reading, part, () => {})
     if (!header || this.#isStopped) return
     if (header.clusterId !== clusterId) {

@@ -1,10 +1,9 @@
 /**
- * Sends and receives a group's snapshots: as the leader it sends its keystore file to followers,
- * and as a follower it takes the leader's snapshot and keeps it until the node's loop has installed
- * it.
+ * Sends snapshots as the leader and receives them as a follower. A received snapshot is held until
+ * the replica's loop has installed it.
  *
  * A snapshot is loaded into the memory of the items that it replaces, so there is never a second
- * copy. It is verified and durable before that; after a crash the next start installs it.
+ * copy. It is verified and made durable first, so after a crash the next start installs it.
  */
 import { asError, type Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -24,7 +23,7 @@ import { type ReceivedSnapshot, SnapshotReceiver, SnapshotSender } from './snaps
 export interface SnapshotExchangeOptions {
   readonly io: Io
   readonly logger: Logger
-  /** The directory of the group's files. */
+  /** The group directory. */
   readonly directory: string
   readonly clusterId: string
   readonly pieceBytes: number
@@ -34,10 +33,10 @@ export interface SnapshotExchangeOptions {
   /** The items that a snapshot replaces. */
   readonly items: () => ItemStore
   readonly send: (message: PeerMessage) => void
-  /** Whether clients' writes have to wait for the peers that are sent a snapshot. */
+  /** Whether client writes have to wait for the peers that are receiving a snapshot. */
   readonly isUrgent: () => boolean
   readonly isStopped: () => boolean
-  /** The keystore file is damaged and can't be sent: it has to be written again. */
+  /** The keystore file is corrupt and must be rewritten before it can be sent. */
   readonly onDamaged: () => void
   readonly onFailure: (error: unknown) => void
   readonly wake: () => void
@@ -47,13 +46,13 @@ export class SnapshotExchange {
   readonly #options: SnapshotExchangeOptions
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
-  /** The last entry of the snapshot that each peer was sent. */
+  /** Last index of the snapshot most recently sent to each peer. */
   readonly #sentIndexes = new Map<ServerId, number>()
-  /** The id of the last snapshot for which there was no room, so that this is logged once. */
+  /** ID of the last snapshot refused for lack of space, so that the refusal is logged once. */
   #refusedId = ''
   #received: ReceivedSnapshot | null = null
   #isLoading = false
-  /** A snapshot that the Raft core has taken over, until it is installed. */
+  /** A snapshot that the Raft core has accepted and that awaits installation. */
   #loaded: { readonly machine: StateMachine; readonly done: () => void } | null = null
 
   constructor(options: SnapshotExchangeOptions) {
@@ -78,29 +77,27 @@ export class SnapshotExchange {
       directory,
       clusterId,
       send: (message) => send({ ...message, ...signed() }),
-      onReceived: (snapshot) => this.#takeOver(snapshot),
+      onReceived: (snapshot) => this.#accept(snapshot),
       onKnown: (header) => this.#acknowledge(header),
       onFailure: options.onFailure,
     })
   }
 
-  /** Sends the keystore file to a peer that lacks entries which the log no longer has. */
+  /** Sends the keystore file to a peer that needs compacted entries. */
   sendTo(id: ServerId): void {
     this.#sentIndexes.set(id, this.#options.keystore.index)
     this.#sender.start(id)
   }
 
-  /** The last entry of the snapshot that this peer was sent last; null if it was sent none. */
   sentIndex(id: ServerId): number | null {
     return this.#sentIndexes.get(id) ?? null
   }
 
-  /** Takes a peer's answer: it has a piece, or the whole snapshot. */
   answered(message: SnapResp): void {
     if (this.#options.raft.role === 'leader') this.#sender.answered(message)
   }
 
-  /** Takes a piece of a snapshot that the leader sends. */
+  /** Handles a snapshot offer or chunk from the leader. */
   receive(message: Snap): void {
     const { raft, disk } = this.#options
     if (message.from !== raft.leaderId || message.term !== raft.term) return
@@ -109,26 +106,17 @@ export class SnapshotExchange {
     this.#receiver.receive(message)
   }
 
-  /**
-   * The disk takes no more. Removes what has arrived of a snapshot, as it could take the room of the
-   * next one for good.
-   */
+  /** Deletes a partial snapshot on a full disk, where it could block the next one forever. */
   makeRoom(): void {
     this.#receiver.giveUp()
   }
 
-  /**
-   * The snapshot that is complete, but not installed yet. Until it is, no keystore file
-   * may be begun.
-   */
+  /** The complete snapshot awaiting installation. While set, no keystore write may start. */
   get received(): ReceivedSnapshot | null {
     return this.#received
   }
 
-  /**
-   * Whether the old items are gone, and the snapshot is not installed yet. Meanwhile no item may be
-   * read, and no entry appended or applied.
-   */
+  /** True from clearing the old items until installation. No reads, appends or applies may run. */
   get isLoading(): boolean {
     return this.#isLoading
   }
@@ -145,19 +133,19 @@ export class SnapshotExchange {
     this.#isLoading = false
   }
 
-  /** To be called when this server does not lead any more. */
+  /** Call on losing leadership. */
   stopSending(): void {
     this.#sender.stop()
   }
 
-  /** Ends all transfers. The next start installs a snapshot that was complete. */
+  /** Ends all transfers. A complete snapshot is installed at the next start. */
   async stop(): Promise<void> {
     this.#sender.stop()
     this.#loaded?.done()
     await this.#receiver.stop()
   }
 
-  /** Treats a snapshot without room as if lost on the way: the leader offers it again. */
+  /** Drops a snapshot for lack of space. The leader will repeat its offer. */
   #refuse({ id, size }: Snap): void {
     this.makeRoom()
     if (id === this.#refusedId) return
@@ -167,14 +155,14 @@ export class SnapshotExchange {
     logger.warn({ size, freeBytes }, 'no disk space for the offered snapshot')
   }
 
-  /** Loads a complete snapshot for the Raft core. Resolves when it is installed, or is not needed. */
-  async #takeOver(snapshot: ReceivedSnapshot): Promise<void> {
+  /** Loads a snapshot for the Raft core. Resolves when it is installed or found unnecessary. */
+  async #accept(snapshot: ReceivedSnapshot): Promise<void> {
     const { io, raft, keystore, isStopped, wake } = this.#options
     const { header } = snapshot
     if (isStopped()) return
-    this.#received = snapshot // from here on no keystore file is begun
-    // A keystore file that is being written would replace the snapshot, so this waits until it is
-    // done. The node's loop can't wait for it, because heartbeats have to be answered.
+    this.#received = snapshot // blocks new keystore writes
+    // A keystore write in flight would overwrite the snapshot. Wait for it here, because the
+    // replica's loop must keep answering heartbeats.
     await keystore.settled()
     if (isStopped()) return
     if (header.index <= raft.log.commitIndex || raft.log.termAt(header.index) === header.term) {
@@ -183,8 +171,8 @@ export class SnapshotExchange {
       wake()
       return io.disk.remove(this.#path)
     }
-    // The log lacks a committed entry, and takes no entries from here on. So this server cannot be
-    // elected, and still needs the snapshot when it is loaded.
+    // The log lacks a committed entry and accepts no entries from here on, so this server cannot be
+    // elected and will still need the snapshot once it is loaded.
     this.#isLoading = true
     const machine = await this.#load()
     if (isStopped()) return
@@ -211,13 +199,13 @@ export class SnapshotExchange {
       if (!header) throw new Error('the file is missing')
       return machine
     } catch (cause) {
-      // Only a restart brings the old items back, from the keystore file and the log.
+      // Only a restart can recover the old items from the keystore file and the log.
       const why = asError(cause).message
       throw new Error(`cannot load ${this.#path} (${why}): restart this server`, { cause })
     }
   }
 
-  /** Tells the leader that the log has a snapshot's last entry, unless that is not durable yet. */
+  /** Acknowledges the snapshot's last entry to the leader, provided that it is durable. */
   #acknowledge(header: KeystoreHeader): void {
     const { raft } = this.#options
     const { stableIndex, commitIndex } = raft.log
