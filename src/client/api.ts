@@ -1,5 +1,5 @@
 /**
- * The client library's public types. `connect` is in client.ts; docs/ERRORS.md lists the errors.
+ * The client library's public types. `connect` is in client.ts; docs/reference/errors.md lists the errors.
  *
  *     const client = await connect('127.0.0.1:5002')
  *     await client.set('greeting', 'hello', { expiresInS: 3_600 })

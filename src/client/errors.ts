@@ -1,4 +1,4 @@
-/** The errors of the client library. docs/ERRORS.md says what to do about each code. */
+/** The errors of the client library. docs/reference/errors.md says what to do about each code. */
 
 /** All error codes; the value says whether the call certainly had no effect. */
 export const ERROR_CODES = {

@@ -1,4 +1,4 @@
-/** Maps a server's error line (docs/PROTOCOL.md) to an error code and a retry decision. Pure. */
+/** Maps a server's error line (docs/reference/protocol.md) to an error code and a retry decision. Pure. */
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type Request, shownKey } from './requests.ts'
