@@ -1,8 +1,6 @@
 /**
- * The keys that all servers and load balancers of a cluster share. The first is used to send, and all are
- * accepted; they may be replaced at any time.
- *
- * A key is never used itself. Its id, and what datagrams and streams use, are derived from it.
+ * The keys shared by all servers and load balancers of a cluster, replaceable at run time. The
+ * first is used for sending; all are accepted. Only values derived from a key are ever used.
  */
 import { createHmac } from 'node:crypto'
 import type { SharedKey, SharedKeys } from '../io/io.ts'
@@ -10,12 +8,12 @@ import type { SharedKey, SharedKeys } from '../io/io.ts'
 export const KEY_ID_BYTES = 4
 
 export interface ClusterKey extends SharedKey {
-  /** From which each start of a process derives a subkey. */
+  /** Each process derives its own datagram subkey from this at startup. */
   readonly forDatagrams: Buffer
 }
 
 export class ClusterKeys implements SharedKeys {
-  /** Whether members without a key are still talked to, in the clear. */
+  /** Whether members without a key may still communicate in plaintext. */
   readonly acceptsPlain: boolean
   #keys: readonly ClusterKey[] = []
 
@@ -50,7 +48,7 @@ export function keyOf(text: string): ClusterKey {
   }
 }
 
-/** 32 bytes that tell nothing about the key, nor about those for another purpose. */
+/** Derives 32 bytes that reveal neither the key nor the bytes derived for another purpose. */
 export function derive(key: string | Buffer, purpose: string | Buffer): Buffer {
   return createHmac('sha256', key).update(purpose).digest()
 }

@@ -1,6 +1,6 @@
 /**
- * Counts the datagrams and streams that a port for members has dropped, and logs where they come from: a
- * line a minute at most for each reason, so that nobody can fill the log.
+ * Counts the datagrams and streams dropped on the peer port, and logs their source. Logging is
+ * limited to one line a minute per reason, so that a sender cannot flood the log.
  */
 import { type Address, type Clock, describeRemote } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
@@ -8,7 +8,7 @@ import { DROP_REASONS, type DropReason } from '../protocol/cluster/status.ts'
 
 const PAUSE_MS = 60_000
 
-/** null for what a network does by itself, or servers that come and go. */
+/** null for drops that are normal on a network, or when servers start and stop. */
 const ADVICE: Readonly<Record<DropReason, string | null>> = {
   plain: 'if the sender is a member, start it with --cluster-key',
   unknownKey: 'if the sender is a member, add that key to --cluster-key on both sides',
@@ -29,7 +29,7 @@ export class Dropped {
     this.#logger = logger
   }
 
-  /** @returns null, for callers that have nothing else to return. */
+  /** @returns null, so that callers can return the result directly. */
   add(reason: DropReason, from: Address, detail?: string): null {
     this.counts[reason] = (this.counts[reason] ?? 0) + 1
     const nowMs = this.#clock.monotonicMs()

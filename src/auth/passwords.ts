@@ -1,16 +1,16 @@
 /**
- * Hashes of passwords, by scrypt (RFC 7914), in the PHC string format:
+ * Password hashes using scrypt (RFC 7914), in the PHC string format:
  *
  *     $scrypt$ln=15,r=8,p=1$<salt, base64>$<hash, base64>
  *
- * A password is given as latin1 text, one character for each byte.
+ * Passwords are latin1 strings, one character per byte.
  */
 import { scrypt, timingSafeEqual } from 'node:crypto'
 
 export const HASH_START = '$scrypt$'
 export const SALT_BYTES = 16
 
-/** 32 MiB, and about a tenth of a second. Hashes that others made may cost four times that. */
+/** 32 MiB and about 0.1 s. Hashes created by other tools may cost up to four times as much. */
 const COST = 15
 const HASH_BYTES = 32
 const MEMORY_BYTES_MAX = 160 * 1024 * 1024
@@ -29,11 +29,11 @@ export async function fitsHash(password: string, text: string): Promise<boolean>
   const [, cost, salt, hash] = HASH.exec(text) ?? []
   if (salt === undefined || hash === undefined) return false
   const found = await derive(password, Buffer.from(salt, 'base64'), Number(cost))
-  // scrypt pads a password with zero bytes, so it can't tell one that ends with some.
+  // scrypt pads passwords with zero bytes, so trailing zero bytes would not change the hash.
   return timingSafeEqual(found, Buffer.from(hash, 'base64')) && !password.endsWith('\0')
 }
 
-/** Takes equally long wherever the two differ, so that no password can be found step by step. */
+/** Compares in constant time, so that timing does not reveal a matching prefix. */
 export function isSamePassword(expected: string, given: string): boolean {
   let difference = expected.length ^ given.length
   for (let at = 0; at < given.length; at++) {

@@ -1,6 +1,6 @@
 /**
- * The way in and out of a process for servers and load balancers. With a cluster key datagrams are sealed, and
- * streams are TLS with that key; without one they pass as they are.
+ * The authenticated transport between servers and load balancers. With a cluster key, datagrams are
+ * encrypted and streams use TLS with that key. Without a key, both are plaintext.
  */
 import type { Address, DatagramSocket, Io, Listener, Stream, StreamHandler } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
@@ -55,7 +55,7 @@ export class Gate {
     return head.kind === KINDS.probe ? null : this.dropped.add('unknownKey', from, head.keyId)
   }
 
-  /** Reads are shared: see `Network.listen`. */
+  /** Streams share a read buffer: see `Network.listen`. */
   listen(local: Address, onStream: (stream: Stream) => void): Promise<Listener> {
     return this.#io.network.listen(local, onStream, true, this.#keys)
   }
@@ -65,12 +65,12 @@ export class Gate {
     return this.#io.network.connect(remote, handler, isPlain ? undefined : this.#keys?.first)
   }
 
-  /** Whether what comes on a stream counts: its key may have been taken away since it was opened. */
+  /** Whether the stream's key is still valid: it may have been removed since the stream opened. */
   accepts({ keyId }: Stream): boolean {
     return keyId === undefined || this.#keys?.find(keyId) !== undefined
   }
 
-  /** Whether a stream was opened with a key that is not the one to send with any more. */
+  /** Whether the stream was opened with a key that is no longer the sending key. */
   isOutdated({ keyId }: Stream): boolean {
     return keyId !== undefined && keyId !== this.#keys?.first.id
   }

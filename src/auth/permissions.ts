@@ -1,29 +1,29 @@
-/** What a user may do. Pure. Names and keys are latin1 text, one character for each byte. */
+/** User permissions. Pure. Names and keys are latin1 strings, one character per byte. */
 import { createHash } from 'node:crypto'
 
-/** Each includes those before it. */
+/** Each role includes the permissions of the roles before it. */
 export const RIGHTS = ['read', 'write', 'admin'] as const
 export type Right = (typeof RIGHTS)[number]
 
 export interface User {
   readonly name: string
   readonly right: Right
-  /** With which all keys begin that this user may use; empty for all keys. */
+  /** The user may only use keys with this prefix; empty allows all keys. */
   readonly prefix: string
 }
 
-/** @returns why the user may not do what needs this right; null if it may. */
+/** @returns why the user's role is insufficient; null if it is sufficient. */
 export function whyNotAllowed({ name, right }: User, needed: Right): string | null {
   if (RIGHTS.indexOf(right) >= RIGHTS.indexOf(needed)) return null
   return `this requires the role ${needed}, but user ${name} has the role ${right}`
 }
 
-/** @returns why the user may not use this key; null if it may. */
+/** @returns why the user may not use this key; null if access is allowed. */
 export function whyNotOwn({ name, prefix }: User, key: string): string | null {
   return key.startsWith(prefix) ? null : `user ${name} may only use keys with prefix ${prefix}`
 }
 
-/** A number above 0 that stands for the user in the log, the same on all servers. */
+/** A positive number that identifies the user in the log, the same on all servers. */
 export function ownerOf({ name }: User): number {
   return 1 + createHash('sha256').update(name, 'latin1').digest().readUIntBE(0, 6)
 }

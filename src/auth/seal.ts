@@ -1,16 +1,16 @@
 /**
- * Sealed datagrams, to bytes and back. Pure.
+ * Encodes and decodes sealed (encrypted and authenticated) datagrams. Pure.
  *
  *     kind 1 | key id 4 | sender 16 | receiver 16 | channel 6 | counter 6 | content | tag 16
  *
- * The content is encrypted with AES-256-GCM, and the tag covers the head too. Sender and receiver are random
- * ids, drawn at each start. The sender's gives the subkey, and channel and counter are the nonce: so no nonce
- * is used twice with a subkey, though nothing is kept on disk.
+ * The content is encrypted with AES-256-GCM, and the tag also covers the header. Sender and
+ * receiver are random IDs chosen at startup. The sender ID determines the subkey, and channel and
+ * counter form the nonce, so a nonce is never reused with a subkey although nothing is persisted.
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from 'node:crypto'
 import { type ClusterKey, derive, KEY_ID_BYTES } from './cluster-keys.ts'
 
-/** No text begins with one of these bytes, so no plain datagram does. */
+/** These bytes never start UTF-8 text, so they never start a plaintext datagram. */
 export const KINDS = { message: 0xf8, probe: 0xf9, question: 0xfa } as const
 
 export const ID_BYTES = 16
@@ -23,7 +23,7 @@ const HEAD_BYTES = NONCE_AT + 2 * NUMBER_BYTES
 const CIPHER = 'aes-256-gcm'
 const OPTIONS = { authTagLength: TAG_BYTES }
 
-/** Ids are hexadecimal. */
+/** IDs are hexadecimal. */
 export interface Head {
   readonly kind: number
   readonly keyId: string
@@ -51,7 +51,7 @@ export function seal(subkey: KeyObject, head: Head, content: Uint8Array): Buffer
   return bytes
 }
 
-/** @returns null if this is no sealed datagram. Nothing of it is to be believed before `unseal`. */
+/** @returns null if the datagram is not sealed. The header is untrusted until `unseal` succeeds. */
 export function headOf(bytes: Buffer): Head | null {
   const kind = bytes[0] ?? 0
   const isSealed = kind >= KINDS.message && kind <= KINDS.question
@@ -66,7 +66,7 @@ export function headOf(bytes: Buffer): Head | null {
   }
 }
 
-/** @returns the content; null if it was not sealed with this subkey, or any bit was changed. */
+/** @returns the content; null if it was sealed with another subkey or has been modified. */
 export function unseal(subkey: KeyObject, bytes: Buffer): Buffer | null {
   const decipher = createDecipheriv(CIPHER, subkey, bytes.subarray(NONCE_AT, HEAD_BYTES), OPTIONS)
   decipher.setAAD(bytes.subarray(0, HEAD_BYTES))

@@ -1,15 +1,15 @@
 /**
- * Seals the datagrams of one socket, and opens those that come. Each is taken once at most, and only by the
- * process that it was sealed for.
+ * Encrypts and decrypts the datagrams of one socket. Each datagram is accepted at most once, and
+ * only by the process it was sealed for.
  *
- * A datagram names its receiver by an id that this one has drawn when it started. So nothing counts that was
- * recorded earlier, or on the way to another process, and no clock is needed. Who has the key and names
- * another id gets a question, no larger than its datagram, which tells the right one. It then sends its last
- * datagrams again. Within a channel, which a sender has for each address, datagrams are counted, and the
- * receiver remembers which of the newest ones it has had.
+ * A datagram names its receiver by a random ID chosen at startup, which defeats replays from
+ * earlier runs or other processes without a clock. A sender that has the key but uses the wrong ID
+ * gets a challenge (`question`) with the current ID, no larger than its own datagram, and then
+ * resends its recent datagrams. A sender has one channel per address, with its own counter. The
+ * receiver keeps a replay window per channel.
  *
- * While a key comes into a cluster, members without one get plain datagrams. A probe each second, which is
- * answered with a question too, finds out which ones those are.
+ * While a key is being rolled out, members without a key get plaintext. A probe every second,
+ * which is also answered with a challenge, detects which members have the key.
  */
 import type { KeyObject } from 'node:crypto'
 import type { Address, Io } from '../io/io.ts'
@@ -17,18 +17,18 @@ import type { ClusterKey, ClusterKeys } from './cluster-keys.ts'
 import type { Dropped } from './dropped.ts'
 import { type Head, headOf, ID_BYTES, KINDS, NUMBER_BYTES, seal, subkeyOf, unseal } from './seal.ts'
 
-/** A datagram that so many later ones have overtaken is dropped. */
+/** Size of the replay window: a datagram overtaken by this many later ones is dropped. */
 const WINDOW = 256
-/** Far more than a cluster has members. Only who has the key can add to them. */
+/** Far more than the members of a cluster. Only holders of the key can add channels. */
 const CHANNELS_MAX = 1_024
-/** So many datagrams of a channel are kept, and sent again if a question comes within that time. */
+/** How many datagrams a channel keeps for resending after a challenge, and for how long. */
 const KEPT_MAX = 8
 const KEPT_MS = 2_000
 const PROBE_MS = { unknown: 100, known: 1_000 } as const
-/** Who has answered so many probes in a row with nothing may have been started without a key. */
+/** After this many unanswered probes in a row, the peer may have restarted without a key. */
 const UNANSWERED_MAX = 3
 const NOBODY = '00'.repeat(ID_BYTES)
-/** A question has the channel and the counter of the datagram that it is about. */
+/** A challenge contains the channel and counter of the datagram that caused it. */
 const QUESTION_BYTES = 2 * NUMBER_BYTES
 const QUESTIONS_CHANNEL = 0
 
@@ -37,7 +37,7 @@ interface Channel {
   readonly to: Address
   receiver: string
   counter: number
-  /** Questions about datagrams up to this one are out of date. */
+  /** Challenges for datagrams up to this counter are stale. */
   settled: number
   kept: { readonly counter: number; readonly atMs: number; readonly content: Uint8Array }[]
   probedMs: number
@@ -46,7 +46,7 @@ interface Channel {
 
 interface Window {
   newest: number
-  /** Each counter that has come, at its remainder. */
+  /** Received counters, indexed by counter modulo `WINDOW`. */
   readonly seen: Float64Array
 }
 
@@ -64,7 +64,7 @@ export class Sealer {
   #lastChannel = QUESTIONS_CHANNEL
   #questionCount = 0
   readonly #windows = new Map<string, Window>()
-  /** For each key, by the ids of senders. */
+  /** Subkeys by cluster key and sender ID. */
   readonly #subkeys = new WeakMap<ClusterKey, Map<string, KeyObject>>()
 
   constructor(options: SealerOptions) {
@@ -74,7 +74,7 @@ export class Sealer {
 
   // ---------------------------------------------------------------- sending
 
-  /** Whether the process at this address is talked to with the key. */
+  /** Whether traffic to this address is encrypted. */
   seals(to: Address): boolean {
     return this.#seals(this.#channelTo(to))
   }
@@ -139,7 +139,7 @@ export class Sealer {
 
   // ---------------------------------------------------------------- receiving
 
-  /** @returns the content of a datagram; null if it has none that counts. */
+  /** @returns the content of a datagram; null if there is nothing to deliver. */
   open(bytes: Buffer, from: Address): Buffer | null {
     const { keys, dropped } = this.#options
     const head = headOf(bytes)
@@ -163,7 +163,7 @@ export class Sealer {
     let window = this.#windows.get(name)
     if (!window) {
       if (this.#windows.size >= CHANNELS_MAX) {
-        // Under another id nothing counts that was sent so far, so all of it can be forgotten.
+        // A new ID invalidates everything sent so far, so the replay windows can be discarded.
         this.#id = this.#options.io.random.hex(ID_BYTES)
         this.#windows.clear()
         return true
@@ -177,7 +177,7 @@ export class Sealer {
     return true
   }
 
-  /** @param key The one that the sender has used: it may have no other. */
+  /** @param key The key that the sender used, which may be the only key it has. */
   #ask(key: ClusterKey, about: Head, to: Address): void {
     const content = Buffer.alloc(QUESTION_BYTES)
     content.writeUIntBE(about.channel, 0, NUMBER_BYTES)
@@ -197,7 +197,7 @@ export class Sealer {
     if (!channel || counter <= channel.settled) return
     channel.unansweredCount = 0
     if (channel.receiver === sender) return
-    // Anybody can make a member ask about a datagram that was recorded long ago.
+    // An attacker can trigger a challenge by replaying an old datagram.
     if (counter <= channel.counter - WINDOW) return
     channel.receiver = sender
     channel.settled = channel.counter

@@ -1,13 +1,13 @@
 /**
- * The users of a server, which may be replaced while it runs.
+ * The users of a server, replaceable at run time.
  *
- * To compare a password with a hash takes long, on purpose. So that is done beside the event loop, one at a
- * time, and only until the right password has come once: from then on it is compared with that.
+ * Verifying a password hash is deliberately slow, so it runs off the event loop, one at a time.
+ * The first correct password is cached, and later logins are compared with it directly.
  */
 import { fitsHash, isSamePassword } from './passwords.ts'
 import type { User } from './permissions.ts'
 
-/** So many different passwords for one user may wait to be compared. */
+/** Maximum number of distinct passwords awaiting verification for one user. */
 const GUESSES_MAX = 32
 
 export interface Account extends User {
@@ -16,30 +16,30 @@ export interface Account extends User {
   readonly isHashed: boolean
 }
 
-/** What a client logs in with, as latin1 text. */
+/** Login credentials, as latin1 strings. */
 export interface Credentials {
   readonly user: string
   readonly password: string
 }
 
-/** `busy`: too many other passwords for this user wait, so this one was not looked at. */
+/** `busy`: the password was not checked, because too many others are queued for this user. */
 export type Verdict = User | 'wrong' | 'busy'
 
-/** What is known of the password of an account. */
+/** The verification state of an account's password. */
 interface Secret {
   password: string | null
   readonly guesses: Map<string, Promise<Fit>>
-  /** Until the last of them is compared. */
+  /** Resolves when the last queued guess has been verified. */
   turn: Promise<unknown>
 }
 
 type Fit = 'right' | 'wrong' | 'busy'
 
 export class Users {
-  /** Grows with each change. */
+  /** Incremented on each change. */
   version = 0
   #accounts = new Map<string, { readonly account: Account; readonly secret: Secret }>()
-  /** Each user has one place in this queue at most, so guesses for one hardly hold up another. */
+  /** Holds at most one entry per user, so guesses for one user barely delay other users. */
   #turn: Promise<unknown> = Promise.resolve()
 
   constructor(accounts: readonly Account[]) {
@@ -60,8 +60,8 @@ export class Users {
   }
 
   /**
-   * @param wasRight Whether these were right before the last change: then they wait however many others do.
-   * @returns a promise only if a hash has to be computed. Its verdict is by the users of the time when it comes.
+   * @param wasRight The credentials were valid before the last change: ignore the queue limit.
+   * @returns a promise only if a hash must be computed. Its verdict reflects later user changes.
    */
   check(credentials: Credentials, wasRight = false): Verdict | Promise<Verdict> {
     const { user, password } = credentials
@@ -86,7 +86,7 @@ export class Users {
         secret.password = password
         return 'right'
       } catch {
-        return 'busy' // there was no memory for it
+        return 'busy' // out of memory
       } finally {
         secret.guesses.delete(password)
       }

@@ -1,11 +1,10 @@
 /**
- * Rules for memory, disk space and slow disks: what is refused, and how early a keystore file is
- * due. Pure: sizes, positions and times in, decisions out.
+ * Admission rules for memory, disk space and slow disks, and when to snapshot early. Pure.
  *
- * A leader asks before it proposes a command. What it refuses then certainly never happens;
- * applying an entry never refuses. Disk space is judged ahead, by a reserve, because a write that
- * runs out of space half-way may have happened. A disk is slow if the others have long had what it
- * is still writing. Each server tells the leader what it knows of its own disk, as its `Condition`.
+ * The leader checks limits before proposing a command, so a refused command is never applied;
+ * applying an entry never refuses. Disk space is checked in advance against a reserve, because a
+ * write that runs out of space midway has an unknown outcome. A disk is slow if it is still writing
+ * entries that other servers stored long ago. Each server reports its `Condition` to the leader.
  */
 
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
@@ -16,12 +15,9 @@ import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 
 export interface Limits {
-  /** How much memory items may take, by their accounted size. */
+  /** Memory limit for items, by their accounted size. */
   readonly memoryBytes: number
-  /**
-   * What is kept free on the disk besides the size of the next keystore file; 0 for nothing, null
-   * for the default.
-   */
+  /** Disk space reserved in addition to the next snapshot; 0 for none, null for the default. */
   readonly diskReserveBytes: number | null
 }
 
@@ -33,24 +29,18 @@ export const DEFAULT_LIMITS: Limits = {
 const RESERVE_BYTES = 256 * 1024 * 1024
 const RESERVE_RATIO = 1 / 8
 
-/**
- * The share of the reserve that the log may take while the next keystore file, after which it is
- * cut, is still to be written.
- */
+/** The fraction of the reserve that the log may use before the next snapshot compacts it. */
 const FILE_ROOM_RATIO = 3 / 4
 
-/** The default reserve, which on a small disk is a share of its size. */
+/** The default reserve; on a small disk, a fraction of the disk's size. */
 export function defaultReserveBytes(diskBytes: number): number {
   return Math.min(RESERVE_BYTES, Math.floor(diskBytes * RESERVE_RATIO))
 }
 
-/** The size of the reserve file, which is deleted when a write finds no space. */
+/** The size of the reserve file, which is deleted when a write runs out of space. */
 const FILE_BYTES = 8 * 1024 * 1024
 const FILE_RATIO = 1 / 32
-/**
- * Once that file is deleted, the space that it took is judged as if the reserve were this many
- * times as large. So the room is `scarce` at first.
- */
+/** After deletion, the reserve counts as this multiple of the file's size: `scarce` initially. */
 export const FILE_SHARES = 4
 
 export function reserveFileBytes(reserveBytes: number): number {
@@ -60,8 +50,8 @@ export function reserveFileBytes(reserveBytes: number): number {
 // ---------------------------------------------------------------- disk space
 
 /**
- * `low`: a leader refuses writes or hands over, and a follower goes on. `scarce`: soon a follower
- * takes no more writes from its leader. `none`: only what can't be left out is written.
+ * Free space levels. `low`: a leader refuses writes or transfers leadership; a follower continues.
+ * `scarce`: a follower soon stops accepting writes. `none`: only essential data is written.
  */
 export const ROOMS = ['enough', 'low', 'scarce', 'none'] as const
 export type Room = (typeof ROOMS)[number]
@@ -69,9 +59,9 @@ export type Room = (typeof ROOMS)[number]
 export interface Space {
   readonly freeBytes: number
   readonly reserveBytes: number
-  /** The size of the items, and so of the next keystore file, which is written beside the last. */
+  /** The size of the items, and thus of the next snapshot, which coexists with the previous one. */
   readonly dataBytes: number
-  /** Whether that file is being written, after which the log is cut, and its size so far. */
+  /** Whether that snapshot is being written, and its size so far. */
   readonly isFileUnderWay: boolean
   readonly fileBytes: number
 }
@@ -83,35 +73,30 @@ export function keptBytes({
   return reserveBytes === 0 ? 0 : reserveBytes + dataBytes
 }
 
-/** How much may still be written before the space to be kept free is touched; may be negative. */
+/** How much can be written before the reserved space is used; may be negative. */
 export function spareBytes(space: Space): number {
   if (space.reserveBytes === 0) return Number.POSITIVE_INFINITY
   return space.freeBytes + space.fileBytes - keptBytes(space)
 }
 
 /**
- * By how much the log may grow until a keystore file is due, after which it can be cut: by the size
- * of the last file (`fullBytes`), or until it has taken half of its room. An eighth of the reserve
- * is always allowed. Otherwise, with hardly any room left, a file would be written in vain every
- * few entries.
+ * How much the log may grow before a snapshot is due: by the size of the last snapshot
+ * (`fullBytes`), or until it has used half of its space. An eighth of the reserve is always
+ * allowed; otherwise a nearly full disk would trigger a useless snapshot every few entries.
  */
 export function growthUntilFile(space: Space, fullBytes: number): number {
   return Math.min(fullBytes, Math.max(spareBytes(space), space.reserveBytes / 8))
 }
 
-/**
- * Whether the log can grow and the next keystore file still has room. Without that file the log
- * could never be cut again.
- */
+/** Whether the log can grow and still leave space for the snapshot needed to compact it. */
 export function leavesFileRoom(space: Space): boolean {
   return spareBytes(space) >= -space.reserveBytes * FILE_ROOM_RATIO
 }
 
 /**
- * How much room there is. While a keystore file is being written the log may take half of the
- * reserve, because it is cut right after.
- * @param before The room so far. To have enough again, more has to be free than when it became too
- * little.
+ * The free space level. While a snapshot is being written, the log may use half of the reserve,
+ * because it is compacted right afterwards.
+ * @param before The previous level, for hysteresis: returning to `enough` takes extra free space.
  */
 export function roomOf(space: Space, before: Room): Room {
   const { freeBytes, reserveBytes } = space
@@ -127,17 +112,15 @@ interface EntryLike {
   readonly body: Buffer
 }
 
-/** Lines that change no item. */
+/** Commands that modify no item. */
 const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
 
 /**
- * Whether a follower takes these entries from its leader. If not, it acts as if they were lost on
- * the way. Entries without commands are taken as long as there is any room: they are small, and
- * without them nobody could lead. If only the next keystore file would lack room, deletes and
- * flushes are taken as well.
- * @param takenBytes What was taken since the room became scarce. An eighth of the reserve is
- * allowed, for entries that were on their way by then: without them this server could not serve
- * reads when nobody writes any more.
+ * Whether a follower accepts these entries; if not, it treats them as lost in transit. Entries
+ * without commands are accepted while any space remains: they are small, and leaders need them. If
+ * only the next snapshot would lack space, deletes and flushes are accepted too.
+ * @param takenBytes Bytes accepted since space became scarce. An eighth of the reserve is allowed
+ * for entries already in flight; without them this server could not serve reads once writes stop.
  */
 export function takesEntries(
   room: Room,
@@ -155,44 +138,44 @@ export function takesEntries(
 }
 
 export interface VoterRoom {
-  /** null if it has not told lately. */
+  /** null if the voter has not reported recently. */
   readonly room: Room | null
   readonly isLive: boolean
 }
 
-/** Whether nothing can be committed, as too many voters' disks are in one of these `rooms`. */
+/** Whether nothing can be committed because too many voters are at one of the levels `rooms`. */
 export function lacksQuorum(voters: readonly VoterRoom[], rooms: readonly Room[]): boolean {
   const isOut = ({ room }: VoterRoom) => room !== null && rooms.includes(room)
   const able = voters.filter((voter) => voter.isLive && !isOut(voter))
   return voters.some(isOut) && able.length < quorumSize(voters.length)
 }
 
-/** Whether this command removes items, so that later keystore files and the log are smaller. */
+/** Whether the command removes items, which shrinks later snapshots and the log. */
 export function makesRoom(command: Buffer): boolean {
   return specAt(command)?.effect === 'removes' || hasVerb(command, 'wipe')
 }
 
 // ---------------------------------------------------------------- memory
 
-/** How many digits an unsigned number of 64 bits can have. */
+/** Maximum number of digits in an unsigned 64-bit integer. */
 const NUMBER_BYTES_MAX = 20
 
 export interface Memory {
-  /** The memory that is left besides the items held and what is proposed and not applied yet. */
+  /** Memory left after stored items and proposed but unapplied writes. */
   readonly roomBytes: number
   readonly isAnyInFlight: boolean
-  /** The length of the value that `key` has now; undefined if it has none. */
+  /** The length of the key's current value; undefined if there is none. */
   readonly valueBytes: (key: string) => number | undefined
 }
 
-/** Whether `count` commands fit in any case, judged only by their length. */
+/** Whether `count` commands are certain to fit, judging only by their length. */
 export function surelyFit(commands: Buffer, count: number, roomBytes: number): boolean {
   return itemBytes(commands.length, 0) + (count - 1) * itemBytes(0, 0) <= roomBytes
 }
 
 /**
- * Whether a command would take the items past the limit. A command that does not make its item
- * larger is let through, or nobody could shrink what is there.
+ * Whether a command would exceed the memory limit. A command that does not grow its item is always
+ * allowed, so that clients can shrink existing items.
  */
 export function lacksMemory(command: Buffer, memory: Memory): boolean {
   const { key, options, value } = parseCommand(command)
@@ -205,21 +188,21 @@ export function lacksMemory(command: Buffer, memory: Memory): boolean {
   const cost = itemBytes(key.length, after)
   if (cost <= memory.roomBytes) return false
   if (before !== undefined) return cost > itemBytes(key.length, before)
-  // An earlier write in flight may create the item. Otherwise the commands right behind the first
-  // write of a key would meet no limit.
+  // An earlier write in flight may create the item. Without this check, commands pipelined behind
+  // the first write of a key would bypass the limit.
   return effect === 'creates' || options.has('vivify') || memory.isAnyInFlight
 }
 
 // ---------------------------------------------------------------- slow disks
 
 export interface SlownessRules {
-  /** An entry is late if it takes this much longer than it should. */
+  /** An entry is late if it is delayed by more than this. */
   readonly lateMs: number
-  /** A disk is slow if for this long one entry after the other was late. */
+  /** A disk is slow if consecutive entries are late for this long. */
   readonly slowMs: number
-  /** A new leader does not judge its own disk before this time. */
+  /** How long a new leader waits before it evaluates its own disk. */
   readonly graceMs: number
-  /** A server hands over for a slow disk only this often: if all are slow, nothing is gained. */
+  /** Minimum interval between slow-disk leadership transfers, useless if all disks are slow. */
   readonly againMs: number
 }
 
@@ -230,12 +213,12 @@ export const DEFAULT_SLOWNESS: SlownessRules = {
   againMs: 30_000,
 }
 
-/** Measures for how long a position in the log has been behind where it should be. */
+/** Measures how long a log position has lagged behind its target. */
 export class Lag {
   readonly #rules: SlownessRules
-  /** The position that has to be reached next, and since when. */
+  /** The next index to reach, and when it became the target. */
   #mark: { readonly index: number; readonly sinceMs: number } | null = null
-  /** From when to when one entry after the other was late. */
+  /** The period in which consecutive entries were late. */
   #late: { readonly fromMs: number; readonly toMs: number } | null = null
 
   constructor(rules: SlownessRules) {
@@ -243,7 +226,7 @@ export class Lag {
   }
 
   update(nowMs: number, wantedIndex: number, reachedIndex: number): void {
-    if (this.#mark && wantedIndex < this.#mark.index) this.#mark = null // nobody waits for it now
+    if (this.#mark && wantedIndex < this.#mark.index) this.#mark = null // no longer awaited
     const mark = this.#mark
     if (mark) {
       if (nowMs - mark.sinceMs > this.#rules.lateMs) this.#noteLate(mark.sinceMs, nowMs)
@@ -258,7 +241,7 @@ export class Lag {
     this.#late = null
   }
 
-  /** For how long one entry after the other has been late; 0 if the disk is not slow. */
+  /** How long consecutive entries have been late; 0 if the disk is not slow. */
   slowForMs(nowMs: number): number {
     const late = this.#late
     if (!late || nowMs - late.toMs > this.#rules.slowMs) return 0
@@ -273,17 +256,19 @@ export class Lag {
   }
 }
 
-// ---------------------------------------------------------------- what a server says of itself
+// ---------------------------------------------------------------- disk health
 
+/** The health of a server's disk. The field names are part of the wire format. */
 export interface Condition {
   readonly room: Room
   readonly freeBytes: number
+  /** Reserved disk space. */
   readonly keptBytes: number
-  /** For how long its disk has been slow; 0 if it is not. */
+  /** How long the disk has been slow; 0 if it is not. */
   readonly slowForMs: number
-  /** If its log is damaged: the index up to which it has to get entries again. Otherwise 0. */
+  /** The index up to which a corrupt log needs repair; 0 if the log is intact. */
   readonly owedIndex: number
-  /** How many damaged places on its disk were replaced since its start. */
+  /** The number of corrupt regions repaired since startup. */
   readonly mendedCount: number
 }
 

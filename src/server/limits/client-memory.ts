@@ -1,13 +1,12 @@
 /**
- * Bounds the memory that clients take together: with requests that have not arrived completely or
- * are not answered, and with replies that they have not taken.
+ * Backpressure: bounds the total memory of incomplete or unanswered requests and of unread replies.
  *
- * While less than half of it is used, each connection may hold as much as its own bounds allow.
- * Beyond that it may hold a part of what is left. So those that hold the most wait first, and there
- * is always something left for others. A little is always allowed, and is not counted.
+ * While a pool is less than half full, only the per-connection limits apply. Beyond that, each
+ * connection may hold a fraction of the remainder, so the largest consumers pause first and memory
+ * is always left for others. A small amount per connection is always allowed and is not counted.
  *
- * Requests and replies have a pool each: with one for both, requests could take all of it, and then
- * wait forever for room for their replies.
+ * Requests and replies have separate pools. In a shared pool, requests could use all the memory and
+ * then deadlock waiting for memory for their replies.
  */
 import type { Clock, Timers } from '../../io/io.ts'
 
@@ -15,26 +14,26 @@ export const CLIENT_MEMORY_BYTES = 256 * 1024 * 1024
 export const CLIENT_MEMORY_BYTES_MIN = 1024 * 1024
 /** What a connection may always hold in each pool. */
 export const LITTLE_BYTES = 16 * 1024
-/** Once half of a pool is used, a connection may hold this part of what is left. */
+/** The fraction of the remainder that a connection may hold once a pool is half full. */
 const PART_OF_REST = 1 / 16
-/** Who has waited for so long takes what is left, whatever its part is. */
+/** After waiting this long, a connection may use any free memory, regardless of its share. */
 const PATIENCE_MS = 5_000
-/** A connection that holds memory and does not move for so long, while others wait, is closed. */
+/** A connection that holds memory without progress for this long, while others wait, is closed. */
 export const HOLD_UP_MS = 10_000
-/** So many of those that wait are asked in one turn of the event loop. */
+/** Maximum number of waiters woken per event loop turn. */
 const ASKED_MAX = 16
 
 export class MemoryPool {
   readonly #limitBytes: number
   readonly #timers: Timers
   readonly clock: Clock
-  /** Those that wait for room; who was asked last comes last. */
+  /** Connections waiting for memory, the most recently woken last. */
   readonly #waiting = new Set<Holding>()
   #bytes = 0
-  /** Whether so little is used that nobody is held back. */
+  /** Whether usage is so low that no connection is throttled. */
   isAmple = true
   #isAskDue = false
-  /** How many have not been asked since memory was given back last. */
+  /** How many waiters have not been woken since memory was last released. */
   #unaskedCount = 0
 
   constructor(limitBytes: number, { timers, clock }: { timers: Timers; clock: Clock }) {
@@ -52,8 +51,8 @@ export class MemoryPool {
   }
 
   /**
-   * Whether so little is left that nobody may wait who has sent something already. The rest is for
-   * those that wait, or none of them could ever go on.
+   * Whether too little is left to keep the received data of further waiters. The remainder is
+   * reserved for the current waiters, which otherwise could never proceed.
    */
   get isNearlyFull(): boolean {
     return this.#bytes >= this.#limitBytes * (1 - PART_OF_REST)
@@ -81,12 +80,12 @@ export class MemoryPool {
     this.#waiting.add(holding)
   }
 
-  /** @returns whether it has waited. */
+  /** @returns whether the connection was waiting. */
   forget(holding: Holding): boolean {
     return this.#waiting.delete(holding)
   }
 
-  /** Tells those that wait that there may be room now. Who finds none waits again. */
+  /** Wakes waiters because memory may be free. A waiter that finds none waits again. */
   #askSoon(): void {
     if (this.#isAskDue || this.#waiting.size === 0) return
     this.#isAskDue = true
@@ -106,13 +105,13 @@ export class MemoryPool {
   }
 }
 
-/** What one connection holds in a pool. */
+/** One connection's allocation in a pool. */
 export class Holding {
   readonly pool: MemoryPool
-  /** Called when there may be room for what `mayHold` has refused. */
+  /** Called when an allocation that `mayHold` refused may now fit. */
   readonly onRoom: () => void
   #bytes = 0
-  /** Since when it waits for room; null if it does not. */
+  /** When the connection started waiting for memory; null if it is not waiting. */
   #waitsSinceMs: number | null = null
 
   constructor(pool: MemoryPool, onRoom: () => void) {
@@ -120,12 +119,11 @@ export class Holding {
     this.onRoom = onRoom
   }
 
-  /** Whether anything is counted. */
+  /** Whether any memory is charged to the pool. */
   get isAny(): boolean {
     return this.#bytes > 0
   }
 
-  /** Says how much the connection holds now. */
   set(held: number): void {
     const bytes = held > LITTLE_BYTES ? held : 0
     if (bytes === this.#bytes) return
@@ -134,7 +132,7 @@ export class Holding {
     this.pool.add(change)
   }
 
-  /** Whether the connection may come to hold so much. If not, `onRoom` is called later. */
+  /** Whether the connection may grow to `bytes`. If not, `onRoom` is called later. */
   mayHold(bytes: number): boolean {
     const { pool } = this
     if (bytes <= pool.partBytes || (this.#isPatient && !pool.isFull)) {
@@ -151,12 +149,11 @@ export class Holding {
     return sinceMs !== null && this.pool.clock.monotonicMs() - sinceMs > PATIENCE_MS
   }
 
-  /** To be called now and then: who has waited for long is asked, though nobody gave anything back. */
+  /** Call periodically: wakes a long-time waiter even if no memory was released. */
   check(): void {
     if (this.#isPatient && this.pool.forget(this)) this.onRoom()
   }
 
-  /** The connection is closed. */
   close(): void {
     this.pool.forget(this)
     this.set(0)

@@ -1,13 +1,11 @@
 /**
- * Watches how much room this server's disk has. It asks the disk again and again, and subtracts
- * what is appended meanwhile, so that it is never behind this server's own writes. `capacity-rules.ts`
- * judges the result.
+ * Tracks free disk space. It polls the file system and subtracts the bytes appended since, so it
+ * never lags behind this server's own writes. The thresholds are in `capacity-rules.ts`.
  *
- * A disk may report free space and still take nothing, because it counts in other units or there is
- * a quota. So a write that finds no space is repeated until it finds some (`withRoom`), as if the
- * disk hung meanwhile. The reserve file is deleted for such a write, and also when the disk reports
- * that nothing is left. Until there is room for that file again, the space that it took counts as
- * all there is.
+ * A write can fail despite reported free space, because of quotas or allocation units. Such a write
+ * is retried until it succeeds (`withRoom`), as if the disk had stalled. The reserve file is deleted
+ * for it, and also when the disk reports no free space. Until that file can be written again, the
+ * space it occupied counts as the only free space.
  */
 import { type Disk, type Io, isOutOfSpace, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -28,19 +26,19 @@ import {
 } from './capacity-rules.ts'
 import { ReserveFile } from './reserve-file.ts'
 
-/** How often the disk is asked: another process may fill it quickly. */
+/** Polling interval; short, because another process may fill the disk quickly. */
 const INTERVAL_MS = 250
-/** The reserve file is written this long after a start, or after the last attempt. */
+/** Delay before writing the reserve file, after startup or the previous attempt. */
 const TAKE_MS = 5_000
-/** After a keystore file found no room, none is begun for this long. */
+/** How long snapshots are suspended after a snapshot ran out of space. */
 const LACK_MS = 10_000
 
 export interface DiskFacts {
-  /** null if the disk is not watched: without a reserve nothing is kept free. */
+  /** null if the disk is not monitored because there is no reserve. */
   readonly freeBytes: number | null
-  /** Writes are refused before less than this is free. */
+  /** Reserved space: writes are refused before free space drops below this. */
   readonly keptBytes: number
-  /** The size of the log's entries that the keystore file does not have. */
+  /** The size of the log entries that the snapshot does not cover. */
   readonly logBytes: number
   readonly keystoreBytes: number
 }
@@ -58,42 +56,30 @@ export interface DiskWatchOptions {
 export class DiskWatch {
   /** Called when `room` has changed. */
   onChange: () => void = () => {}
-  /**
-   * The log was cut before the keystore file with the deleted entries was written. Until it is, the
-   * room is `low` at best.
-   */
+  /** The log was compacted ahead of its snapshot: `room` is at most `low` until that is written. */
   isFileOwed = false
   #room: Room = 'enough'
   readonly #options: DiskWatchOptions
   readonly #reserveBytes: number
   readonly #file: ReserveFile
   #heardBytes = Number.MAX_SAFE_INTEGER
-  /**
-   * How much was appended since the disk was asked last, and how much between that and the time
-   * before. Some of the latter may not have reached the disk when it answered.
-   */
+  /** Bytes appended since the last poll, and in the interval before, which it may have missed. */
   #newBytes = 0
   #recentBytes = 0
-  /** Whether a keystore file is being written, its size, and its size when the disk was asked. */
+  /** Whether a snapshot is being written, its current size, and its size at the last poll. */
   #isFileUnderWay = false
   #fileBytes = 0
   #heardFileBytes = 0
-  /** How much was appended since there was room for writes. */
+  /** Bytes appended since `takesWrites` became false. */
   #scarceBytes = 0
-  /**
-   * What is left of the space of the reserve file, once that was deleted for a write that found
-   * none; otherwise null.
-   */
+  /** What remains of the space freed by deleting the reserve file; null in normal operation. */
   #leftBytes: number | null = null
-  /** How many writes are still looking for space, and functions that end their waits. */
+  /** How many writes are waiting for space, and the functions that wake them. */
   #seekerCount = 0
   readonly #waits = new Set<() => void>()
   /** When the reserve file is written next, if it is missing. */
   #takeAtMs: number
-  /**
-   * A keystore file of this size found no room. Until the time below none is begun, whatever the
-   * disk reports.
-   */
+  /** The size of a snapshot that ran out of space, and until when no snapshot is started. */
   #lackedBytes = 0
   #lacksUntilMs = 0
   #timer: Timer | null = null
@@ -124,7 +110,7 @@ export class DiskWatch {
     return this.#isLacking ? Math.min(freeBytes, this.#lackedBytes) : freeBytes
   }
 
-  /** What is kept free: the reserve, and room for the next keystore file. */
+  /** Reserved space: the reserve plus space for the next snapshot. */
   get keptBytes(): number {
     return keptBytes({ ...this.#space, reserveBytes: this.#reserveBytes })
   }
@@ -151,24 +137,24 @@ export class DiskWatch {
     this.#judge()
   }
 
-  /** Whether these entries are taken from the leader. */
+  /** Whether to accept these entries from the leader. */
   takes(entries: readonly LogEntry[]): boolean {
     return takesEntries(this.#room, this.#space, this.#scarceBytes, entries)
   }
 
-  /** Whether writes are taken from the leader, however many come. */
+  /** Whether writes from the leader are accepted without restriction. */
   get takesWrites(): boolean {
     return (this.#room === 'enough' || this.#room === 'low') && leavesFileRoom(this.#space)
   }
 
-  /** By how much the log may grow until a keystore file is due; `fullBytes` at most. */
+  /** How much the log may grow before a snapshot is due; at most `fullBytes`. */
   growthUntilFile(fullBytes: number): number {
     return growthUntilFile(this.#space, fullBytes)
   }
 
   /**
-   * Runs `write`, which writes a keystore file to the disk that it is given, and then cuts the log.
-   * The room kept free for that file is what it uses, so the log does not have less meanwhile.
+   * Runs `write`, which writes a snapshot to the given disk and then compacts the log. The snapshot
+   * is charged to the space reserved for it, so it does not reduce the space available to the log.
    */
   async writingFile<T>(write: (disk: ReplacingDisk) => Promise<T>): Promise<T> {
     const { disk } = this.#options.io
@@ -192,39 +178,38 @@ export class DiskWatch {
     } finally {
       this.#fileBytes = 0
       await this.look()
-      this.#isFileUnderWay = false // only the next look counts it: another file may be due by now
+      this.#isFileUnderWay = false // applies at the next poll: another snapshot may be due by now
     }
   }
 
-  /** Whether a file of this size can be written, with something left. */
+  /** Whether a file of this size fits, with a margin. */
   hasRoomFor(bytes: number): boolean {
     if (this.#leftBytes !== null || this.#isLacking) return false
     return this.#reserveBytes === 0 || this.freeBytes - bytes >= this.#reserveBytes / 16
   }
 
-  /** Whether a file of this size has no room, but would have without `logBytes` of the log. */
+  /** Whether a file of this size fits only if `logBytes` of the log are deleted. */
   lacksOnly(bytes: number, logBytes: number): boolean {
     const leastBytes = bytes + this.#reserveBytes / 16
     return this.#saidBytes < leastBytes && this.#saidBytes + logBytes >= leastBytes
   }
 
-  /** Whether room is short, and would not be without `logBytes` of the log. */
+  /** Whether space is low, and deleting `logBytes` of the log would free enough. */
   isShortBy(logBytes: number): boolean {
     if (this.#room !== 'low') return false
     const space = this.#space
     return roomOf({ ...space, freeBytes: space.freeBytes + logBytes }, 'low') === 'enough'
   }
 
-  /** Whether the log may keep more than this server needs without any write being refused. */
+  /** Whether the log can retain more than this server needs without causing refused writes. */
   get hasRoomToSpare(): boolean {
     if (this.#reserveBytes === 0) return true
     return this.#room === 'enough' && spareBytes(this.#space) > this.#reserveBytes / 2
   }
 
   /**
-   * Runs `work`, which writes something. If there is no space for it, it is run again from its
-   * beginning until there is. To others it is as if the disk hung meanwhile.
-   * @throws any other error; and the lack of space, once this server stops.
+   * Runs the write `work`, restarting it until there is space. To the caller the disk seems stalled.
+   * @throws any other error, and the out-of-space error once this server stops.
    */
   async withRoom<T>(work: () => Promise<T>): Promise<T> {
     for (let failureCount = 0; ; failureCount++) {
@@ -241,13 +226,10 @@ export class DiskWatch {
     }
   }
 
-  /**
-   * To be called when a keystore file of this size found no room. With less than that free the log
-   * can't be cut.
-   */
+  /** Call when a snapshot of this size ran out of space: compacting the log needs that much. */
   async lacked(bytes: number): Promise<void> {
     await this.look()
-    // Otherwise what the disk reports is low enough already.
+    // Nothing to do if the reported free space is already too low.
     if (this.#isStopped || !this.hasRoomFor(bytes)) return
     this.#lackedBytes = bytes
     this.#lacksUntilMs = this.#nowMs + LACK_MS
@@ -277,10 +259,7 @@ export class DiskWatch {
     await this.#wait()
   }
 
-  /**
-   * Deletes the reserve file.
-   * @returns whether that gave any space.
-   */
+  /** Deletes the reserve file. @returns whether that freed any space. */
   async #giveUpFile(): Promise<boolean> {
     this.#takeAtMs = this.#nowMs + TAKE_MS
     const givenBytes = await this.#file.giveUp()
@@ -302,13 +281,10 @@ export class DiskWatch {
     })
   }
 
-  /**
-   * Writes the reserve file again, if it is missing. If there is room for it, what the disk reports
-   * counts again.
-   */
+  /** Recreates a missing reserve file. On success, the reported free space is trusted again. */
   #maybeTakeFile(): void {
     if (this.#file.isWanted || this.#seekerCount > 0 || this.#nowMs < this.#takeAtMs) return
-    // If the disk reports its space correctly, this file must not be what makes room scarce.
+    // If the reported free space is accurate, this file must not be what makes space scarce.
     if (this.#saidBytes - this.#file.bytes < this.#reserveBytes / 2) return
     this.#takeAtMs = this.#nowMs + TAKE_MS
     void this.#file.take().then((foundBytes) => {
@@ -341,12 +317,12 @@ export class DiskWatch {
     }
   }
 
-  /** Asks the disk how much is free. */
+  /** Polls the free disk space. */
   async look(): Promise<void> {
     const appended = this.#newBytes
     const fileBytes = this.#fileBytes
     const { io, directory } = this.#options
-    // Without an answer the last one stays. If the disk has failed, the log finds out.
+    // On error, keep the previous value. The log detects a failed disk.
     const freeBytes = await io.disk.freeBytes(directory).catch(() => null)
     if (freeBytes === null || this.#isStopped) return
     this.#heardBytes = freeBytes

@@ -1,18 +1,14 @@
 /**
- * The reserve file: it only takes up space on the disk, and is deleted when a write finds none.
+ * The reserve file only occupies disk space, and is deleted when a write runs out of space.
  *
- * A disk may report free space in other units than it seems, and does not report quotas. The space
- * of this file is what a server surely has. It is enough to finish what was under way, to vote, and
- * to elect a leader that can serve reads.
+ * Reported free space ignores quotas and allocation units, but the space of this file is certain.
+ * It suffices to finish writes in flight, to vote, and to elect a leader that can serve reads.
  */
 import { type Disk, isOutOfSpace } from '../../io/io.ts'
 
 const NAME = 'reserve'
 const PIECE_BYTES = 256 * 1024
-/**
- * What the file is filled with: some file systems need no space for zeros, or little for what they
- * can compress.
- */
+/** Incompressible filler: some file systems use little or no space for compressible data. */
 const NOISE = createNoise(PIECE_BYTES)
 
 export class ReserveFile {
@@ -30,7 +26,7 @@ export class ReserveFile {
     this.bytes = bytes
   }
 
-  /** Whether the file is there, or being written. */
+  /** Whether the file exists or is being written. */
   get isWanted(): boolean {
     return this.#isWanted
   }
@@ -40,9 +36,8 @@ export class ReserveFile {
   }
 
   /**
-   * Writes the file. If there is no room for all of it, it is deleted.
-   * @returns how much there was room for; null if something else went wrong, which the log will
-   * find out.
+   * Writes the file, and deletes it if it does not fit completely.
+   * @returns how many bytes fit; null on any other error, which the log will detect.
    */
   async take(): Promise<number | null> {
     this.#isWanted = true
@@ -56,16 +51,13 @@ export class ReserveFile {
     }
   }
 
-  /**
-   * Deletes the file.
-   * @returns how much space that gives.
-   */
+  /** Deletes the file. @returns the number of bytes freed. */
   async giveUp(): Promise<number> {
     this.#isWanted = false
     await this.#taking?.catch(() => {})
     const bytes = this.#takenBytes
     this.#takenBytes = 0
-    await this.#disk.remove(this.#path).catch(() => {}) // there may be none
+    await this.#disk.remove(this.#path).catch(() => {}) // it may not exist
     return bytes
   }
 
@@ -89,7 +81,7 @@ export class ReserveFile {
   }
 }
 
-/** Random bytes that are the same each time, from a 32-bit xorshift generator. */
+/** Deterministic pseudorandom bytes from a 32-bit xorshift generator. */
 function createNoise(byteCount: number): Buffer {
   const noise = Buffer.alloc(byteCount)
   let state = 1

@@ -1,31 +1,29 @@
 /**
- * Makes sure that followers that come back, or fall behind, catch up in a bounded time, whatever
- * load the leader takes. Pure: positions and times in, decisions out.
+ * Ensures that lagging followers catch up in bounded time under any write load. Pure.
  *
- * In: how far each follower is, and how much is written. Out, each only if the one before it was
- * not enough:
+ * Each measure applies only if the previous one is not enough:
  *
- * 1. from where on the log has to be kept: a follower still needs what comes after its snapshot;
- * 2. whether a snapshot is sent faster than is good for everybody else;
- * 3. whether writes wait, so that less is written than the follower takes in. A tenth of what was
- *    written before may always be written, and 1 MiB a second; and for a tenth of the time all
- *    writes pass, so that none waits until its time is over.
+ * 1. Retain the log after the follower's position or snapshot.
+ * 2. Send the snapshot at full speed, at the expense of other traffic.
+ * 3. Throttle writes to below the follower's throughput. A tenth of the previous write rate, and
+ *    at least 1 MiB/s, is always allowed. For a tenth of the time all writes pass, so that none
+ *    times out.
  *
- * A follower that comes no closer even so is given up for a while: its disk or its link may be too
- * slow for this load, and it must not slow down the others forever.
+ * A follower that still makes no headway is abandoned for a while: its disk or link may be too slow
+ * for the load, and it must not slow down the cluster forever.
  */
 import type { ServerId } from '../raft/types.ts'
 
 export interface ReturningRules {
-  /** The log is not kept for a follower that is silent for longer. */
+  /** The log is not retained for a follower that is unresponsive for longer than this. */
   readonly silentMs: number
-  /** A follower that lacks no more bytes than this has as good as caught up. */
+  /** A follower that lags by at most this many bytes counts as caught up. */
   readonly nearBytes: number
-  /** Writes wait if a follower would not catch up within this time at its present rate. */
+  /** Writes are throttled if a follower would not catch up within this time at its current rate. */
   readonly soonMs: number
-  /** A follower that comes no closer for this long is given up. */
+  /** A follower whose lag does not shrink for this long is abandoned. */
   readonly hopelessMs: number
-  /** How long it stays given up. */
+  /** How long it stays abandoned. */
   readonly againMs: number
 }
 
@@ -37,40 +35,30 @@ export const DEFAULT_RETURNING: ReturningRules = {
   againMs: 600_000,
 }
 
-/** How often `look` is due. */
+/** Interval between calls of `poll`. */
 const LOOK_MS = 500
-/** Writes do not wait for a follower that is silent for longer. */
+/** Writes are not throttled for a follower that is unresponsive for longer than this. */
 const LIVE_MS = 2_000
-/**
- * Writes wait for a follower only if it was behind at this many looks, and still takes entries: one
- * that has just died is no reason to wait.
- */
+/** Throttle only for a follower that lagged in this many polls and still accepts entries. */
 const LOOKS_MIN = 3
-/**
- * Of what the follower takes in, this share may be written; of what was written before, this share
- * may be written in any case.
- */
+/** The write limit relative to the follower's throughput, and its minimum relative to past load. */
 const WRITTEN_RATIO = 0.5
 const LEAST_RATIO = 0.1
-/**
- * This much may be written in any case, too. After a quiet time a tenth of what was written before
- * would be next to nothing, and hold back every write.
- */
+/** Absolute minimum limit. After an idle period, the relative minimum would block every write. */
 const LEAST_BYTES_PER_MS = (1024 * 1024) / 1_000
-/** After a pause, as much may be written at once as is allowed in this time. */
+/** Token bucket size, as time at the allowed rate. */
 const BURST_MS = 100
 /**
- * All writes pass this often, and for this long, which is longer than a waiting write takes to be tried again.
- * Otherwise a few long values would hold up those behind them for seconds.
+ * How often and how long the throttle opens for all writes; longer than a write's retry interval.
+ * Otherwise a few large values would block the writes behind them for seconds.
  */
 const OPEN_EVERY_MS = 500
 const OPEN_MS = 50
 
 export interface Follower {
   readonly id: ServerId
-  /** The follower has the log up to this entry. */
   readonly matchIndex: number
-  /** The last entry of the snapshot that it is being sent; null if it is sent none. */
+  /** The last index of the snapshot being sent to it; null if none is being sent. */
   readonly snapshotIndex: number | null
   readonly contactMs: number
 }
@@ -78,18 +66,18 @@ export interface Follower {
 export interface Log {
   /** How many bytes of the log come after an entry. */
   readonly bytesBehind: (index: number) => number
-  /** The size of the newest keystore file, which is also that of a snapshot. */
+  /** The size of the newest snapshot. */
   readonly keystoreBytes: number
-  /** The last entry that is in that file. */
+  /** The last index that the snapshot covers. */
   readonly keystoreIndex: number
-  /** Whether the disk has room for more of the log than this server needs. */
+  /** Whether the disk has space for more log than this server needs. */
   readonly hasRoom: boolean
 }
 
 /** The progress of a follower that is far behind. */
 interface Way {
   haveIndex: number
-  /** The least number of bytes that it has lacked so far, and since when. */
+  /** The smallest lag so far, and when it was reached. */
   leastBytes: number
   leastMs: number
   lookCount: number
@@ -98,21 +86,21 @@ interface Way {
 export class CatchingUp {
   /** Entries after this one stay in the log. */
   keptFromIndex = Number.POSITIVE_INFINITY
-  /** Whether snapshots are sent as fast as followers take them. */
+  /** Whether snapshots are sent as fast as followers accept them. */
   isUrgent = false
   readonly #rules: ReturningRules
   #lookedMs = 0
   #lookAtMs = 0
   readonly #ways = new Map<ServerId, Way>()
-  /** Followers that got a snapshot, and still need what was written since. */
+  /** Followers that received a snapshot and still need the entries written since. */
   readonly #brought = new Set<ServerId>()
   readonly #givenUpUntilMs = new Map<ServerId, number>()
-  /** How much may be written; null for no limit. */
+  /** The write rate limit; null for none. */
   #bytesPerMs: number | null = null
-  /** How much was written on average while there was no limit, and how much since the last look. */
+  /** The average unthrottled write rate, and the bytes written since the last poll. */
   #freeBytesPerMs = 0
   #writtenBytes = 0
-  /** How many bytes may be written now; less than 0 if more than allowed were written. */
+  /** The token bucket: bytes that may be written now; negative after an overdraft. */
   #leftBytes = 0
   #leftMs = 0
   /** All writes pass until this time. */
@@ -122,7 +110,7 @@ export class CatchingUp {
     this.#rules = rules
   }
 
-  /** To be called when this server does not lead any more. */
+  /** Call when this server loses leadership. */
   stop(): void {
     this.keptFromIndex = Number.POSITIVE_INFINITY
     this.isUrgent = false
@@ -132,21 +120,21 @@ export class CatchingUp {
     this.#givenUpUntilMs.clear()
   }
 
-  /** To be called with the bytes of entries that were appended to the log. */
+  /** Call with the size of entries appended to the log. */
   wrote(bytes: number): void {
     this.#writtenBytes += bytes
     this.#leftBytes -= bytes
   }
 
-  /** Whether there is a limit, so that writes may have to wait. */
+  /** Whether a write rate limit is in effect. */
   get isHolding(): boolean {
     return this.#bytesPerMs !== null
   }
 
-  /** Whether writes are to wait now; they are tried again soon. */
+  /** Whether writes must wait now; the caller retries them soon. */
   mustWait(nowMs: number): boolean {
     if (this.#bytesPerMs === null) return false
-    // What was written while all passed does not count.
+    // Writes made while the throttle was open are not charged.
     if (this.#leftMs < this.#openUntilMs) this.#leftBytes = Math.max(0, this.#leftBytes)
     const mostBytes = this.#bytesPerMs * BURST_MS
     const addedBytes = this.#bytesPerMs * (nowMs - this.#leftMs)
@@ -162,8 +150,8 @@ export class CatchingUp {
   }
 
   /**
-   * Checks how the followers get on, and decides anew.
-   * @param followers None if this server does not lead. Then it only measures how much is written.
+   * Reevaluates the followers' progress.
+   * @param followers Empty if this server is not the leader; then only the write rate is measured.
    */
   look(nowMs: number, followers: readonly Follower[], log: Log): void {
     const passedMs = Math.max(LOOK_MS, nowMs - this.#lookedMs)
@@ -186,8 +174,8 @@ export class CatchingUp {
   }
 
   /**
-   * Whether the log has to be kept for this follower. A nearer one catches up before the log is
-   * cut, or a snapshot costs it no more.
+   * Whether the log must be retained for this follower. A closer follower catches up before
+   * compaction, or a snapshot costs it no more than the log would.
    */
   #isFar(follower: Follower, { bytesBehind, keystoreIndex }: Log): boolean {
     const { id, snapshotIndex } = follower
@@ -197,10 +185,7 @@ export class CatchingUp {
     return this.#brought.has(id) || bytesBehind(haveIndex) > this.#rules.nearBytes
   }
 
-  /**
-   * Sets how much may be written.
-   * @param bytesPerMs What the followers can keep up with; Infinity if none asks for a limit.
-   */
+  /** Sets the write limit. @param bytesPerMs The rate followers can sustain, or Infinity. */
   #hold(nowMs: number, passedMs: number, bytesPerMs: number): void {
     const writtenPerMs = this.#writtenBytes / passedMs
     this.#writtenBytes = 0
@@ -212,16 +197,13 @@ export class CatchingUp {
       this.#leftMs = nowMs
       this.#openUntilMs = nowMs
     }
-    // The limit stays until all followers are near. Otherwise writes would come in bursts.
+    // Keep the limit until all followers have caught up; otherwise writes would come in bursts.
     if (isFree && this.#ways.size > 0) return
     const leastBytesPerMs = Math.max(LEAST_BYTES_PER_MS, LEAST_RATIO * this.#freeBytesPerMs)
     this.#bytesPerMs = isFree ? null : Math.max(bytesPerMs, leastBytesPerMs)
   }
 
-  /**
-   * Notes the progress of a follower.
-   * @returns how much may be written so that it catches up soon.
-   */
+  /** Records a follower's progress. @returns the write rate that lets it catch up soon. */
   #rateFor(nowMs: number, follower: Follower, log: Log): number {
     const { nearBytes, soonMs, hopelessMs, againMs } = this.#rules
     const { id, snapshotIndex } = follower
@@ -231,7 +213,7 @@ export class CatchingUp {
     if (snapshotIndex !== null) {
       this.#ways.delete(id)
       this.isUrgent ||= behindBytes > keystoreBytes / 2
-      // Otherwise more would be written until the snapshot is there than the snapshot holds.
+      // Otherwise the log written during the transfer would outgrow the snapshot itself.
       return behindBytes > Math.max(nearBytes, keystoreBytes) ? 0 : Number.POSITIVE_INFINITY
     }
     const way = this.#ways.get(id)

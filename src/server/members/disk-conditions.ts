@@ -1,10 +1,7 @@
 /**
- * Tracks how well the disks of a group's servers work, and decides whether a leader has to hand
- * over because of its own.
- *
- * In: this server's own disk and log, and what followers tell of theirs. Out: what this server
- * tells its leader; whether a majority has room for writes; and, if the leader's own disk is the
- * problem, a handover to a voter whose disk is well. The rules are in capacity-rules.ts.
+ * Tracks the disk health of a group's servers. Followers report theirs to the leader. The leader
+ * determines whether a quorum has space for writes and, if its own disk is the problem, transfers
+ * leadership to a voter with a healthy disk. The rules are in capacity-rules.ts.
  */
 
 import type { Clock } from '../../io/io.ts'
@@ -26,12 +23,12 @@ import type { Raft } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
 import { SILENT_MS } from './membership.ts'
 
-/** How often a follower tells its leader how its disk is, and how long that is relied on. */
+/** How often a follower reports its disk health, and how long a report stays valid. */
 const SAY_MS = 1_000
 const KEPT_MS = 3_000
-/** How often a leader checks whether others have room, and whether it should hand over. */
+/** How often the leader checks the quorum's free space and whether to transfer leadership. */
 const CHECK_MS = 100
-/** A leader with a full disk that nobody can relieve for long keeps leadership for up to so long. */
+/** Maximum backoff between leadership transfers caused by a full disk. */
 const FULL_PAUSE_MAX_MS = 60_000
 
 export interface DiskConditionsOptions {
@@ -41,36 +38,33 @@ export interface DiskConditionsOptions {
   readonly logger: Logger
   readonly slowness: SlownessRules
   readonly send: (message: PeerMessage) => void
-  /** This server has begun to hand over leadership. */
+  /** Called when this server starts a leadership transfer. */
   readonly onHandOver: () => void
 }
 
 export class DiskConditions {
   readonly #options: DiskConditionsOptions
   readonly #raft: Raft<LogEntry>
-  /**
-   * How far the log on this disk is behind the entries that were given to it, and behind those that
-   * a majority of the others has.
-   */
+  /** The local log's lag behind the entries submitted to it, and behind a quorum of the others. */
   readonly #ownLag: Lag
   readonly #leaderLag: Lag
-  /** What others told of their disks, and when. */
+  /** The latest report from each follower. */
   readonly #said = new Map<ServerId, { readonly said: Condition; readonly atMs: number }>()
-  /** How many damaged places on this disk were replaced. */
+  /** The number of corrupt regions repaired on this disk. */
   mendedCount = 0
-  /** So many voters lack disk space that no writes can be committed. */
+  /** Too many voters lack disk space for writes to be committed. */
   isQuorumShort = false
-  /** The same, and not even deletes and flushes can be committed. */
+  /** Not even deletes and flushes can be committed. */
   isQuorumScarce = false
-  /** The same, and no entry at all can be committed. */
+  /** No entry at all can be committed. */
   isQuorumFull = false
   #sayAtMs = 0
   #checkAtMs = 0
-  /** When this server may hand over again because its disk is slow, and because it is full. */
+  /** The earliest time of the next leadership transfer for a slow disk, and for a full disk. */
   #slowAgainAtMs = Number.NEGATIVE_INFINITY
   #fullAgainAtMs = Number.NEGATIVE_INFINITY
   #fullPauseMs = 0
-  /** When it was last a follower. */
+  /** When this server was last a follower. */
   #followedMs = 0
 
   constructor(options: DiskConditionsOptions) {
@@ -91,7 +85,7 @@ export class DiskConditions {
     return { room, freeBytes, keptBytes, slowForMs, owedIndex, mendedCount: this.mendedCount }
   }
 
-  /** @returns how a server's disk is; null if it has not told lately. */
+  /** @returns a server's disk health; null if it has not reported recently. */
   of(id: ServerId): Condition | null {
     if (id === this.#raft.id) return this.own
     const heard = this.#said.get(id)
@@ -103,22 +97,19 @@ export class DiskConditions {
     if (isHeard) this.#said.set(from, { said, atMs: this.#nowMs })
   }
 
-  /** To be called after a change: what is told and checked now and then is due at once. */
+  /** Call after a change: makes the periodic report and check due immediately. */
   refresh(): void {
     this.#sayAtMs = 0
     this.#checkAtMs = 0
   }
 
-  /**
-   * To be called in each turn of the loop.
-   * @param writtenIndex The last entry that was given to the log.
-   */
+  /** Call on every loop iteration. @param writtenIndex The last index submitted to the log. */
   watch(nowMs: number, writtenIndex: number): void {
     const raft = this.#raft
     const { stableIndex } = raft.log
     this.#ownLag.update(nowMs, writtenIndex, stableIndex)
     if (raft.role === 'leader') {
-      // If all entries are on this disk, the others can't have more.
+      // If all entries are durable here, no follower can be ahead.
       const isAllStable = stableIndex === raft.log.lastIndex
       this.#leaderLag.update(nowMs, isAllStable ? stableIndex : this.#othersIndex, stableIndex)
       if (nowMs < this.#checkAtMs) return
@@ -137,7 +128,7 @@ export class DiskConditions {
     }
   }
 
-  /** Up to which entry a majority has the log without this server's help. */
+  /** The highest index that a quorum has stored, not counting this server. */
   get #othersIndex(): number {
     const raft = this.#raft
     return quorumValue(raft.config, (id) => raft.progressOf(id)?.matchIndex ?? 0)
@@ -178,9 +169,9 @@ export class DiskConditions {
   }
 
   /**
-   * How long this server keeps leadership if it gets it back and its disk is still full. Another server
-   * may have room only as long as it follows: handed to and fro, nobody would lead for long enough to
-   * bring the others up to date, while each leader logs anew what is not answered.
+   * How long this server keeps leadership if it is reelected with a disk that is still full. Another
+   * server may have space only while it is a follower. Without backoff, leadership would bounce too
+   * fast for followers to catch up, while each leader logs the unanswered writes again.
    */
   #nextFullPauseMs(nowMs: number, graceMs: number): number {
     const isNew = nowMs - this.#fullAgainAtMs > FULL_PAUSE_MAX_MS
@@ -188,16 +179,16 @@ export class DiskConditions {
     return this.#fullPauseMs
   }
 
-  /** Whether a server has told lately that its disk is well. */
+  /** Whether a server has recently reported a healthy disk. */
   #isGood(id: ServerId): boolean {
     const condition = this.of(id)
     return condition !== null && isWell(condition)
   }
 
   /**
-   * For a follower that lacks disk space: up to which entry a majority has the log without its
-   * help. Only servers with room count, as the others may be deleting their part of the log in the
-   * same way. Nor does one whose log is damaged: what it acknowledged may be gone.
+   * For a follower that is low on disk space: the last entry that a quorum stores without it. Only
+   * servers with enough space count, because the others may be deleting their logs in the same way.
+   * A server with a corrupt log does not count either: it may have lost acknowledged entries.
    */
   heldWithout(id: ServerId): EntryId | undefined {
     const { term, log, config } = this.#raft
@@ -213,8 +204,8 @@ export class DiskConditions {
   }
 
   /**
-   * Hands over leadership, to a voter whose disk is well if there is one, or else to any.
-   * @returns false if there is nobody.
+   * Transfers leadership, preferably to a voter with a healthy disk.
+   * @returns false if there is no eligible voter.
    */
   handOverToBest(): boolean {
     return this.#raft.handOver((id) => this.#isGood(id)) || this.#raft.handOver()

@@ -1,7 +1,4 @@
-/**
- * Log time beside the clocks of people: how far apart the two are, and what that means for expiry times
- * that a client gave as Unix time.
- */
+/** Tracks the offset between log time and wall clocks, and converts absolute expiry times. */
 import type { Clock, Io } from '../../io/io.ts'
 import { APART_MS, withTimeLeft } from '../../protocol/commands/absolute-times.ts'
 import { ClockFile, type ClockReading } from '../log/clock-file.ts'
@@ -12,14 +9,14 @@ import type { ServerId } from '../raft/types.ts'
 import { WallClocks } from './wall-clocks.ts'
 
 export class GroupClocks {
-  /** By how much log time is ahead of most voters' wall clocks, as of the last look. */
+  /** How far log time is ahead of the voters' median wall clock, as of the last poll. */
   aheadMs = 0
   readonly #raft: Raft<LogEntry>
   readonly #clock: Clock
   readonly #wallClocks: WallClocks
   readonly #file: ClockFile
 
-  /** @param saved What the file of the last start said. */
+  /** @param saved The reading in the clock file at startup. */
   constructor(io: Io, directory: string, saved: ClockReading | null, raft: Raft<LogEntry>) {
     this.#raft = raft
     this.#clock = io.clock
@@ -27,30 +24,30 @@ export class GroupClocks {
     this.#file = new ClockFile(io, directory, saved)
   }
 
-  /** A voter said what its wall clock shows, or a leader what most of them show. */
+  /** Records a voter's wall clock, or the median reported by the leader. */
   heard(id: ServerId, wallMs: number): void {
     this.#wallClocks.heard(id, wallMs)
   }
 
-  /** Compares log time with the wall clocks, and notes it on the disk where a start would be misled. */
+  /** Compares log time with the wall clocks, and persists it if a restart would misjudge it. */
   look(): void {
     const { logTimeMs, config, id, log, leaderId } = this.#raft
     if (log.lastIndex > 0) this.#file.update(logTimeMs)
     this.aheadMs = logTimeMs - this.#wallClocks.nowMs(id, voterIds(config), leaderId)
   }
 
-  /** What time it is by most voters' wall clocks, for a leader to tell its followers. */
+  /** The median of the voters' wall clocks, which the leader sends to its followers. */
   get wallMs(): number {
     const { config, id } = this.#raft
     return Math.floor(this.#wallClocks.nowMs(id, voterIds(config)))
   }
 
-  /** Whether a Unix time can't be taken for log time. */
+  /** Whether the offset is too large to use a Unix time as log time. */
   get areApart(): boolean {
     return Math.abs(this.aheadMs) > APART_MS
   }
 
-  /** How far log time, by which items expire, is ahead of the wall clocks; 0 if the difference is small. */
+  /** How far log time, by which items expire, is ahead of the wall clocks; 0 if negligible. */
   get logTimeAheadMs(): number {
     return this.areApart ? this.aheadMs : 0
   }
@@ -65,14 +62,14 @@ export class GroupClocks {
     return Math.floor(this.#clock.wallMs() / 1000)
   }
 
-  /** A command with an expiry that means the same by log time. */
+  /** Converts a command's absolute expiry time to log time. */
   byLogTime(command: Buffer): Buffer {
     if (!this.areApart) return command
     const wallMs = this.#raft.logTimeMs - this.aheadMs
     return withTimeLeft(command, { wallMs, aheadMs: this.aheadMs })
   }
 
-  /** Ends once nothing is being written any more. */
+  /** Resolves when no write is in flight. */
   async settled(): Promise<void> {
     await this.#file.settled()
   }

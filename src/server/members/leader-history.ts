@@ -1,4 +1,4 @@
-/** Remembers who led from when to when, as this server saw it by its monotonic clock. Pure. */
+/** Records leadership periods as observed by this server's monotonic clock. Pure. */
 import { REIGNS_MAX, type SeenReign } from '../../protocol/cluster/recent.ts'
 
 interface Reign {
@@ -12,7 +12,7 @@ export class Reigns {
   readonly #all: Reign[] = []
   #newest: Reign | null = null
 
-  /** The leader of this term was known to lead at that time. A term has one leader at most. */
+  /** Records that `leader` was the leader at `atMs`. A term has at most one leader. */
   see(term: number, leader: string, atMs: number): void {
     if (!Number.isFinite(atMs)) return
     if (this.#newest?.term === term) {
@@ -23,7 +23,7 @@ export class Reigns {
     if (this.#all.push(this.#newest) > REIGNS_MAX) this.#all.shift()
   }
 
-  /** The oldest first. Times are ages, which mean the same on a machine with another clock. */
+  /** Oldest first. Times are ages, so that they are valid on a machine with a different clock. */
   asOf(nowMs: number): SeenReign[] {
     const age = (ms: number) => Math.max(0, Math.floor(nowMs) - Math.floor(ms))
     return this.#all.map(({ term, leader, firstMs, lastMs }) => {

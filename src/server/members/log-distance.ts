@@ -1,6 +1,6 @@
 /**
- * Estimates how many bytes of the log come after an entry, from the log's length at some of its
- * indexes. What was in the log before this process started does not count.
+ * Estimates how many log bytes follow an entry by interpolating between sampled indexes. Entries
+ * written before this process started are not counted.
  */
 
 /** With more marks than this, every other one is dropped. */
@@ -8,7 +8,7 @@ const MARKS_MAX = 1_000
 
 interface Mark {
   readonly index: number
-  /** How many bytes this process had written up to there. */
+  /** Bytes written by this process up to that index. */
   readonly bytes: number
 }
 
@@ -16,12 +16,12 @@ export class LogDistance {
   #marks: Mark[] = []
   #bytes = 0
 
-  /** To be called with the bytes of entries that were appended. */
+  /** Call with the size of appended entries. */
   add(bytes: number): void {
     this.#bytes += bytes
   }
 
-  /** Notes that the log ends with this entry now. */
+  /** Records the current last index of the log. */
   mark(index: number): void {
     while ((this.#marks.at(-1)?.index ?? -1) >= index) this.#marks.pop() // entries were replaced
     this.#marks.push({ index, bytes: this.#bytes })
@@ -29,7 +29,7 @@ export class LogDistance {
     this.#marks = this.#marks.filter((_, at) => at % 2 === 0)
   }
 
-  /** @returns about how many bytes come after this entry. */
+  /** @returns the approximate number of bytes after this entry. */
   behind(index: number): number {
     const at = this.#marks.findLastIndex((mark) => mark.index <= index)
     const before = this.#marks[at]

@@ -1,9 +1,6 @@
 /**
- * Knows the members of the group, and changes them while this server leads.
- *
- * In: what the load balancer knows of servers, and requests to remove one. Out: changes of the
- * configuration, which a leader proposes one at a time, and notes about each member, for people.
- * `membership.ts` decides what should change.
+ * Tracks the members of the group. On the leader, it turns registrations and removal requests into
+ * configuration changes, proposed one at a time, and status notes. `membership.ts` has the rules.
  */
 
 import type { Address, Clock } from '../../io/io.ts'
@@ -26,11 +23,11 @@ import {
   SILENT_MS,
 } from './membership.ts'
 
-/** A learner has caught up if it lacks no more than this. Once it votes, writes may have to wait for it. */
+/** Maximum lag for promoting a learner. Once it votes, writes may have to wait for it. */
 const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_RETURNING.nearBytes } as const
-/** A request to remove a server is forgotten unless it is made again. */
+/** A removal request expires after this time unless it is repeated. */
 const LEAVING_MS = 2_500
-/** A member counts as stopping for this long after it last said so. */
+/** A member counts as stopping for this long after its last `stopping` message. */
 const STOPPING_MS = 1_000
 
 export interface MembersOptions {
@@ -39,12 +36,12 @@ export interface MembersOptions {
   readonly logger: Logger
   readonly rules: MembershipRules
   readonly electionTimeoutMs: number
-  /** The version of the peers' protocol that a server speaks; null if it has not told. */
+  /** A server's peer protocol version; null if it has not reported one. */
   readonly protocolOf: (id: ServerId) => number | null
-  /** The version that this server speaks. */
+  /** This server's peer protocol version. */
   readonly protocol: number
   readonly conditions: DiskConditions
-  /** About how many bytes of the log come after an entry. */
+  /** The approximate number of log bytes after an entry. */
   readonly bytesBehind: (index: number) => number
 }
 
@@ -53,11 +50,11 @@ export class Members {
   readonly #raft: Raft<LogEntry>
   #registered: readonly Registration[] = []
   #registeredMs = 0
-  /** Servers that somebody wants removed, and until when that counts. */
+  /** Servers whose removal was requested, and when each request expires. */
   readonly #leaving = new Map<ServerId, number>()
-  /** Those of them that may leave fewer voters than the floor. */
+  /** Forced removals, which may leave fewer voters than the minimum voter count. */
   readonly #insisted = new Set<ServerId>()
-  /** Members that are stopping gracefully, and until when that counts. */
+  /** Members that are stopping gracefully, and when that state expires. */
   readonly #stopping = new Map<ServerId, number>()
   #decision: Decision | null = null
   #toldWhy = ''
@@ -71,13 +68,13 @@ export class Members {
     return this.#options.clock.monotonicMs()
   }
 
-  /** The servers that the load balancer knows: where they are, and who wants to join. */
+  /** Sets the servers registered with the load balancer, including those waiting to join. */
   setRegistered(servers: readonly Registration[]): void {
     this.#registered = servers
     this.#registeredMs = this.#nowMs
   }
 
-  /** Where to reach all other servers: as the load balancer says, or else the log. */
+  /** Peer addresses, from the load balancer if recent, otherwise from the configuration. */
   addresses(): Map<ServerId, Address> {
     const addresses = new Map<ServerId, Address>()
     const fresh = this.#registeredNow().filter(({ silentMs }) => silentMs < SILENT_MS)
@@ -87,7 +84,7 @@ export class Members {
     return addresses
   }
 
-  /** Why the members are as they are; null if this server has not decided it. */
+  /** The reason for the last membership decision; null if this server has made none. */
   get why(): string | null {
     return this.#decision?.why ?? null
   }
@@ -114,9 +111,8 @@ export class Members {
   }
 
   /**
-   * Removes a server from the cluster, now or as soon as possible. The leader remembers the request
-   * for a while.
-   * @param isInsisted Whether two voters may be left, though there were more once.
+   * Removes a server now or as soon as possible. The leader remembers the request for a while.
+   * @param isForced Allows leaving two voters, even if the minimum voter count is higher.
    * @returns why the server is still a member; null if it is not.
    */
   remove(id: ServerId, isInsisted = false): string | null {
@@ -147,7 +143,7 @@ export class Members {
   }
 
   /**
-   * As the leader: takes the next step in passing the votes of stopping members to standbys.
+   * On the leader: takes the next step in moving the votes of stopping members to standbys.
    * @returns true if no step is left, so that they may stop.
    */
   transferVotes(): boolean {
@@ -156,7 +152,7 @@ export class Members {
     if (this.#decision?.change || isHandingOver) return false
     if ((log.config?.index ?? 0) > log.commitIndex) return false
     if (!config.members.some(({ id, voter }) => voter && this.#stopping.has(id))) return true
-    // A step may become possible: a standby is catching up, or a new leader still waits for answers.
+    // A step may yet become possible: a standby is catching up, or a new leader awaits responses.
     return config.members.every(({ id, voter }) => {
       const { isLive, isCaughtUp, silentMs } = this.#healthOf(id)
       const isDown = !isLive && silentMs > this.#options.electionTimeoutMs / 2
@@ -168,7 +164,7 @@ export class Members {
     return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
   }
 
-  /** Those that are down may come back with any version. */
+  /** Members below this version, including those that are down and may return with any version. */
   olderThan(version: number): ServerId[] {
     const members = this.#raft.config.members.filter(({ id }) => {
       const { isLive, protocol } = this.#healthOf(id)
@@ -177,10 +173,7 @@ export class Members {
     return members.map(({ id }) => id)
   }
 
-  /**
-   * A member that the others could do best without: of the zone that has most of them, and there one that stands
-   * by, or else another voter.
-   */
+  /** The most dispensable member: from the largest zone, preferably a standby, never this server. */
   get spare(): ServerId | null {
     const live = this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive)
     const zoneOf = ({ id, sip }: ServerAddress) => {
@@ -195,7 +188,7 @@ export class Members {
     return (crowded.findLast(({ voter }) => !voter) ?? crowded.at(-1))?.id ?? null
   }
 
-  /** As the leader: proposes the next change, if one is due. */
+  /** On the leader: proposes the next change, if one is due. */
   change(): void {
     const raft = this.#raft
     const nowMs = this.#nowMs

@@ -1,29 +1,20 @@
 /**
- * Decides who should be in the configuration. Pure.
+ * Decides the next configuration change, or explains why there is none. Pure. The caller proposes
+ * one change at a time and asks again later. The first matching rule applies:
  *
- * In: the configuration, the servers that are registered, their health, and which of them somebody
- * wants removed. Out: the next change, or the reason why there is none. It is one step at a time:
- * the caller proposes it and asks again later.
+ * 1. Once all members and registered servers support a newer protocol version, record it in the
+ *    configuration. From then on the log may use that version's features.
+ * 2. Update the address of a member that registers from a new address.
+ * 3. Remove a member on request, or after a long outage, if the remaining voters have a live quorum
+ *    and meet the minimum voter count (`floor`). At the minimum, promote a standby first; without
+ *    a standby, a forced removal may leave two voters.
+ * 4. Replace a stopping voter: promote a standby, then demote the voter to a learner.
+ * 5. Promote a caught-up learner, up to the target count, if the larger set has a live quorum. Wait
+ *    while one of three or five voters is down: the larger quorum would depend on the new voter.
+ * 6. Demote voters beyond the target count.
+ * 7. Add a live registered server as a learner, if it supports the members' protocol version.
  *
- * The rules, of which the first that applies is taken:
- *
- * 1. A member that registers from a new address gets that address in the configuration.
- * 2. A member that somebody wants removed, or that was silent for too long, is removed if the
- *    voters that stay are a live majority and no fewer than the floor. At the floor, a learner that
- *    stands by gets its vote first; without one, two voters may stay if somebody insists.
- * 3. A voter that is stopping passes its vote to a standby: the standby is promoted, and then the
- *    voter becomes a learner.
- * 4. A learner that has caught up becomes a voter, up to the wanted number, if the larger set has a
- *    live majority. While one of three or five voters is missing it waits: with one more voter the
- *    majority is larger too, and needs the newcomer.
- * 5. Voters beyond the wanted number become learners.
- * 6. A live server that registers joins as a learner, if it speaks the protocol of the members.
- *
- * Before all of these: once the members, and all servers that register, speak a later version of
- * the protocol, the configuration says so. From then on the log may contain what came with that
- * version.
- *
- * Source: Consul's autopilot shows what goes wrong without a floor.
+ * Source: Consul's autopilot shows what goes wrong without a minimum voter count.
  */
 
 import type { Registration } from '../../protocol/cluster/balancer.ts'
@@ -32,50 +23,49 @@ import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
 import type { Config, Member, ServerId } from '../raft/types.ts'
 
-/** A server that is silent for longer counts as dead, and `store status` says so. */
+/** A server that is unresponsive for longer counts as dead, and `store status` reports it. */
 export const SILENT_MS = 3_000
-/** Servers register every second; one that has been silent for this long is not registered. */
+/** A registration expires after this time; servers register every second. */
 const REGISTERED_MS = 1_500
 /** Voters and learners together. */
 const MEMBERS_MAX = 16
-/** Once there were three voters, the floor is three. */
+/** Once a group has had three voters, its minimum voter count is three. */
 const FLOOR_MAX = 3
-/** One voter alone would lose with its disk what it acknowledged. */
+/** A single voter would lose acknowledged writes with its disk. */
 const VOTERS_MIN = 2
 
 export interface MembershipRules {
-  /** A member that is silent for this long is removed or replaced. */
+  /** A member that is unresponsive for this long is removed or replaced. */
   readonly evictAfterMs: number
-  /** How many voters are wanted. It is odd, because one more would not survive more deaths. */
+  /** The target voter count. It is odd, because one more voter would tolerate no more failures. */
   readonly votersMax: number
 }
 
 export const DEFAULT_RULES: MembershipRules = { evictAfterMs: 30_000, votersMax: 5 }
 
 export interface Health {
-  /** How long ago the leader last saw it do what a live server does. */
+  /** Time since the leader last saw the member make progress or respond while up to date. */
   readonly silentMs: number
-  /** Whether it does so right now: only then does it count for the majority after a change. */
+  /** Only live members count toward the quorum after a change. */
   readonly isLive: boolean
-  /** Entries of the leader's log that it is not known to have. */
+  /** The number of entries in the leader's log that the member is not known to have. */
   readonly lag: number
   /** Whether it has (nearly) all of the log. */
   readonly isCaughtUp: boolean
-  /** The protocol version that it speaks; null if it has not told since this server started. */
+  /** Its protocol version; null if it has not reported one since this server started. */
   readonly protocol: number | null
 }
 
 export interface Situation {
   readonly config: Config
-  /** The leader, which asks. */
+  /** The leader's ID. */
   readonly self: ServerId
-  /** Servers that load balancers know. */
+  /** Servers registered with load balancers. */
   readonly registered: readonly Registration[]
-  /** The health of a member. */
   readonly health: (id: ServerId) => Health
-  /** Servers that somebody wants removed. */
+  /** Servers whose removal was requested. */
   readonly leaving: ReadonlySet<ServerId>
-  /** Those of them that may leave fewer voters than the floor, but two at least. */
+  /** Forced removals, which may go below the minimum voter count, but leave at least two voters. */
   readonly insisted?: ReadonlySet<ServerId>
   /** Members that are stopping gracefully. */
   readonly stopping?: ReadonlySet<ServerId>
@@ -84,9 +74,9 @@ export interface Situation {
 
 export interface Decision {
   readonly change: Config | null
-  /** What is done, or why nothing is. */
+  /** Describes the change, or why there is none. */
   readonly why: string
-  /** The leader itself is to lose its vote, so another server has to lead first. */
+  /** The leader is about to lose its vote, so it must transfer leadership first. */
   readonly handOver: boolean
   /** The condition of each member; none for a healthy voter. */
   readonly notes: ReadonlyMap<ServerId, HealthCondition>
@@ -134,15 +124,12 @@ class Membership {
     return this.#change(this.#with(moved.id, change), `server ${moved.id} has a new address`)
   }
 
-  /**
-   * Members that somebody wants removed, or that are dead: they are removed, replaced, or kept,
-   * with the reason in a note.
-   */
+  /** Removes or replaces leaving and dead members, or records why they must stay. */
   #gone(): Decision | null {
     const { leaving, rules } = this.#situation
     const dead = this.#config.members
       .filter(({ id }) => !leaving.has(id) && this.#silentMs(id) >= rules.evictAfterMs)
-      // A learner that load balancers hear would join again at once, so it stays.
+      // Keep a learner that is still registered: it would rejoin immediately.
       .filter(({ id, voter }) => voter || !this.#isRegistered(id))
       .sort((a, b) => this.#silentMs(b.id) - this.#silentMs(a.id))
     const left = this.#config.members.filter(({ id }) => leaving.has(id))
@@ -221,7 +208,7 @@ class Membership {
     return ready ? this.#promote(ready.id, floor, 'has caught up') : null
   }
 
-  /** A cluster with each key on one server has one voter: there is no failover. */
+  /** With a replication factor of 1, a group has one voter and no failover. */
   get #votersMax(): number {
     return this.#config.floor === 1 ? 1 : this.#situation.rules.votersMax
   }
@@ -261,7 +248,7 @@ class Membership {
   }
 
   #upgraded(): Decision | null {
-    // A server that is down may come back with an older version than it had.
+    // A server that is down may return with an older version.
     const members = this.#config.members.map(({ id }) => {
       const { isLive, protocol } = this.#situation.health(id)
       return isLive ? (protocol ?? 0) : 0
@@ -290,10 +277,7 @@ class Membership {
 
   // ---------------------------------------------------------------- helpers
 
-  /**
-   * Servers of an older version: members that keep the others from speaking this server's protocol,
-   * and servers that can't join for that reason.
-   */
+  /** Servers of an older version: members that block a protocol upgrade, and would-be joiners. */
   #old(): string[] {
     const { self, health } = this.#situation
     const wanted = health(self).protocol ?? 0
@@ -331,7 +315,7 @@ class Membership {
     return registered.some((server) => server.id === id && server.silentMs < REGISTERED_MS)
   }
 
-  /** Servers that register and are no members. (Members tell their protocol themselves.) */
+  /** Registered servers that are not members. (Members report their protocol version directly.) */
   get #strangers(): Registration[] {
     const { registered } = this.#situation
     return registered.filter(({ id }) => !memberOf(this.#config, id) && this.#isRegistered(id))
@@ -351,7 +335,7 @@ class Membership {
   }
 }
 
-/** A server that names no version speaks the first one, as in a configuration without any. */
+/** A server that reports no version uses the first version, as does an empty configuration. */
 function spokenBy({ protocol = configProtocol(EMPTY_CONFIG) }: Registration): number {
   return protocol
 }

@@ -26,7 +26,7 @@ export interface VoteTransferOptions {
   readonly members: Members
   readonly electionTimeoutMs: number
   readonly send: (message: Stopping | StoppingResp) => void
-  /** Passes a message to this server's own node. */
+  /** Delivers a message to this server's own replica. */
   readonly deliver: (message: Stopping | StoppingResp) => void
 }
 

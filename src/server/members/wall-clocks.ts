@@ -1,17 +1,14 @@
 /**
- * Tells the time by the wall clocks of most voters: their median.
- *
- * In: what voters tell of their clocks, and this server's own clock. Out: the median, which shows
- * how far log time is from the time that people see. Clients give some expiry times as Unix time
- * and mean people's time, while items expire by log time. A follower hears only its leader, and
- * relies on it.
+ * Computes the median of the voters' wall clocks, which shows how far log time is from real time.
+ * Clients send some expiry times as Unix time, while items expire by log time. A follower receives
+ * only the leader's median, and trusts it.
  */
 import type { Clock } from '../../io/io.ts'
 import type { ServerId } from '../raft/types.ts'
 
 export class WallClocks {
   readonly #clock: Clock
-  /** By how much each server's wall clock was ahead of `Clock.passedMs` here when it told it. */
+  /** Each server's wall clock minus the local `Clock.passedMs`, as of its last report. */
   readonly #aheadMs = new Map<ServerId, number>()
 
   constructor(clock: Clock) {
@@ -23,8 +20,8 @@ export class WallClocks {
   }
 
   /**
-   * @param voters Those that have not told their time yet do not count.
-   * @param leader If another server leads: it tells the median, so only what it said counts.
+   * @param voters Voters that have not reported their time are ignored.
+   * @param leader If this is another server, its reported median is used alone.
    */
   nowMs(self: ServerId, voters: readonly ServerId[], leader: ServerId | null = null): number {
     const passedMs = this.#clock.passedMs()

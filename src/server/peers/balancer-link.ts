@@ -1,11 +1,11 @@
 /**
- * A server's side of the protocol with load balancers. It registers with each of them once a second
- * and at every change, answers their heartbeats and questions, and passes on what they say. If one
- * does not answer, that is logged, and is never a failure.
+ * The server side of the load balancer protocol. The server registers with each load balancer every
+ * second and on every change, and answers heartbeats and status requests. An unresponsive load
+ * balancer is logged but is never fatal.
  *
- * Each load balancer is told its place in this server's list, because only the first one forms a
- * cluster. If several of them know a server, the freshest news counts. What one load balancer says
- * and another one has to know goes there in this server's reports.
+ * Each load balancer is told its position (`place`) in this server's list, because only the first
+ * bootstraps a cluster. If several know a server, the most recent registration wins. Load balancers
+ * exchange information only through the servers' reports.
  */
 import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -21,41 +21,41 @@ import { isSuccessor } from '../../protocol/cluster/cluster-id.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 
 const REGISTER_MS = 1_000
-/** A server that has just started registers more often until it has a cluster: its clients wait. */
+/** A new server registers more often until it has a cluster, because its clients are waiting. */
 const REGISTER_NEW_MS = 100
 const NEW_MS = 5_000
-/** A load balancer that is silent for this long is reported as not answering. */
+/** A load balancer is reported as unresponsive after this time. */
 const SILENT_MS = 3_000
 
 export interface BalancerLinkOptions {
-  /** The shard that it shall join, if somebody has said so. */
+  /** The shard to join, if the operator specified one. */
   readonly joins?: number | undefined
   readonly io: Io
   readonly logger: Logger
   readonly balancers: readonly Address[]
-  /** Where this server's data is, for people. */
+  /** The data directory, for display. */
   readonly directory?: string
   readonly report: () => Report
   readonly send: (message: ToBalancer, to: Address) => void
-  /** This server has to form the cluster, or a shard of it. */
+  /** This server must bootstrap the cluster or a shard. */
   readonly onForm: (cluster: string, how: Founding) => void
-  /** The cluster exists; a server without one joins it. */
+  /** The cluster exists; a server without a cluster joins it. */
   readonly onCluster: (
     cluster: string,
     servers: readonly Registration[],
     shards: KnownNeighbours,
   ) => void
   readonly onCampaign: () => void
-  /** The cluster was recovered without this server, so what it acknowledges does not count. */
+  /** The cluster was recovered without this server, so its acknowledgements are invalid. */
   readonly onSuperseded: (why: string) => void
-  /** This server's data is a copy of another process's: what it acknowledges does not count. */
+  /** This server runs on a copy of another process's data, so its acknowledgements are invalid. */
   readonly onCopy: (why: string) => void
 }
 
-/** How a group begins, besides its id. */
+/** Parameters for bootstrapping a group, besides its ID. */
 export type Founding = Pick<Extract<ToServer, { type: 'form' }>, 'shard' | 'isSingle'>
 
-/** Which shard this is, and the servers of the others. */
+/** This server's shard, and the servers of the other shards. */
 export type KnownNeighbours = Pick<Registered, 'shard' | 'neighbours'>
 
 type Registered = Extract<ToServer, { type: 'registered' }>
@@ -65,19 +65,19 @@ interface Balancer {
   heardMs: number
   hasAnswered: boolean
   isSilent: boolean
-  /** Whether it is of a version that does not know shards. */
+  /** Whether its version predates the current sharding protocol. */
   isOlder: boolean
   refused: string | undefined
-  /** Why this server, without a cluster, does not join the one that this balancer knows of. */
+  /** Why this server, which has no cluster, cannot join the load balancer's cluster yet. */
   waits: string | undefined
-  /** Since when that is so, and whether it was logged. */
+  /** When the wait started, and whether it was logged. */
   waitsSinceMs: number
   isWaitLogged: boolean
-  /** Other processes that use the id of this server. */
+  /** Other processes that use this server's ID. */
   others: readonly string[]
   /** The servers it knows, as of `heardMs`. */
   servers: readonly Registration[]
-  /** Its last answer that was about this server's cluster. */
+  /** Its last response for this server's cluster. */
   said?: Registered
 }
 
@@ -89,10 +89,10 @@ export class BalancerLink {
   readonly #balancers: readonly Balancer[]
   #timer: Timer | null = null
   #isStopped = false
-  /** Since when this process has run without a pause. */
+  /** When this process started or last resumed from a pause. */
   #runsSinceMs: number
   #reportedMs: number
-  /** The shard that this server will join. Another load balancer might say another one. */
+  /** The shard that this server will join. Load balancers may disagree about it. */
   #joins: number | undefined
 
   constructor(options: BalancerLinkOptions) {
@@ -115,7 +115,7 @@ export class BalancerLink {
     }))
   }
 
-  /** Registers now and every second from now on, until it is stopped. */
+  /** Registers now and then every second until stopped. */
   register(): void {
     if (this.#isStopped) return
     const { io, send } = this.#options
@@ -130,7 +130,7 @@ export class BalancerLink {
     }
   }
 
-  /** Why this server, without a cluster, does not join the one that a load balancer knows of. */
+  /** Why this server, which has no cluster, cannot join a load balancer's cluster yet. */
   get waits(): string | undefined {
     const balancer = this.#balancers.find(({ waits }) => waits !== undefined)
     return balancer && `load balancer ${nameOf(balancer)} says: ${balancer.waits}`
@@ -140,13 +140,13 @@ export class BalancerLink {
     return this.#balancers
   }
 
-  /** Whether a load balancer has answered lately, and not only before that time. */
+  /** Whether any load balancer has responded recently, and not before `sinceMs`. */
   isAnswered(sinceMs = Number.NEGATIVE_INFINITY): boolean {
     const fromMs = Math.max(sinceMs, this.#options.io.clock.monotonicMs() - 2 * REGISTER_MS)
     return this.#balancers.some(({ hasAnswered, heardMs }) => hasAnswered && heardMs >= fromMs)
   }
 
-  /** Those that did not know the shards of this version when they answered last. */
+  /** Load balancers whose last response predates the current sharding protocol. */
   get olderBalancers(): string[] {
     return this.#balancers.filter(({ isOlder }) => isOlder).map(nameOf)
   }
@@ -154,8 +154,7 @@ export class BalancerLink {
   #report(): Report {
     const { io, report, directory } = this.#options
     const nowMs = io.clock.passedMs()
-    // A server registers every second. After a longer gap it could do nothing meanwhile, for
-    // example because the machine was suspended.
+    // Reports are sent every second, so a longer gap means a pause, such as a suspended machine.
     if (nowMs - this.#reportedMs > SILENT_MS) this.#runsSinceMs = nowMs
     this.#reportedMs = nowMs
     const others = [...new Set(this.#balancers.flatMap((balancer) => balancer.others))]
@@ -215,15 +214,14 @@ export class BalancerLink {
   }
 
   #form({ cluster, place, shard, isSingle }: Extract<ToServer, { type: 'form' }>): void {
-    // Load balancers of earlier versions do not say who they are.
+    // Older load balancers do not identify themselves.
     const balancer = place === undefined ? undefined : this.#balancers[place]
     if (balancer) {
       this.#hear(balancer)
       this.#wait(balancer, undefined)
       if (!this.#balancers.every(({ hasAnswered, isSilent }) => hasAnswered || isSilent)) return
     }
-    // Another load balancer may know of a cluster whose data can come back, and says what a person
-    // can do.
+    // Do not bootstrap while another load balancer knows a cluster whose data may still return.
     if (this.waits === undefined) this.#options.onForm(cluster, { shard, isSingle })
   }
 
@@ -239,7 +237,7 @@ export class BalancerLink {
     const { cluster: own, life } = this.#options.report()
     balancer.others = message.others ?? []
     if (refused !== undefined && message.copy !== undefined) {
-      // It has to be meant for this process, and not for one that was here before.
+      // The refusal must refer to this incarnation, not to an earlier process at this address.
       if (message.copy === life && this.#decides(balancer)) this.#options.onCopy(refused)
       return
     }
@@ -248,19 +246,19 @@ export class BalancerLink {
     }
     if (own === null && shard) {
       if (this.#decides(balancer)) this.#joins = shard.index
-      if (this.#joins !== shard.index) return // it will know better with a later report
+      if (this.#joins !== shard.index) return // a later report will correct this load balancer
     }
     this.#wait(balancer, own === null ? message.waits : undefined)
     const isOurs = cluster !== null && refused === undefined && balancer.waits === undefined
-    balancer.servers = isOurs ? servers : [] // or what it said before would look fresh
+    balancer.servers = isOurs ? servers : [] // otherwise its previous list would look fresh
     if (!isOurs) return
     balancer.said = message
     this.#options.onCluster(cluster, this.#freshest(), { shard, neighbours })
   }
 
   /**
-   * Whether this load balancer decides which process is a copy, and which shard this server joins. Two
-   * of them might each say something else, so only the first one that answers does.
+   * Whether this load balancer decides which process is a duplicate and which shard this server
+   * joins. Load balancers may disagree, so only the first responsive one decides.
    */
   #decides(balancer: Balancer): boolean {
     return this.#balancers.find(({ isSilent }) => !isSilent) === balancer
@@ -281,7 +279,7 @@ export class BalancerLink {
     this.#options.logger.warn({}, `load balancer ${nameOf(balancer)} says: ${waits}`)
   }
 
-  /** Every server that any load balancer knows, as told by the one that heard it last. */
+  /** The most recent registration of every server that any load balancer knows. */
   #freshest(): Registration[] {
     const nowMs = this.#options.io.clock.monotonicMs()
     const servers = this.#balancers.flatMap((balancer) =>

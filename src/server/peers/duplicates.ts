@@ -1,46 +1,40 @@
 /**
- * Finds out when two processes use one id, because a data directory was copied and both were
- * started. Pure. In: what processes say and ask, and when. Out: which of them counts, and which has
- * to stop.
+ * Detects two processes with the same server ID, started from copies of one data directory, and
+ * decides which must stop. Pure. A `life` is an incarnation ID, random for each process start.
  *
- * A process that has ended never opens a stream again. So if it opens one after another process of
- * its id has done so, and again, both are alive, and the later one has to go. Once is not enough,
- * as a stream may arrive late.
+ * An exited process never opens another stream. If a process repeatedly opens streams after a newer
+ * incarnation has, both are alive, and the newer must stop. Once is not enough: streams can be late.
  *
- * A server that knows that its directory was copied asks the others before it takes part
- * (confirmation.ts). They listen for a while whether another process speaks under that id. Once
- * none of them has heard one, the process that asked is confirmed: it has "settled". From then on
- * all that have settled earlier, or never, do not count.
+ * A server that knows its directory was copied asks its peers before participating
+ * (confirmation.ts). They listen for another process with that ID. If none detects one, the asker is
+ * confirmed (`settled`), and all processes confirmed earlier, or never, are rejected from then on.
  */
 import type { ServerId } from '../raft/types.ts'
 
-/**
- * This many returns show that two processes are alive. Streams of one that has ended may arrive
- * late, but not so many in turn with another's.
- */
+/** This many alternations prove that both processes are alive; late streams cause fewer. */
 const RETURNS_MAX = 3
-/** How many processes of one id are remembered. */
+/** Maximum number of incarnations remembered per server ID. */
 const LIVES_MAX = 4
-/** How many ids are remembered: more than a cluster has. */
+/** Maximum number of server IDs remembered; more than a cluster has. */
 const IDS_MAX = 64
 
-/** `listening`: it is not certain yet, ask again. */
+/** `listening`: not decided yet, ask again. */
 export const VERDICTS = ['listening', 'alone', 'another'] as const
 export type Verdict = (typeof VERDICTS)[number]
 
-/** What a process says of itself. */
+/** How a process identifies itself. */
 export interface Greeting {
   readonly life: string
   /** The number of the stream that it opens; null for a datagram. */
   readonly stream: number | null
-  /** When its directory was confirmed (place.ts). */
+  /** When its directory was confirmed (fingerprint.ts). */
   readonly settledMs: number
 }
 
 export interface Welcome {
-  /** If false, nothing that the process says counts. */
+  /** If false, all messages from the process are ignored. */
   readonly isWelcome: boolean
-  /** The process that has to stop: this one, or another. */
+  /** The incarnation that must stop, which may be the sender. */
   readonly stop: string | null
 }
 
@@ -54,14 +48,14 @@ interface Asker {
   readonly life: string
   readonly sinceMs: number
   askedMs: number
-  /** When another process was heard first since then, and last. */
+  /** When another process was first and last detected since `sinceMs`. */
   firstMs: number | null
   lastMs: number | null
 }
 
 interface Known {
   settledMs: number
-  /** In the order in which they came. */
+  /** In order of first appearance. */
   lives: Life[]
   /** The process that opened a stream last. */
   speaking: string
@@ -81,7 +75,7 @@ export class Twins {
     this.#electionTimeoutMs = electionTimeoutMs
   }
 
-  /** A process opens a stream, or says where it is. */
+  /** Call when a process opens a stream or announces its address. */
   greet(id: ServerId, { life, stream, settledMs }: Greeting): Welcome {
     const known = this.#of(id)
     if (settledMs < known.settledMs) return { isWelcome: false, stop: life }
@@ -96,7 +90,7 @@ export class Twins {
       return { isWelcome: true, stop: null }
     }
     if (stream !== null) {
-      if (stream <= found.stream) return { isWelcome: false, stop: null } // it came late
+      if (stream <= found.stream) return { isWelcome: false, stop: null } // it arrived late
       found.stream = stream
     }
     const isLast = lives.at(-1) === found
@@ -106,7 +100,7 @@ export class Twins {
     return { isWelcome: !areTwo || !isLast, stop: areTwo ? (lives.at(-1)?.life ?? null) : null }
   }
 
-  /** Whether what a datagram says counts. */
+  /** Whether to accept a datagram from a process confirmed at `settledMs`. */
   isCurrent(id: ServerId, settledMs: number): boolean {
     const known = this.#known.get(id)
     if (known && settledMs < known.settledMs) return false
@@ -118,7 +112,7 @@ export class Twins {
     return this.#known.get(id)?.settledMs ?? 0
   }
 
-  /** From now on the process that settled at this time is that server. */
+  /** Records that the process confirmed at `settledMs` now owns this server ID. */
   settled(id: ServerId, settledMs: number): void {
     const known = this.#of(id)
     if (settledMs <= known.settledMs) return
@@ -130,7 +124,7 @@ export class Twins {
     this.onSettled()
   }
 
-  /** The servers of which a process has settled, and when. */
+  /** The servers with a confirmed process, and the confirmation times. */
   get settlements(): (readonly [ServerId, number])[] {
     return [...this.#known].flatMap(([id, { settledMs }]) => {
       return settledMs > 0 ? [[id, settledMs] as const] : []
@@ -142,12 +136,12 @@ export class Twins {
     return this.#askerCount > 0
   }
 
-  /** A process of this id said something, and it was no question. */
+  /** Records any message from this server ID other than an inquiry. */
   heard(id: ServerId, nowMs: number): void {
     for (const asker of this.#known.get(id)?.askers ?? []) hear(asker, nowMs)
   }
 
-  /** A process asks whether there is another one of its id. */
+  /** Handles an inquiry whether another process has the sender's ID. */
   asked(id: ServerId, life: string, nowMs: number): Verdict {
     const known = this.#of(id)
     this.#askerCount -= known.askers.length
@@ -160,16 +154,16 @@ export class Twins {
     }
     this.#askerCount += known.askers.length
     asker.askedMs = nowMs
-    // If two processes ask, the later one counts as having heard the earlier, which so comes first.
+    // If two processes ask, the earlier wins: the later is treated as having a live duplicate.
     const later = known.askers.slice(known.askers.indexOf(asker) + 1)
     for (const each of later) hear(each, nowMs)
     return this.#verdictOn(asker, nowMs)
   }
 
   /**
-   * Another process is alive only if it is heard for a while: the last messages of one that has
-   * ended, and what arrives late, are heard only for a moment. Before anybody is called alone, so
-   * much time has passed that any lease of a leader is over.
+   * Another process counts as alive only after sustained traffic, because the final or delayed
+   * messages of an exited process arrive only briefly. The verdict `alone` is withheld until any
+   * leader lease has expired.
    */
   #verdictOn({ sinceMs, firstMs, lastMs }: Asker, nowMs: number): Verdict {
     const timeoutMs = this.#electionTimeoutMs

@@ -1,13 +1,12 @@
 /**
- * Turns messages between servers into bytes, and back.
+ * Encodes and decodes peer messages. An invalid message decodes to null.
  *
- * Votes and heartbeats go as datagrams, so that they never queue behind bulk data; everything else
- * goes as frames on a stream. Each message is JSON, and names its cluster, group, sender and
- * receiver.
+ * Votes and heartbeats are datagrams, so they never queue behind bulk data; other messages are
+ * frames on a stream. A message is JSON that names its cluster, group, sender and receiver.
  *
- * Frequent messages are sent as a line of words instead (peer-lines.ts). In a datagram the same four
- * names precede the line; in a frame the stream's hello has given them. Their JSON form is still
- * decoded, because the releases send it until they have a peer's hello. An invalid message decodes to null.
+ * Frequent messages use a text line instead (peer-lines.ts). In a datagram, the same four names
+ * precede the line; on a stream, the hello supplies them. Their JSON form is still decoded, because
+ * released versions send it until they receive the peer's hello.
  */
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
 import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
@@ -112,7 +111,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
   },
 }
 
-/** Messages that servers of other shards send as well, with the id of their own group. */
+/** Messages that servers of other shards may also send, with their own group ID. */
 const OF_ANY_SHARD = new Set(['hello', 'shards', 'list', 'listResp', 'pull', 'pullResp'])
 
 const isKey: Check = (value) => typeof value === 'string' && value.length <= KEY_BYTES_MAX
@@ -186,15 +185,14 @@ export function isNotice(message: PeerMessage | Notice): message is Notice {
 }
 
 /**
- * When the sender's directory was last confirmed (place.ts). Lines do not tell that: for a stream
- * its hello has told it, and heartbeats are answered by the process that they were sent to.
+ * When the sender's directory was last confirmed (fingerprint.ts). Lines omit this: a stream's hello
+ * carries it, and heartbeats are answered by the process they were sent to.
  */
 export function settledMsOf(message: PeerMessage | Notice): number {
   const { settled } = message as { readonly settled?: unknown }
   return isCount(settled) ? (settled as number) : 0
 }
 
-/** Whether a message goes as a datagram. */
 export function isDatagram(message: PeerMessage): boolean {
   return Object.hasOwn(DATAGRAMS, message.type)
 }
@@ -216,13 +214,13 @@ export class PeerCodec {
     this.#records = records
   }
 
-  /** Whether this is the id of another shard of the same cluster. */
+  /** Whether `group` is the ID of another shard of the same cluster. */
   isNeighbour(group: unknown): boolean {
     if (typeof group !== 'string' || group === this.#clusterId) return false
     return clusterOfGroup(group) === clusterOfGroup(this.#clusterId)
   }
 
-  /** @param mayBeLine false until the peer's hello has arrived: only JSON lets it detect a superseded sender. */
+  /** @param mayBeLine false until the peer's hello: only JSON reveals a superseded sender. */
   encodeDatagram(message: PeerMessage | Notice, mayBeLine = false): Buffer {
     const line = mayBeLine && !isNotice(message) ? lineOf(message) : null
     if (line === null) return Buffer.from(JSON.stringify(this.#envelope(message)))
@@ -332,7 +330,7 @@ function payloadOf(message: PeerMessage): Buffer[] {
   return []
 }
 
-/** The part of a message that goes into JSON. */
+/** The part of a message that is encoded as JSON. */
 function withoutPayload(message: PeerMessage): object {
   if (message.type === 'snap') return { ...message, piece: undefined }
   if (message.type === 'pullResp') return { ...message, lines: undefined }

@@ -1,6 +1,5 @@
 /**
- * Turns the messages of which a busy cluster sends thousands a second into one line of words each,
- * and back:
+ * Encodes and decodes high-frequency peer messages as lines of space-separated fields:
  *
  *     append <term> <prev term> <prev index> <commit index>            the records are the payload
  *     appendResp <term> <match index> [<index> <hint term> <hint index>]      with a rejection
@@ -9,13 +8,13 @@
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index>
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
- *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…   likewise, in a session; `how` is the sum
- *                                                   of 1 (sent again) and 2 (outcomes must include values)
+ *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…         likewise, in a session
+ *         `how` is a bit mask: 1 (retransmission), 2 (outcomes must include values)
  *     forwardResp, and a line for each: <id> <index> <reply>, or <id> <JSON of another outcome>
  *     runsResp <session>, and the same lines
  *     reads <id> [<key's bytes>]…                                         the keys are the payload
- *     readsResp <id> [- or + (moved) or <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>]…
- *                                                                       the values are the payload
+ *     readsResp <id> [<item>, or - (miss), or + (moved)]…               the values are the payload
+ *         an item is <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>
  *     notRead <id> <why>
  *
  * JSON would take a tenth of a server's CPU time when clients use all servers. A line does not name
@@ -35,7 +34,6 @@ import type {
 } from './peer-messages.ts'
 import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
 
-/** The sender and the receiver of a message. */
 export interface Route {
   readonly from: ServerId
   readonly to: ServerId
@@ -70,7 +68,7 @@ export function lineOf(message: PeerMessage): string | null {
       return `${message.type} ${message.term} ${message.commitIndex} ${message.round}`
     case 'heartbeatResp':
     case 'confirmResp':
-      // A field that was added later goes as JSON, where earlier versions ignore it.
+      // Newer fields are sent as JSON, where older versions ignore them.
       if (message.busy !== undefined) return null
       return `${message.type} ${message.term} ${message.round}`
     case 'readIndex':
@@ -120,14 +118,14 @@ function fieldsOf(item: SentItem): string {
   return `${flags} ${leftMs} ${casUnique} ${marks} ${isFetched ? 1 : 0} ${accessedS} ${value.length}`
 }
 
-/** The value that an outcome brings along; undefined if it brings none. */
+/** The item value attached to an outcome, if any. */
 export function broughtValue(outcome: WriteOutcome): Buffer | undefined {
   return outcome.kind === 'applied' ? outcome.item?.value : undefined
 }
 
 /**
- * @param payload What came with the line. That of an append is not looked at.
- * @returns null if the line is no such message. An append is returned without its entries.
+ * @param payload The frame's payload; ignored for an append.
+ * @returns null if the line is invalid. An append is returned without its entries.
  */
 export function messageIn(line: string, { from, to }: Route, payload: Buffer): PeerMessage | null {
   if (line === FORWARD_RESP || line.startsWith(`${FORWARD_RESP}\n`)) {
@@ -205,7 +203,7 @@ function readReads(words: Words, head: Omit<Reads, 'keys'>, payload: Buffer): Re
   return end === payload.length ? { ...head, keys } : null
 }
 
-/** Values are copied: they are needed for longer than the message. */
+/** Values are copied, because they outlive the message buffer. */
 function readItems(words: Words, payload: Buffer): ReadsResp['items'] | null {
   const items: ReadsResp['items'][number][] = []
   let end = 0
@@ -241,7 +239,7 @@ function readForward(
   return end === payload.length ? { ...head, requests } : null
 }
 
-/** @param payload The values of items, if the sender is of another shard; they are copied. */
+/** @param payload Item values, if the sender is in another shard; they are copied. */
 function readResults(lines: string, payload: Buffer): ForwardResp['results'] | null {
   const results: ForwardResp['results'][number][] = []
   if (lines === '') return results
@@ -262,7 +260,7 @@ function readResults(lines: string, payload: Buffer): ForwardResp['results'] | n
   return end === payload.length ? results : null
 }
 
-/** Reads words with a blank between them; nothing after one that is wrong. */
+/** Reads space-separated fields. After an invalid field, it reports the end of the input. */
 class Words {
   readonly #text: string
   #at = 0
@@ -272,7 +270,7 @@ class Words {
     this.#text = text
   }
 
-  /** Whether nothing was missing or wrong, and nothing is left. */
+  /** Whether all fields were valid and the input is fully consumed. */
   get isWhole(): boolean {
     return !this.#isBad && this.#at > this.#text.length
   }
@@ -290,12 +288,11 @@ class Words {
     return this.#upTo(blank === -1 ? this.#text.length : blank)
   }
 
-  /** All that is left. */
   rest(): string {
     return this.#upTo(this.#text.length)
   }
 
-  /** A whole number in decimal digits; 0 if there is none. */
+  /** Reads a non-negative decimal integer; 0 if there is none. */
   count(): number {
     const text = this.#text
     const start = this.#at

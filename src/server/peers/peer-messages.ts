@@ -1,4 +1,4 @@
-/** The messages between servers, besides those of Raft. `peer-codec.ts` turns them into bytes. */
+/** Peer messages other than Raft's. Field names are part of the wire format (`peer-codec.ts`). */
 
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
@@ -10,7 +10,7 @@ import type { LogEntry } from '../log/record.ts'
 import type { EntryId, Member, Message, ServerId } from '../raft/types.ts'
 import type { Verdict } from './duplicates.ts'
 
-/** Messages that a peer without shards can't read. */
+/** Messages that a peer without sharding support cannot decode. */
 const SINCE_SHARDS = new Set([
   'reads',
   'readsResp',
@@ -21,7 +21,7 @@ const SINCE_SHARDS = new Set([
   'release',
 ])
 
-/** What a server may say to one of another shard, after its hello. */
+/** Messages allowed on a stream between shards, after the hello. */
 const BETWEEN_SHARDS = new Set([
   ...['forward', 'forwardResp', 'reads', 'readsResp'],
   ...['list', 'listResp', 'pull', 'pullResp'],
@@ -35,38 +35,38 @@ export function needsShards({ type }: PeerMessage): boolean {
   return SINCE_SHARDS.has(type)
 }
 
-/** What a server may have too little of for a write. */
+/** Resources whose exhaustion can reject a write. */
 export const LACKS = ['disk', 'memory'] as const
 export type Lack = (typeof LACKS)[number]
 
-/** How a write ended, as a server tells it to another one, or to a client's connection. */
+/** The outcome of a write, as reported to another server or to a client connection. */
 export type WriteOutcome =
   | {
       readonly kind: 'applied'
-      /** The line that memcached answers to the classic command. */
+      /** The memcached reply line for the classic command. */
       readonly reply: string
       readonly item?: ItemReply | undefined
-      /** The command's place in the log, which is also the CAS unique that it gives. */
+      /** The command's sequence number, which is also the CAS unique that it assigns. */
       readonly index: number
     }
-  /** It never will be applied. If the store `lacks` something, `why` is memcached's own line. */
+  /** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
   | {
       readonly kind: 'notStored'
       readonly why: string
       readonly lacks?: Lack | undefined
-      /** Its key is another shard's by now, which has to be asked. No server tells another one that. */
+      /** The key has migrated: retry on its new shard. Never sent between servers. */
       readonly hasMoved?: true
     }
   /** It may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly why: string }
-  /** It was not even proposed, as the server asked does not lead in that term. */
+  /** The write was not proposed, because the receiver is not the leader of that term. */
   | { readonly kind: 'refused'; readonly why: string }
 
-/** The clients that a server serves. `nobody`: it has no users, and may not serve without them yet. */
+/** Which clients a server admits. `nobody`: it has no users and may not serve without them yet. */
 export const ADMITS = ['users', 'anybody', 'nobody'] as const
 export type Admits = (typeof ADMITS)[number]
 
-/** The first message on every stream: who speaks, to whom, and where the speaker can be reached. */
+/** The first message on every stream: identifies the sender, its address and the receiver. */
 export interface Hello {
   readonly type: 'hello'
   readonly from: ServerId
@@ -74,55 +74,48 @@ export interface Hello {
   readonly protocol: number
   readonly sip: string
   readonly sport: number
-  /**
-   * The id of the speaker's process, and the number of this stream among all that it has opened: an
-   * older one may arrive later.
-   */
+  /** The sender's incarnation ID and stream sequence number; streams may arrive out of order. */
   readonly life: string
   readonly stream: number
   /** Earlier versions neither send nor read it. */
   readonly admits?: Admits | undefined
-  /** The id of the speaker's group, which the codec adds: it may be another shard's. */
+  /** The sender's group ID, added by the codec; it may be that of another shard. */
   readonly cluster?: string
 }
 
-/** What a message with runs of a session says of all of them. */
+/** Session state that applies to all batches in a `Forward` message. */
 export interface SenderSession {
   readonly id: number
-  /** The sender knows the outcomes of all runs up to this one. */
+  /** The sender has received the outcomes of all batches up to this sequence number. */
   readonly heard: number
-  /** Whether another leader, or this one, may have them already. */
+  /** Whether this is a retransmission, which this or another leader may already have. */
   readonly isAgain: boolean
-  /** Whether outcomes are to bring what gets have read. A member of the group that has its data knows that. */
+  /** Whether outcomes must include the values read. A member with the group's data needs none. */
   readonly needsValues: boolean
-  /** The epoch of the receiver's ranges that the sender knew when these came (protocol/cluster/shard-map.ts). */
+  /** The receiver's range epoch, as the sender knew it when the writes arrived (shard-map.ts). */
   readonly epoch: number
 }
 
-/** Writes that a follower's clients sent. The payload is the commands, one after the other. */
+/** Client writes forwarded to the leader. The payload is the concatenated commands. */
 export interface Forward {
   readonly type: 'forward'
   readonly from: ServerId
   readonly to: ServerId
-  /**
-   * The term in which the receiver leads, as far as the sender knows. In any other term it refuses
-   * them all.
-   */
+  /** The term in which the sender expects the receiver to lead. In any other, all are refused. */
   readonly term: number
-  /** Absent if the writes are in no run: then they are sent only once. */
+  /** Absent for writes without sequence numbers, which are sent only once. */
   readonly session?: SenderSession | undefined
   readonly requests: readonly { readonly id: number; readonly command: Buffer }[]
 }
 
 /**
- * The outcomes of forwarded writes. A member of the group has the values of items itself; a server of
- * another shard gets them as the payload.
+ * The outcomes of forwarded writes. A member of the group has the item values locally; a server of
+ * another shard receives them as the payload.
  */
 export interface ForwardResp {
   readonly type: 'forwardResp'
   readonly from: ServerId
   readonly to: ServerId
-  /** The session that these are about, if any. */
   readonly session?: number | undefined
   readonly results: readonly { readonly id: number; readonly outcome: WriteOutcome }[]
 }
@@ -136,10 +129,10 @@ export interface Reads {
   readonly keys: readonly string[]
 }
 
-/** An item on its way to another shard, whose log time is another one. */
+/** An item sent to another shard. Its expiry is relative, as each shard has its own log time. */
 export interface SentItem {
   readonly flags: number
-  /** How long it will live; 0 for ever. */
+  /** Remaining time to live; 0 if the item never expires. */
   readonly leftMs: number
   readonly casUnique: CasUnique
   readonly marks: number
@@ -154,66 +147,67 @@ export interface ReadsResp {
   readonly from: ServerId
   readonly to: ServerId
   readonly id: number
-  /** Why nothing could be read; null if it was. */
+  /** Why the read failed; null on success. */
   readonly failure: string | null
   /**
-   * What was read, for each key in order; null if there is no such item. Where values are long the
-   * last keys are left out, but never all. `moved` stands for a key that the shard does not have.
+   * One result per key, in order: null for a miss, `moved` if the shard does not own the key. With
+   * large values, trailing keys are omitted, but at least one result is returned.
    */
   readonly items: readonly (SentItem | null | 'moved')[]
 }
 
-/** Asks the shard that gives a piece away for the next of its items. */
+/** Asks the source shard of a migration for the next batch of items. */
 export interface Pull {
   readonly type: 'pull'
   readonly from: ServerId
   readonly to: ServerId
+  /** The migration ID. */
   readonly gift: number
-  /** The key before the first one; null to begin. */
+  /** Resume after this key; null to start from the beginning. */
   readonly after: string | null
 }
 
-/** The payload is the items, as lines for the log (moving-lines.ts). */
+/** The payload is the items, encoded as log lines. */
 export interface PullResp {
   readonly type: 'pullResp'
   readonly from: ServerId
   readonly to: ServerId
-  /** The group that gives it: others may have a gift with the same id. */
+  /** The source group and its migration ID, which is unique only within that group. */
   readonly giver: string
   readonly gift: number
-  /** As in the question. */
+  /** Echoed from the request. */
   readonly after: string | null
-  /** Why there is nothing; null if there is. */
+  /** Why the request failed; null on success. */
   readonly failure: string | null
-  /** The last key; null if these are all. */
+  /** The last key of the batch; null if this is the final batch. */
   readonly last: string | null
-  /** The number of the newest `flush_all` that was carried out there. */
+  /** Sequence number of the last `flush_all` applied on the source. */
   readonly flush: number
-  /** That of a delayed one that is pending there, or 0; and how long it is until then. */
+  /** Sequence number of a pending delayed `flush_all`, or 0, and the time until it is due. */
   readonly nextFlush: number
   readonly nextFlushMs: number
-  /** The highest place that any command there can have had. */
+  /** Upper bound on the command sequence numbers that the source has used. */
   readonly place: number
   readonly lines: Buffer
 }
 
-/** So many items are listed in one answer at most. */
+/** Maximum number of items in one `ListResp`. */
 export const LISTED_MAX = 256
 
-/** Which part of a list of keys is wanted. */
+/** Selects a page of a key listing. */
 export interface ListQuestion {
-  /** The key before the first one; null to begin. */
+  /** Resume after this key; null to start from the beginning. */
   readonly after: string | null
-  /** How many items to look at. */
+  /** Maximum number of items to scan. */
   readonly looksMax: number
-  /** Whether an answer will do that may be out of date. */
+  /** Whether a stale answer is acceptable. */
   readonly isLocal: boolean
 }
 
-/** Asks a server of another shard for the next part of a list. */
+/** Asks a server of another shard for the next page of a key listing. */
 export interface List extends ListQuestion {
   readonly type: 'list'
-  /** Keys with hashes in this range; the shard has to have all of them. */
+  /** The hash range to list; the shard must own all of it. */
   readonly range: HashRange
   readonly from: ServerId
   readonly to: ServerId
@@ -225,18 +219,18 @@ export interface ListResp {
   readonly from: ServerId
   readonly to: ServerId
   readonly id: number
-  /** Why nothing could be read; null if it was. */
+  /** Why the read failed; null on success. */
   readonly failure: string | null
-  /** The last key that was looked at; null if none follows. */
+  /** The last key scanned; null if no keys follow. */
   readonly last: string | null
-  /** The end of the range that was asked for. */
+  /** The end of the requested range. */
   readonly end: number
   readonly items: readonly {
     readonly key: string
     readonly flags: number
-    /** Unix time, as log time is another one in each shard; 0 for never. */
+    /** Unix time, because each shard has its own log time; 0 for never. */
     readonly expiresAtMs: number
-    /** The CAS unique in decimal digits: JSON has no numbers as large as it may be. */
+    /** The CAS unique in decimal, because it may exceed the range of JSON numbers. */
     readonly cas: string
     readonly isFetched: boolean
     readonly accessedS: number
@@ -245,7 +239,7 @@ export interface ListResp {
   }[]
 }
 
-/** What a server knows of a shard: who leads it, and where its members are. */
+/** A server's view of a shard: its leader, members and hash ranges. */
 export interface ShardView {
   /** The id of the shard's group. */
   readonly group: string
@@ -253,13 +247,13 @@ export interface ShardView {
   readonly leader: ServerId | null
   readonly configIndex: number
   readonly members: readonly ShardMember[]
-  /** Which keys it has, as committed and applied; null if that is not known. */
+  /** The shard's applied range ownership; null if unknown. */
   readonly state: ShardState | null
-  /** The log's index as of which that is so. */
+  /** The log index at which `state` was current. */
   readonly stateIndex: number
-  /** The number of the newest `flush_all` that it has carried out. */
+  /** Sequence number of the last applied `flush_all`. */
   readonly flush: number
-  /** The number of a later, delayed one that it has logged, or 0. Earlier versions neither send nor keep it. */
+  /** Sequence number of a later, delayed `flush_all`, or 0. Older versions drop this field. */
   readonly nextFlush?: number
 }
 
@@ -267,20 +261,20 @@ export interface ShardMember extends ServerAddress {
   readonly voter: boolean
 }
 
-/** Tells a server of another shard what this one knows. */
+/** A gossip update for a server of another shard. */
 export interface ShardNews {
   readonly type: 'shards'
   readonly from: ServerId
   readonly to: ServerId
-  /** Whether the receiver shall tell what it knows. */
+  /** Whether the receiver should reply with its own views. */
   readonly asks: boolean
   readonly views: readonly ShardView[]
 }
 
-/** From a leader to a server that was removed on purpose, and now has to stop. */
+/** From the leader to a server that was removed on request and must now stop. */
 export interface Leave {
   readonly type: 'leave'
-  /** In which the sender leads; earlier versions do not say. */
+  /** The sender's term; older versions omit it. */
   readonly term?: number
   readonly from: ServerId
   readonly to: ServerId
@@ -302,19 +296,19 @@ export interface StoppingResp {
 }
 
 /**
- * Lets a server go to another shard. The leader asks it to answer what its clients have asked (`prepare`), it
- * says when that is done (`ready`), and hears when it is no member any more (`done`).
+ * Reassigns a server to another shard. The leader asks it to drain its client requests (`prepare`),
+ * the server confirms (`ready`), and the leader reports when it has been removed (`done`).
  */
 export interface Release {
   readonly type: 'release'
   readonly from: ServerId
   readonly to: ServerId
   readonly step: 'prepare' | 'ready' | 'done'
-  /** With `done`: which shard it is to join, if somebody has said so. */
+  /** With `done`: the shard to join, if one was specified. */
   readonly shard?: number | undefined
 }
 
-/** A piece of a snapshot, which is the payload; an empty one is an offer. */
+/** A snapshot chunk (`piece`), sent as the payload. An empty chunk is an offer. */
 export interface Snap {
   readonly type: 'snap'
   readonly from: ServerId
@@ -328,10 +322,7 @@ export interface Snap {
   readonly piece: Buffer
 }
 
-/**
- * `more`: send what comes from `offset` on. `done`: all of it is there, and installed. `damaged`:
- * all of it is there, and does not verify.
- */
+/** `more`: continue at `offset`. `done`: installed. `damaged`: complete but failed verification. */
 export interface SnapResp {
   readonly type: 'snapResp'
   readonly from: ServerId
@@ -342,20 +333,14 @@ export interface SnapResp {
   readonly offset: number
 }
 
-/**
- * From a follower to its leader, every second: how its disk is. A leader sends it to followers as
- * well, to tell them the time.
- */
+/** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
 export interface ConditionReport extends Condition {
   readonly type: 'condition'
-  /**
-   * The sender's wall clock; from a leader, the median of the voters' clocks. Members of protocol 6
-   * and before do not send it.
-   */
+  /** The sender's wall clock; from the leader, the voters' median. Absent up to protocol 6. */
   readonly wallMs?: number | undefined
   /**
-   * From a leader to a follower that lacks disk space: a majority has the log up to this entry
-   * without that follower's help. The term is the leader's own.
+   * From the leader to a follower that is low on disk space: a quorum stores the log up to this
+   * index without that follower. The term is the leader's current term.
    */
   readonly held?: EntryId | undefined
   readonly from: ServerId
@@ -365,23 +350,20 @@ export interface ConditionReport extends Condition {
 interface Introduction extends Omit<ServerAddress, 'id'> {
   readonly from: ServerId
   readonly to: ServerId
-  /** The id of the speaker's process. */
+  /** The sender's incarnation ID. */
   readonly life: string
   readonly protocol: number
 }
 
-/** From a server that nobody leads, or that has another address in the log: where it is. */
+/** Announces the address of a server that has no leader, or whose configured address is stale. */
 export interface Here extends Introduction {
   readonly type: 'here'
 }
 
-/** From a server that may be a copy, before it takes part: does another process have its id? */
+/** From a possible copy, before it participates: asks whether another process has its ID. */
 export interface Inquiry extends Introduction {
   readonly type: 'inquiry'
-  /**
-   * 0 if it only asks. Otherwise it was confirmed at this time, and from now on all that were
-   * confirmed earlier do not count.
-   */
+  /** 0 for a query. Otherwise the confirmation time, which supersedes all earlier confirmations. */
   readonly settledMs: number
 }
 
@@ -389,23 +371,23 @@ export interface InquiryResp {
   readonly type: 'inquiryResp'
   readonly from: ServerId
   readonly to: ServerId
-  /** As in the question. */
+  /** Echoed from the inquiry. */
   readonly life: string
   readonly settledMs: number
   readonly verdict: Verdict
-  /** Where the other process is, as far as is known. */
+  /** The address of the other process, if known. */
   readonly at: string | null
-  /** When the server that asks was last confirmed, as far as is known. */
+  /** The asker's last confirmation time known to the responder. */
   readonly knownMs: number
-  /** What the server that answers has. */
+  /** The responder's term, last entry and configuration. */
   readonly term: number
   readonly last: EntryId
   readonly members: readonly Pick<Member, 'id' | 'voter' | 'sip' | 'sport'>[]
 }
 
 /**
- * To a process that has to stop, as another one is that server. It is for the process with this
- * `life`, and for all that were confirmed before `settledMs`.
+ * Tells a process to stop because another process owns its server ID. It applies to the incarnation
+ * `life`, and to all processes confirmed before `settledMs`.
  */
 export interface Superseded {
   readonly type: 'superseded'
@@ -416,7 +398,7 @@ export interface Superseded {
   readonly at: string | null
 }
 
-/** Messages about which process is which server, and where it is. Earlier versions ignore them. */
+/** Messages about the identity and address of processes. Older versions ignore them. */
 export type Notice = Here | Inquiry | InquiryResp | Superseded
 
 export type PeerMessage =

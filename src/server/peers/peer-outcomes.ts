@@ -1,4 +1,4 @@
-/** Turns outcomes of writes into JSON for other servers, and back; null if it does not verify. */
+/** Encodes and decodes write outcomes as JSON. An invalid outcome decodes to null. */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import {
   hasShape,
@@ -11,10 +11,10 @@ import {
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LACKS, type WriteOutcome } from './peer-messages.ts'
 
-/** An item as JSON, with its CAS unique as text: a number there may be too small for it. */
+/** An item as JSON. The CAS unique is a string, because it may exceed the range of JSON numbers. */
 interface EncodedItem extends Omit<ItemReply, 'casUnique' | 'value'> {
   readonly casUnique: string
-  /** Whether the value comes along, outside of the JSON. */
+  /** Whether the value follows in the payload. */
   readonly hasValue?: true
 }
 
@@ -48,7 +48,7 @@ function isOutcome(value: unknown): value is EncodedOutcome {
   return hasShape(value, APPLIED) || hasShape(value, NOT_APPLIED)
 }
 
-/** A number of seconds, or -1 for ever. */
+/** A TTL in seconds, or -1 for no expiry. */
 function isSeconds(value: unknown): boolean {
   return value === -1 || isCount(value)
 }
@@ -57,7 +57,7 @@ function isText(value: unknown): boolean {
   return typeof value === 'string'
 }
 
-/** What goes into JSON: everything except an item's value. */
+/** Encodes everything except the item's value. */
 export function encodeOutcome(outcome: WriteOutcome): object {
   if (outcome.kind !== 'applied') return outcome
   const { kind, reply, index, item } = outcome
@@ -68,10 +68,7 @@ export function encodeOutcome(outcome: WriteOutcome): object {
   return { kind, reply, index, item: encoded }
 }
 
-/**
- * @param value As parsed from JSON.
- * @param takeValue Returns the value of an item that comes along, which is next.
- */
+/** @param takeValue Returns the next item value from the payload. */
 export function decodeOutcome(
   value: unknown,
   takeValue: (bytes: number) => Buffer | undefined = () => undefined,

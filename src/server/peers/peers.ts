@@ -1,20 +1,16 @@
 /**
- * The network between servers: one datagram socket and one stream listener on the same port, and
- * one stream to each peer.
+ * The peer network: a datagram socket and a stream listener on one port, and a stream to each peer.
  *
- * A stream carries messages one way, from the server that opened it; answers come back on the
- * peer's own stream. Nothing is sent twice. What may be lost with a stream is reported
- * (`onOutgoingLost`). Datagrams that are not from this cluster or not for this server are dropped
- * and counted, and streams that begin like that, or bring a message without sense, are closed.
+ * A stream is one-way, from the server that opened it; responses use the peer's own stream. Nothing
+ * is retransmitted: possible loss is reported through `onOutgoingLost`. Datagrams for another
+ * cluster or server are dropped and counted. A stream is closed if it is misaddressed, carries an
+ * invalid message, or announces an unsupported protocol version (versions.ts) in its hello.
  *
- * Each hello names the sender's protocol version (versions.ts). A peer whose version is not supported
- * is refused.
- *
- * When a peer that was silent is heard again, the stream to it is replaced: after a network failure
- * TCP waits ever longer before it tries again, and may be silent for seconds after datagrams
- * arrive. The peer closes the old stream at the hello of the new one. It also closes a stream whose
- * hello comes later than that of a newer one. So nothing from the old stream is taken after
- * anything from the new one. A stream is also replaced when another cluster key becomes the first.
+ * When an unresponsive peer reappears, the stream to it is replaced, because TCP's retransmission
+ * backoff can stall a stream for seconds after the network recovers. The peer closes the old stream
+ * on the new hello, and closes any stream whose hello arrives after a newer stream's. Thus no
+ * message from an old stream is delivered after a message from its replacement. A stream is also
+ * replaced when the sending cluster key changes.
  */
 
 import type { Gate } from '../../auth/peer-transport.ts'
@@ -57,49 +53,48 @@ import {
 } from './peer-messages.ts'
 import type { Refusal } from './validate.ts'
 
-/** If more than this waits for a peer, it is not reading: messages to it are dropped. */
+/** If more than this is queued for a peer, it is not reading, and messages to it are dropped. */
 const STREAM_BYTES_MAX = 64 * 1024 * 1024
 const RECONNECT_MS = 50
-/** How many incoming streams may not have said who they are yet. */
+/** Maximum number of incoming streams that have not sent a hello yet. */
 const STRANGERS_MAX = 128
-/** So many ids of servers are remembered: twice as many as a cluster can have. */
+/** Maximum number of server IDs remembered: twice the maximum cluster size. */
 const IDS_MAX = 512
 const HELLO_BYTES_MAX = 4 * 1024
-/** How long a stream may take to open. */
 const CONNECT_MS = 1_000
-/** A peer heard again after this long gets a new stream, if something was sent meanwhile. */
+/** A peer that reappears after this long gets a new stream, if anything was sent meanwhile. */
 const SILENT_MS = 1_000
-/** The same for those of other shards, which send no heartbeats, but say each second who leads. */
+/** The same for peers in other shards, which send no heartbeats but gossip every second. */
 const NEIGHBOUR_SILENT_MS = 3_500
-/** How long an open stream may take until its hello has arrived. */
+/** How long an open stream may take to send its hello. */
 const HELLO_MS = 1_000
-/** While a message is coming in for longer than this, that is reported again and again. */
+/** Interval at which `onReceiving` is called while a message is still arriving. */
 const RECEIVING_MS = 100
 /** JSON begins with this. */
 const BRACE = 123
-/** Stands for any process that was confirmed too early to count: it knows that itself. */
+/** Matches any process with a superseded confirmation time; the receiver checks that itself. */
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
-  /** @param protocol That of its sender. @returns null if the message is to be taken. */
+  /** @param protocol The sender's version. @returns null to accept the message. */
   refusalOf(message: PeerMessage, protocol: number | null): Refusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   onHello?(hello: Hello): void
-  /** A message from this peer takes long to come in, and is still coming. */
+  /** A slow message from this peer is still arriving. */
   onReceiving(from: ServerId): void
   onBalancer(message: ToServer, from: Address): void
-  /** Says which process is which server; maybe from another one with this server's id. */
+  /** Handles an identity notice, possibly from another process with this server's ID. */
   onNotice(notice: Notice, from: Address): void
-  /** What was sent to this peer, or its answers, may be lost. */
+  /** Messages sent to this peer, or its responses, may have been lost. */
   onOutgoingLost(id: ServerId): void
-  /** Nothing of what was sent to this peer on this stream can have arrived. */
+  /** No message sent on this stream can have reached the peer. */
   onOutgoingNeverOpened(id: ServerId, stream: number): void
   /** The peer's own stream to this server closed: it may be dead. */
   onIncomingClosed(id: ServerId): void
 }
 
-/** What a server's hello says of it. */
+/** The identity that a server announces in its hello. */
 export interface Speaker {
   readonly id: ServerId
   readonly sip: string
@@ -109,12 +104,12 @@ export interface Speaker {
 }
 
 interface Outgoing {
-  /** No other stream of this process has this number: it tells what was sent on which. */
+  /** Unique within this process; identifies the stream on which a message was sent. */
   readonly number: number
   readonly stream: Stream
   isOpen: boolean
   writtenMs: number
-  /** Messages that leave together, with the next `flush`. */
+  /** Messages batched for the next `flush`. */
   pending: Uint8Array[]
   pendingBytes: number
 }
@@ -130,18 +125,18 @@ export class Peers {
   #listener: Listener | null = null
   #addresses = new Map<ServerId, Address>()
   #neighbours: ReadonlyMap<ServerId, Address> = new Map()
-  /** Where peers say they are. It is used for those whose address nobody else has told yet. */
+  /** Addresses announced by the peers themselves, used when no other source has an address. */
   readonly #introduced = new Map<ServerId, Address>()
   #lastStream = 0
   readonly #outgoing = new Map<ServerId, Outgoing>()
   /** Streams that newer ones have replaced, until they are closed. */
   readonly #replaced = new Set<Stream>()
   readonly #retryAtMs = new Map<ServerId, number>()
-  /** When each peer was last heard. */
+  /** When each peer was last in contact. */
   readonly #heardMs = new Map<ServerId, number>()
   readonly #incoming = new Map<ServerId, Stream>()
   readonly #twins: Twins
-  /** Whether this server sends and takes only notices. */
+  /** Whether this server sends and accepts only notices. */
   #isApart = true
   /** The protocol version of each peer, from its hello. */
   readonly #protocols = new Map<ServerId, number>()
@@ -173,23 +168,23 @@ export class Peers {
     this.#listener = await this.#gate.listen(this.#bind, (stream) => this.#accept(stream))
   }
 
-  /** The id of this process, among all that ever were this server. */
+  /** This process's incarnation ID. */
   get life(): string {
     return this.#life
   }
 
-  /** From now on this server only sends and takes notices of this cluster. */
+  /** Restricts this server to sending and accepting notices of this cluster. */
   standApart(clusterId: string, group: number): void {
     this.#codec = new PeerCodec(clusterId, group, new RecordReader(clusterId))
     this.#isApart = true
   }
 
   /**
-   * From now on this server takes part as a member of this cluster.
-   * @param settledMs When its directory was confirmed (place.ts).
+   * Starts participating as a member of this cluster.
+   * @param settledMs When the data directory was confirmed (fingerprint.ts).
    */
   join(clusterId: string, group: number, settledMs = 0): void {
-    // An empty server may follow its shard into a recovery. Streams from before count as those of another group.
+    // An empty server may follow its shard into a recovery: existing streams are for the old group.
     for (const { stream } of this.#outgoing.values()) stream.destroy()
     for (const stream of this.#incoming.values()) stream.destroy()
     this.standApart(clusterId, group)
@@ -197,7 +192,7 @@ export class Peers {
     this.#isApart = false
   }
 
-  /** @param neighbours Those of servers of other shards. */
+  /** @param neighbours The addresses of servers in other shards. */
   setAddresses(
     own: ReadonlyMap<ServerId, Address>,
     neighbours: ReadonlyMap<ServerId, Address> = new Map(),
@@ -212,15 +207,12 @@ export class Peers {
     this.#addresses = addresses
   }
 
-  /** The protocol version of this peer; null if it has not told it yet. */
+  /** The peer's protocol version; null until its hello has arrived. */
   protocolOf(id: ServerId): number | null {
     return this.#protocols.get(id) ?? null
   }
 
-  /**
-   * @returns the number of the stream on which the message leaves, 0 for a datagram; null if it
-   * certainly does not leave.
-   */
+  /** @returns the number of the stream used, 0 for a datagram; null if definitely not sent. */
   send(message: PeerMessage): number | null {
     const { to } = message
     const address = this.#addresses.get(to) ?? this.#introduced.get(to)
@@ -244,7 +236,7 @@ export class Peers {
     return outgoing.number
   }
 
-  /** Until its hello has arrived, only a member of another shard is known to speak shards. */
+  /** Before its hello, only a member of another shard is known to support sharding. */
   #speaksShards(id: ServerId): boolean {
     const assumed = this.#neighbours.has(id) ? SINCE.shards : OLDEST_PEER_PROTOCOL
     return Math.min(this.#advertised.protocol, this.#protocols.get(id) ?? assumed) >= SINCE.shards
@@ -258,7 +250,7 @@ export class Peers {
 
   readonly #flushDue = (): void => this.flush()
 
-  /** Writes what was given to `send` now, and not soon: everything for one peer in one write. */
+  /** Writes the pending messages immediately, in one write per peer. */
   flush(): void {
     if (!this.#isFlushDue) return
     this.#isFlushDue = false
@@ -271,7 +263,7 @@ export class Peers {
     }
   }
 
-  /** Whether all that was given to `send` has left this process, or never will. */
+  /** Whether every message passed to `send` has left this process or been discarded. */
   get isDrained(): boolean {
     for (const { pending, stream } of this.#outgoing.values()) {
       if (pending.length > 0 || stream.bufferedBytes > 0) return false
@@ -285,17 +277,14 @@ export class Peers {
     this.#socket?.send(this.#codec.encodeDatagram(notice), to)
   }
 
-  /** Another process is that server now, at `address`: closes the streams of the one before. */
+  /** A new process at `address` now owns this server ID: closes the previous process's streams. */
   replaced(id: ServerId, address: Address): void {
     this.#introduce(id, address)
     this.#incoming.get(id)?.destroy()
     this.#outgoing.get(id)?.stream.destroy()
   }
 
-  /**
-   * Tells the process with this `life` to stop. It is at `address`, or where its id was heard from
-   * before.
-   */
+  /** Tells the incarnation `life` to stop, at `address` and at the ID's other known addresses. */
   stopTwin(id: ServerId, life: string, address: Address): void {
     const { id: from } = this.#advertised
     const settledMs = this.#twins.settledMs(id)
@@ -330,12 +319,9 @@ export class Peers {
     return this.#connect(id, address, outgoing.stream) ?? outgoing
   }
 
-  /**
-   * @param replaced The stream that the new one replaces. The peer closes it at the new one's
-   * hello; it is closed here only if that fails.
-   */
+  /** @param replaced The old stream. The peer closes it on the new hello; failing that, we do. */
   #connect(id: ServerId, address: Address, replaced: Stream | null = null): Outgoing | null {
-    this.flush() // or what waits for the stream that is replaced would be forgotten
+    this.flush() // otherwise messages pending for the replaced stream would be lost
     const nowMs = this.#io.clock.monotonicMs()
     if (nowMs < (this.#retryAtMs.get(id) ?? 0)) return null
     this.#retryAtMs.set(id, nowMs + RECONNECT_MS)
@@ -360,7 +346,7 @@ export class Peers {
     })
     if (replaced) this.#replaced.add(replaced)
     const openTimer = this.#io.timers.after(CONNECT_MS, () => stream.destroy())
-    // If the machine is gone, TCP would keep what waits for it for a quarter of an hour.
+    // If the machine is gone, TCP would hold the queued data for 15 minutes.
     const watch = (sinceMs: number, wasWaiting: boolean): Timer =>
       this.#io.timers.after(this.#silenceOf(id), () => {
         const isWaiting = stream.bufferedBytes > 0
@@ -407,18 +393,17 @@ export class Peers {
     if (message && this.#isForMe(message)) {
       if (this.#isApart || !this.#isFromCurrent(message, text, from)) return
       if (this.#refusalOf(message, from)) return
-      // A server that has lost its data knows no addresses. This one lets it answer, and then it is
-      // told the rest.
+      // A server that lost its data knows no addresses. The source address lets it respond.
       if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
       this.#heard(message.from)
       return this.#handler.onMessage(message)
     }
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
     if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
-    else if (this.#codec) this.#gate.dropped.add('foreign', from) // else it may be for a server that starts
+    else if (this.#codec) this.#gate.dropped.add('foreign', from) // not counted during startup
   }
 
-  /** Counts the message if it is not to be taken. */
+  /** Validates a message, and counts it as dropped if it is refused. */
   #refusalOf(message: PeerMessage, from: Address): Refusal | null {
     const protocol = this.protocolOf(message.from)
     const refusal =
@@ -429,7 +414,7 @@ export class Peers {
     return refusal
   }
 
-  /** With too many ids, all is forgotten of the oldest one that belongs to no known server. */
+  /** Records a peer's address. Above `IDS_MAX`, evicts the oldest ID that is not a known server. */
   #introduce(id: ServerId, address: Address): void {
     this.#introduced.set(id, address)
     if (this.#introduced.size <= IDS_MAX) return
@@ -441,7 +426,7 @@ export class Peers {
     }
   }
 
-  /** Whether a datagram is from the process that counts as that server. */
+  /** Whether a datagram is from the process that currently owns the sender's ID. */
   #isFromCurrent(message: PeerMessage, text: string, from: Address): boolean {
     const { from: id } = message
     const isSaid = text.charCodeAt(0) === BRACE
@@ -465,7 +450,7 @@ export class Peers {
     if (address) this.#connect(id, address, outgoing.stream)
   }
 
-  /** After so long without a datagram of this peer its streams may be dead. */
+  /** After this long without a datagram from the peer, its streams may be dead. */
   #silenceOf(id: ServerId): number {
     return this.#neighbours.has(id) ? NEIGHBOUR_SILENT_MS : SILENT_MS
   }
@@ -478,17 +463,17 @@ export class Peers {
     const decoder = new FrameDecoder()
     decoder.headerBytesMax = HELLO_BYTES_MAX
     decoder.payloadBytesMax = 0
-    /** The peer, and this server; null until its hello has come. */
+    /** null until the hello has arrived. */
     let route: Route | null = null
-    /** Whether the peer is of another shard. */
+    /** Whether the peer is in another shard. */
     let isNeighbour = false
-    /** Whether it knows keys that move. If not, it would flush each shard by itself, and so twice. */
+    /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
     let knowsShards = false
     const [oldest] = this.#strangers
     if (oldest && this.#strangers.size >= STRANGERS_MAX) oldest.destroy()
     this.#strangers.add(stream)
     const helloTimer = this.#io.timers.after(HELLO_MS, () => stream.destroy())
-    /** When to tell that a message is still coming in; null between messages. */
+    /** When to next call `onReceiving`; null between messages. */
     let tellAtMs: number | null = null
     const receiving = (from: ServerId): void => {
       const nowMs = this.#io.clock.monotonicMs()
@@ -505,10 +490,7 @@ export class Peers {
       stream.destroy()
       return null
     }
-    /**
-     * The next message; null if more bytes have to come first, or if the stream was closed because
-     * it is not for this server.
-     */
+    /** The next message; null if it is incomplete, or if the stream was rejected and closed. */
     const take = (): PeerMessage | null => {
       if (this.#isApart) {
         stream.destroy()
@@ -523,9 +505,9 @@ export class Peers {
         const isOwn = route === null || message?.from === route.from
         if (isExpected && mayCome && isOwn && this.#isForMe(message)) return message
       } catch {
-        // lengths that can't be a peer's
+        // invalid frame lengths
       }
-      // The leader of another shard may have taken this server for a learner while it was joining this one.
+      // Another shard's leader may have added this server as a learner while it joined this shard.
       return route && !isNeighbour ? drop('senseless', `frame from ${route.from}`) : drop('foreign')
     }
     stream.handle({
@@ -567,7 +549,7 @@ export class Peers {
   }
 
   /**
-   * Takes a peer's hello.
+   * Handles a peer's hello.
    * @returns false if the stream was closed, because the peer has opened a newer one, has been
    * superseded, or speaks an unsupported version.
    */
@@ -592,10 +574,10 @@ export class Peers {
     this.#incoming.set(from, stream)
     before?.destroy()
     if (!this.#outgoing.has(from)) {
-      this.#retryAtMs.delete(from) // it takes streams by now, and may wait for an answer
+      this.#retryAtMs.delete(from) // the peer is listening now, and may be awaiting a response
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })
     }
-    // Answers that were still on their way on the old stream have to be asked for again.
+    // Responses in flight on the old stream must be requested again.
     if (before) this.#handler.onOutgoingLost(from)
     this.#handler.onHello?.(hello)
     return true

@@ -1,4 +1,4 @@
-/** The texts that tell clients and operators why something was not done. Pure. */
+/** Refusal messages for clients and operators. Pure. */
 
 import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
 import { NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
@@ -24,14 +24,14 @@ export function retryCode(outcome: WriteOutcome): 'unaware' | 'tooFewVoters' | n
   return outcome.why === refusalText('tooFewVoters') ? 'tooFewVoters' : null
 }
 
-/** Its key has left this shard: another one has to be asked. Clients hear that only if none answers in time. */
+/** The key has migrated: retry on its new shard. Clients see this only if the retry times out. */
 export const MOVED_OUTCOME: WriteOutcome = {
   kind: 'notStored',
   why: 'its key is on its way to another shard',
   hasMoved: true,
 }
 
-/** The outcome of a write for which there is no room, in memcached's own words. */
+/** The outcome of a write that lacks memory or disk space, with memcached's error text. */
 export function lackOutcome(lacks: Lack): WriteOutcome {
   const why = lacks === 'disk' ? 'out of disk space' : NO_MEMORY.message
   return { kind: 'notStored', why, lacks }
@@ -53,9 +53,9 @@ export function refusalText(refusal: Refusal['refused']): string {
 }
 
 /**
- * @param command Opens a session.
- * @param count How many shards the cluster has.
- * @returns why the session can't be opened; null if it can. The library reads the count from these words.
+ * @param command A command that opens a session.
+ * @param count The number of shards. The client library parses it from the returned text.
+ * @returns why the session cannot be opened; null if it can.
  */
 export function whyNotOpen(command: Buffer, count: number): string | null {
   if (command.equals(OPEN)) return null

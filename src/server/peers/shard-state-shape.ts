@@ -1,4 +1,4 @@
-/** Verifies what servers say about the keys that their shards have. */
+/** Validates shard state received from peers. shard-map.ts explains the serialized field names. */
 import { SHARD } from '../../protocol/cluster/balancer.ts'
 import { isRange, RANGES_MAX } from '../../protocol/cluster/hash-ranges.ts'
 import {

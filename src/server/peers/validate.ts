@@ -1,8 +1,7 @@
 /**
- * Tells messages that no sound member would send, by what this server's own log says. One member with a flipped
- * bit or a bug must not end the others, or use up all terms.
- *
- * This is no defence against a member that lies within these bounds: Raft has none.
+ * Validates peer messages against the local log and drops impossible ones. A member with a bug or a
+ * flipped bit must not crash its peers or exhaust the term counter. Like Raft itself, this does not
+ * protect against a Byzantine member whose messages are plausible.
  */
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -11,8 +10,8 @@ import type { Append, ServerId } from '../raft/types.ts'
 import type { PeerMessage } from './peer-messages.ts'
 
 /**
- * A term may be so far ahead: a week of elections without a pause. Each refusal allows as much more, so that
- * a server which really is that far behind comes back by itself.
+ * How far a term may be ahead: a week of continuous elections. Each refusal extends the bound by
+ * this amount, so a server that really is that far behind recovers on its own.
  */
 export const TERMS_AHEAD = 2 ** 20
 
@@ -29,21 +28,21 @@ export class TermBound {
 
 type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round'>
 
-/** Not `snap`: a piece that was being read when its sender was deposed leaves with the new term. */
+/** Excludes `snap`: a chunk being read while its sender is deposed is sent with the new term. */
 const OF_LEADERS: ReadonlySet<PeerMessage['type']> = new Set(['append', 'heartbeat', 'confirm'])
 
 export interface Refusal {
-  /** `senseless` also closes the message's stream. */
+  /** `senseless` (an invalid message; the name is a metric label) also closes the stream. */
   readonly reason: 'senseless' | 'foreign'
   readonly why?: string
 }
 
 export class Sense {
   readonly #termBound = new TermBound()
-  /** The last one that this server knew: one that is removed hears from it no more. */
+  /** The last known leader, kept because a removed server receives no more heartbeats. */
   #leader: { readonly id: ServerId; readonly term: number } | null = null
 
-  /** @param protocol That of its sender. @returns null if the message is to be taken. */
+  /** @param protocol The sender's version. @returns null to accept the message. */
   refusalOf(message: PeerMessage, raft: Core, protocol: number | null): Refusal | null {
     const why = this.#whyNot(message, raft)
     if (why !== null)
@@ -53,7 +52,7 @@ export class Sense {
       const isNews = term !== this.#leader?.term || id !== this.#leader.id
       if (term >= raft.term && isNews) this.#leader = { id, term }
     }
-    // Without a term nothing shows whether its sender has become the leader meanwhile.
+    // Without a term, there is no way to tell whether the sender has become the leader meanwhile.
     if (message.type === 'leave' && protocol !== null && protocol < SINCE.leaveTerm) return null
     return this.#isOrderOfOther(message, raft) ? { reason: 'foreign' } : null
   }
@@ -91,12 +90,12 @@ export class Sense {
     return null
   }
 
-  /** Whether a message that only the leader may send is of another server, which may have led before. */
+  /** Whether a leader-only message comes from another server, such as a former leader. */
   #isOrderOfOther(message: PeerMessage, raft: Core): boolean {
     const isOrder =
       message.type === 'leave' || (message.type === 'release' && message.step !== 'ready')
     if (!isOrder) return false
-    // Who was removed does not hear of a later leader in any other way.
+    // A removed server has no other way to learn of a later leader.
     const term = (message.type === 'leave' && message.term) || 0
     if (raft.role === 'leader') return term <= raft.term
     if (message.from === this.#leader?.id) return false

@@ -1,10 +1,10 @@
-/** Pure functions on a configuration: who votes, what makes a quorum, what may change. */
+/** Pure functions on a configuration: voters, quorums and allowed changes. */
 import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Config, Member, ServerId } from './types.ts'
 
 export const EMPTY_CONFIG: Config = { members: [], floor: 2 }
 
-/** The newest version of the peers' protocol that all members speak. */
+/** The newest peer protocol version that all members support. */
 export function configProtocol({ protocol = FIRST_PROTOCOL }: Config): number {
   return protocol
 }
@@ -36,7 +36,7 @@ export function quorumSize(voterCount: number): number {
 export function quorumValue(config: Config, reachedBy: (id: ServerId) => number): number {
   const { members } = config
   const needed = quorumSize(voterCount(config))
-  // There are few voters and many calls: comparing each voter with all others needs no array.
+  // Called often with few voters: pairwise comparison avoids allocating an array.
   let largest: number | null = null
   for (const { id, voter } of members) {
     if (!voter) continue
@@ -49,7 +49,7 @@ export function quorumValue(config: Config, reachedBy: (id: ServerId) => number)
   return largest ?? 0
 }
 
-/** Whether the voters for whom `test` holds are a quorum. */
+/** Whether the voters that satisfy `test` form a quorum. */
 export function isQuorum(config: Config, test: (id: ServerId) => boolean): boolean {
   let count = 0
   for (const { id, voter } of config.members) if (voter && test(id)) count++
@@ -57,9 +57,9 @@ export function isQuorum(config: Config, test: (id: ServerId) => boolean): boole
 }
 
 /**
- * Whether `next` may follow `current`: at most one server gains or loses its vote, so that any
- * quorum of one shares a voter with any of the other (Ongaro's thesis, 4.1); neither the floor nor
- * the protocol goes down; and at least one voter remains.
+ * Whether `next` may follow `current`: at most one server gains or loses its vote, so old and new
+ * quorums overlap (Ongaro's thesis, 4.1); neither the minimum voter count nor the protocol version
+ * decreases; and at least one voter remains.
  */
 export function isSingleChange(current: Config, next: Config): boolean {
   const before = new Set(voterIds(current))

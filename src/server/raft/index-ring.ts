@@ -1,18 +1,16 @@
 /**
- * A ring of values by log index, or by any other counter of which only numbers close to each other
- * are in use.
+ * A ring buffer keyed by log index, or by any counter whose live values are close together.
  *
- * In: values at indexes. Out: the value at an index, in constant time and without an object for
- * each. With a `Map`, V8 would make a new table all the time at full write load, and what is left
- * of the old ones would keep young values alive until the next full garbage collection.
+ * Lookups take constant time, with no allocation per entry. With a `Map`, V8 would rehash constantly
+ * under write load, and the old tables would keep young values alive until the next full GC.
  */
 
 const CAPACITY_MIN = 64
 
 export class IndexRing<T> {
-  /** Their number is a power of two; the lowest bits of an index say which slot has its value. */
+  /** The length is a power of two; the low bits of an index select its slot. */
   #slots = emptySlots<T>(CAPACITY_MIN)
-  /** All values are from `#first` on and before `#end`. If there are any, one is at `#first`. */
+  /** All values are in [`#first`, `#end`). Unless the ring is empty, `#first` has a value. */
   #first = 0
   #end = 0
   #count = 0
@@ -21,7 +19,7 @@ export class IndexRing<T> {
     return this.#count
   }
 
-  /** The lowest index with a value; if there are no values, some index without one. */
+  /** The lowest index with a value; arbitrary if the ring is empty. */
   get first(): number {
     return this.#first
   }
@@ -55,7 +53,7 @@ export class IndexRing<T> {
     else while (this.#slots[this.#first & mask] === undefined) this.#first++
   }
 
-  /** All values in order, including those that are added at the end meanwhile. */
+  /** All values in order, including those appended during iteration. */
   *[Symbol.iterator](): Generator<T> {
     for (let index = this.#first; index < this.#end; index++) {
       const value = this.get(index)

@@ -1,24 +1,19 @@
 /**
- * A leader's lease: how long it may serve reads without asking whether it still leads.
+ * The leader lease: how long a leader may serve reads without confirming its leadership.
  *
- * In: when each round of heartbeats was sent, the newest round that a quorum answered, and when
- * earlier rounds stop counting. Out: whether the lease holds at a moment.
+ * A voter that acknowledges a heartbeat round promises to withhold its vote for one election timeout
+ * on its own clock. The promise starts after the round was sent, so no other leader can be elected,
+ * or commit anything, within one election timeout of the *send* time. The lease is shorter than that
+ * by a margin, because the voter's clock may run faster.
  *
- * A voter that answers a round promises to withhold its vote for the election timeout, by its own
- * clock. The promise begins after the round was sent. So until the election timeout has passed
- * since the *sending*, nobody else can be elected, and what this leader has committed is all that
- * is committed. The voter's clock may run faster than this one's, so the lease is shorter than the
- * promise by a margin.
+ * The monotonic clock may stop while a machine is suspended, and the wall clock can be set, so the
+ * lease must be valid on both clocks.
  *
- * While a machine is suspended, its monotonic clock may stand still though the voters' clocks go
- * on. The wall clock alone is no better, as people may set it. So both clocks must say that the
- * lease holds.
- *
- * The Raft core decides which rounds and whose answers count. Why this is safe, and what it relies
- * on: docs/decisions/leases.md. Source: Ongaro's thesis, 6.4.1.
+ * The Raft core decides which rounds and acknowledgements count. Source: Ongaro's thesis, 6.4.1.
+ * The safety argument and its assumptions are in docs/decisions/leases.md.
  */
 
-/** How much faster a voter's clock may run than the leader's: a share of the election timeout. */
+/** Tolerated clock drift between voter and leader, as a fraction of the election timeout. */
 const CLOCK_RATE_MARGIN = 0.1
 
 interface Moment {
@@ -28,32 +23,32 @@ interface Moment {
 
 export class Lease {
   readonly #durationMs: number
-  /** Rounds that no quorum has answered yet, the oldest first. */
+  /** Rounds not yet acknowledged by a quorum, oldest first. */
   #sent: { readonly round: number; readonly at: Moment }[] = []
-  /** When the newest round that a quorum has answered was sent. */
+  /** The send time of the newest round acknowledged by a quorum. */
   #since: Moment | null = null
 
-  /** @param electionTimeoutMs How long voters withhold their votes after an answer. */
+  /** @param electionTimeoutMs How long voters withhold their votes after an acknowledgement. */
   constructor(electionTimeoutMs: number) {
     this.#durationMs = electionTimeoutMs * (1 - CLOCK_RATE_MARGIN)
   }
 
-  /** Notes that a round is about to be sent. The clocks must have been read before that. */
+  /** Records a round that is about to be sent. The clocks must be read before sending. */
   sent(round: number, monotonicMs: number, wallMs: number): void {
-    // Rounds older than the lease would last are forgotten: answers to them are of no use.
+    // Discard rounds older than the lease duration: their acknowledgements are useless.
     const isOver = ({ at }: { at: Moment }) => monotonicMs - at.monotonicMs >= this.#durationMs
     while (this.#sent[0] && isOver(this.#sent[0])) this.#sent.shift()
     this.#sent.push({ round, at: { monotonicMs, wallMs } })
   }
 
-  /** Notes that a quorum has answered `round` or a later one. */
+  /** Records that a quorum has acknowledged `round` or a later round. */
   confirmed(round: number): void {
     while (this.#sent[0] && this.#sent[0].round <= round) {
       this.#since = this.#sent.shift()?.at ?? null
     }
   }
 
-  /** Ends the lease. Rounds that were sent until now don't count any more. */
+  /** Ends the lease and invalidates all rounds sent so far. */
   end(): void {
     this.#sent = []
     this.#since = null

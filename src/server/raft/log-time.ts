@@ -1,8 +1,6 @@
 /**
- * One server's estimate of log time: the time of the newest entry, and what has passed since.
- *
- * In: the time since the machine started (`Clock.passedMs`), which goes on while the machine is
- * suspended and does not change when the wall clock is set. Out: log time now.
+ * A server's estimate of log time: the timestamp of the newest entry plus the time elapsed since.
+ * It uses `Clock.passedMs`, which continues during suspend and ignores changes to the wall clock.
  */
 export class LogTime {
   #timeMs: number
@@ -13,7 +11,7 @@ export class LogTime {
     this.#passedMs = passedMs
   }
 
-  /** Says that log time was `timeMs` when the clock said `passedMs`. */
+  /** Records that log time was `timeMs` at the clock reading `passedMs`. */
   set(timeMs: number, passedMs: number): void {
     this.#timeMs = timeMs
     this.#passedMs = passedMs

@@ -1,13 +1,12 @@
 /**
- * What a leader knows of one peer, and how much it may send to it. A peer has one of these states:
+ * The leader's replication state and flow control for one peer:
  *
- * - probe: one append at a time is sent, until the peer says where its log matches the leader's.
- * - replicate: appends are pipelined, within bounds on the messages and bytes that are not yet
- *   acknowledged. While one is on its way, a few new entries wait and leave together in the next,
- *   as in Nagle's algorithm for TCP. So batches grow with the load and with the time that a sync
- *   takes. That saves messages, each of which costs the same whatever is in it.
- * - snapshot: the log no longer has what the peer lacks. No entries are sent until the driver has
- *   brought it a snapshot.
+ * - probe: one append at a time, until the peer reports where its log matches the leader's.
+ * - replicate: appends are pipelined, with limits on unacknowledged messages and bytes. While an
+ *   append is in flight, new entries are batched for the next, as in Nagle's algorithm. Batches
+ *   thus grow with load and sync latency, which amortizes the fixed cost per message.
+ * - snapshot: the entries that the peer needs were compacted. No entries are sent until the driver
+ *   has delivered a snapshot.
  *
  * Source: etcd's raft, tracker; Ongaro's thesis, 10.2.1 on pipelining.
  */
@@ -15,9 +14,8 @@ import type { LogRead } from './types.ts'
 
 const INFLIGHT_APPENDS_MAX = 256
 const INFLIGHT_BYTES_MAX = 16 * 1024 * 1024
-/** The largest `patience`. */
 const PATIENCE_MAX = 16
-/** The most bytes of entries in a probe, though a single entry may be larger. */
+/** Maximum size of the entries in a probe, though a single entry may be larger. */
 export const PROBE_BYTES_MAX = 64 * 1024
 
 export class Progress {
@@ -25,30 +23,27 @@ export class Progress {
   /** Entries up to here are known to be durable on the peer. */
   matchIndex = 0
   nextIndex: number
-  /** The newest commit index that the peer was told. */
+  /** The highest commit index sent to the peer. */
   commitSent = 0
-  /** Until when a newer commit index may wait to be sent with entries; null if none waits. */
+  /** Deadline for piggybacking a newer commit index on entries; null if none is pending. */
   newsDueMs: number | null = null
-  /** How many of all the bytes that the leader ever appended were sent to the peer, roughly. */
+  /** Approximately how many of all the bytes that the leader has appended were sent to the peer. */
   sentBytes = 0
-  /** When the probe was sent that is not answered yet; null if one may be sent. */
+  /** When the outstanding probe was sent; null if a probe may be sent. */
   probeSentMs: number | null = null
-  /** What the driver is reading from the log's files for the peer. */
+  /** The driver's pending read from the log files for this peer. */
   logRead: LogRead | null = null
-  /** When the peer last did what a live follower does (see CheckQuorum in raft.ts). */
+  /** When the peer last made progress or responded while up to date (see CheckQuorum in raft.ts). */
   contactMs: number
-  /** When the peer last said that what was sent is still coming in, or being written. */
+  /** When the peer last reported that it is still receiving or writing entries. */
   busyMs = Number.NEGATIVE_INFINITY
-  /**
-   * Since when the peer has answered heartbeats without saying that it is busy, although it has not
-   * acknowledged what was sent; null if that is not so.
-   */
+  /** Since when the peer has had unacknowledged entries without reporting that it is busy. */
   idleSinceMs: number | null = null
-  /** Whether the probe that was sent is so large that it takes a while on a slow link. */
+  /** Whether the outstanding probe is large enough to take a while on a slow link. */
   isProbeLarge = false
-  /** The peer may take this many times as long as usual before what was sent is sent again. */
+  /** Multiplier for the retransmission timeout. */
   patience = 1
-  /** The newest heartbeat round that the peer has answered. */
+  /** The newest heartbeat round that the peer has acknowledged. */
   round = 0
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
   #inflightBytes = 0
@@ -68,15 +63,15 @@ export class Progress {
   }
 
   /**
-   * Whether new entries wait because an append is on its way to the peer.
-   * @param appendedBytes How many bytes the leader ever appended.
-   * @param gatherBytes Entries of this many bytes do not wait.
+   * Whether new entries are held for batching because an append is in flight.
+   * @param appendedBytes Total bytes appended by the leader.
+   * @param batchBytes A batch of this size is sent without waiting.
    */
   mustGather(appendedBytes: number, gatherBytes: number): boolean {
     return this.#inflight.length > 0 && this.isLittle(appendedBytes, gatherBytes)
   }
 
-  /** Whether fewer than `gatherBytes` are still to be sent. */
+  /** Whether fewer than `batchBytes` remain to be sent. */
   isLittle(appendedBytes: number, gatherBytes: number): boolean {
     return appendedBytes - this.sentBytes < gatherBytes
   }
@@ -85,17 +80,14 @@ export class Progress {
     return this.#inflight.length
   }
 
-  /**
-   * Whether the peer did what a live follower does within the last `withinMs`. It is in state
-   * `replicate` only after it has answered this leader.
-   */
+  /** Whether the peer made contact within `withinMs`. State `replicate` proves it has responded. */
   isLive(nowMs: number, withinMs: number): boolean {
     return this.state === 'replicate' && nowMs - this.contactMs <= withinMs
   }
 
   /**
-   * By default a peer that is being probed keeps its `nextIndex`, as `matchIndex` may only be low
-   * because nothing is known yet. Any other peer is probed from right after its `matchIndex`.
+   * By default, a peer that is already being probed keeps its `nextIndex`, because its `matchIndex`
+   * may simply be unknown. Any other peer is probed from `matchIndex + 1`.
    */
   becomeProbe(nextIndex = this.state === 'probe' ? this.nextIndex : this.matchIndex + 1): void {
     this.state = 'probe'
@@ -111,9 +103,8 @@ export class Progress {
   }
 
   /**
-   * Takes what was sent for lost, so that it is sent again. On a slow link it may only be late:
-   * then repeating it again and again would fill the link, and nothing new would arrive. So each
-   * time the peer gets twice as long to answer.
+   * Treats in-flight appends as lost and doubles the retransmission timeout. On a slow link they may
+   * only be late, and retransmitting without backoff would saturate the link with duplicates.
    */
   becomeImpatient(): void {
     this.patience = Math.min(PATIENCE_MAX, 2 * this.patience)
@@ -125,7 +116,7 @@ export class Progress {
     this.state = 'snapshot'
   }
 
-  /** Notes that an append with entries up to `lastIndex` was sent. */
+  /** Records that an append with entries up to `lastIndex` was sent. */
   sent(lastIndex: number, bytes: number, nowMs: number): void {
     if (this.state === 'probe') {
       this.probeSentMs = nowMs

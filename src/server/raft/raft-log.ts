@@ -1,11 +1,9 @@
 /**
- * The log as the Raft core knows it: the term of every entry, and the newest entries themselves.
+ * The Raft core's view of the log: the term of every entry, and the newest entries themselves.
  *
- * Terms are kept as runs, so the term at any index is known without the entry. Entries are kept
- * in memory only in the log's tail. It has all entries that are not yet both durable and applied
- * here, and before them as many as `trim` leaves, for followers that lag a little. The driver reads
- * older ones from the log's files, down to the log's base: that entry and all before it are only
- * in the keystore file.
+ * The in-memory tail holds all entries that are not yet both durable and applied, plus as many older
+ * entries as `trim` leaves for slightly lagging followers. The driver reads older entries from the
+ * log files. The base entry and everything before it exist only in the snapshot.
  *
  * Invariants: base.index <= appliedIndex <= commitIndex <= lastIndex, appliedIndex <=
  * stableIndex <= lastIndex, tailFirst <= appliedIndex + 1.
@@ -17,22 +15,22 @@ import type { Config, Entry, EntryId } from './types.ts'
 
 /**
  * Keep at most 4,096 entries in memory, and at most 2 MiB of large ones; always keep the newest.
- * Followers that lag a little need no more. Beyond that, entries in memory cost more than reading
- * them from the log: the garbage collector copies them while they are young and marks them later.
+ * That suffices for slightly lagging followers. Beyond it, garbage collection of cached entries
+ * costs more than reading them from disk.
  */
 const TAIL_ENTRIES_MAX = 4_096
 const TAIL_LARGE_BYTES_MAX = 2 * 1024 * 1024
-/** Up to this many entries may take more than 2 MiB; `trim` is given a bound for them too. */
+/** Up to this many entries may exceed 2 MiB, subject to the limit passed to `trim`. */
 const TAIL_ENTRIES_MIN = 64
 
 export interface RaftLogState<E extends Entry> {
-  /** The last entry that is not in the log any more; absent if the log has all entries. */
+  /** The last compacted entry; absent if the log was never compacted. */
   readonly base?: EntryId
-  /** The last entry that the log once had durably, if damage has cut it short since. */
+  /** The last entry that was once durable, if corruption has since truncated the log. */
   readonly owed?: EntryId
   /** Runs of equal term in ascending order: each run's first index and its term. */
   readonly termRuns: readonly EntryId[]
-  /** The newest entries, up to the log's last. */
+  /** The newest entries, up to `lastIndex`. */
   readonly tail: readonly E[]
   readonly lastIndex: number
   /** Log time of the last entry. */
@@ -47,7 +45,7 @@ export class RaftLog<E extends Entry> {
   stableIndex: number
   commitIndex: number
   appliedIndex: number
-  /** The last entry that the log once had durably; it may have that entry again by now. */
+  /** The last entry that was once durable; it may have been restored since. */
   readonly owed: EntryId
   #terms: TermRuns
   readonly #tail = new IndexRing<E>()
@@ -73,15 +71,15 @@ export class RaftLog<E extends Entry> {
     return this.#lastIndex
   }
 
-  /** The entry before the first that the log still has. */
+  /** The entry just before the first retained entry. */
   get base(): EntryId {
     return this.#terms.base
   }
 
   /**
-   * Whether entries are missing that this server once had and may have acknowledged. Until it has
-   * them again, or what a newer leader has in their place, it must not lead, and it protects them
-   * by voting only for candidates that have them (`isUpToDate`).
+   * Whether this server has lost entries that it may have acknowledged. Until they are restored, or
+   * replaced by a newer leader's entries, it must not lead, and it protects them by voting only for
+   * candidates that have them (`isUpToDate`).
    */
   get isOwing(): boolean {
     return !isUpToDate(this.last, this.owed)
@@ -108,7 +106,7 @@ export class RaftLog<E extends Entry> {
 
   /**
    * The configuration in force at `index`, which must not be before the last trim. For checks only:
-   * a keystore file gets the configuration that the state machine has applied.
+   * a snapshot records the configuration that the state machine has applied.
    */
   configAt(index: number): Config {
     return this.#configs.findLast((entry) => entry.index <= index)?.config ?? EMPTY_CONFIG
@@ -119,10 +117,7 @@ export class RaftLog<E extends Entry> {
     return index > this.lastIndex ? 0 : this.#terms.termAt(index)
   }
 
-  /**
-   * Whether this log has the entry `id`. It is sure to match before the base, because entries there
-   * are committed, and every leader has those.
-   */
+  /** Whether the log has entry `id`. Entries before the base are committed, so they always match. */
   matches(id: EntryId): boolean {
     return (
       id.index < this.base.index ||
@@ -131,7 +126,7 @@ export class RaftLog<E extends Entry> {
     )
   }
 
-  /** The index of the last entry that is owed; 0 if none is. */
+  /** The index of the repair target; 0 if no repair is needed. */
   get owedIndex(): number {
     return this.isOwing ? this.owed.index : 0
   }
@@ -158,7 +153,7 @@ export class RaftLog<E extends Entry> {
     this.#lastTimeMs = entry.timeMs
   }
 
-  /** Notes that the last entry, which nobody has seen yet, has grown by `bytes`. */
+  /** Records that the last entry, which has not been handed out yet, grew by `bytes`. */
   lastGrew(bytes: number): void {
     this.#tailBytes += bytes
   }
@@ -174,8 +169,7 @@ export class RaftLog<E extends Entry> {
     this.#terms.truncateFrom(index)
     while ((this.#configs.at(-1)?.index ?? 0) >= index) this.#configs.pop()
     this.stableIndex = Math.min(this.stableIndex, index - 1)
-    // If the last entry is not in memory, the time stays as it is: too late does no harm, but log
-    // time must never go back.
+    // If the last entry is not in memory, keep the time: late is harmless, but it must not decrease.
     this.#lastTimeMs = this.#tail.get(this.#lastIndex)?.timeMs ?? this.#lastTimeMs
   }
 
@@ -193,7 +187,7 @@ export class RaftLog<E extends Entry> {
     return entries
   }
 
-  /** Forgets entries up to `index`, which must be applied: the keystore file covers them. */
+  /** Discards entries up to `index`, which must be applied and covered by a snapshot. */
   compactTo(index: number): void {
     if (index <= this.base.index) return
     if (index > this.appliedIndex || index > this.stableIndex) {
@@ -203,7 +197,7 @@ export class RaftLog<E extends Entry> {
     this.#forgetTo(index)
   }
 
-  /** Begins anew after a snapshot that covers everything up to `base`. No later entry is known. */
+  /** Resets the log to an empty one after a snapshot that ends at `base`. */
   reset(base: EntryId, config: Config, timeMs: number): void {
     this.#terms = new TermRuns(base)
     while (this.#tail.count > 0) this.#forget(this.tailFirst)
@@ -216,8 +210,8 @@ export class RaftLog<E extends Entry> {
   }
 
   /**
-   * If the tail exceeds one of its bounds, `bytesMax` among them, forgets its oldest entries until
-   * it is at half the bounds. Entries that are not yet durable and applied stay.
+   * If the tail exceeds `bytesMax` or another limit, evicts the oldest entries until it is at half the
+   * limits. Entries that are not yet both durable and applied are kept.
    */
   trim(bytesMax: number): void {
     if (!isLong(this.#tail.count, this.#tailBytes, bytesMax, 1)) return
@@ -236,7 +230,7 @@ export class RaftLog<E extends Entry> {
   #forgetTo(index: number): void {
     if (index < this.tailFirst) return
     while (this.#tail.count > 0 && this.tailFirst <= index) this.#forget(this.tailFirst)
-    // The newest applied configuration must stay, all before it may go.
+    // Keep the newest applied configuration, and discard the earlier ones.
     while ((this.#configs[1]?.index ?? Infinity) <= this.appliedIndex) this.#configs.shift()
   }
 

@@ -1,24 +1,16 @@
 /**
- * The Raft core: a state machine that takes messages and time, and says what has to be done.
+ * The Raft core: a state machine that consumes messages and time, and emits work (`takeReady`).
  *
- * In:  tick, step, propose, proposeConfig, campaign, readIndex, stable,
- *      hardStateSaved, entriesRead, receiving, outgoingLost, incomingClosed, handOver,
- *      compact, snapshotMoved, snapshotFailed, snapshotReceived.
- * Out: takeReady.
+ * It implements elections (PreVote, CheckQuorum), replication, commitment, single-server membership
+ * changes, leadership transfer, ReadIndex and lease reads. It does no I/O: its driver (`Replica`)
+ * supplies time and randomness, so the same inputs always produce the same outputs.
  *
- * It does elections (PreVote, CheckQuorum), replication, the commit rule, configuration changes of
- * one server at a time, handing over leadership, ReadIndex, and reads under a lease. It has no
- * socket, file, timer, clock or random numbers: its driver (`Replica`) supplies time and
- * randomness, so equal inputs in equal order give equal outputs.
+ * The driver must process each `Ready` in the documented order. Otherwise a server could send a vote
+ * before it is durable, crash, and vote again in the same term, electing two leaders.
  *
- * The driver must carry out each `Ready` in the order that its type says. Otherwise a server may
- * send its vote before that is durable, lose it in a crash, and vote again in the same term, which
- * then may have two leaders.
- *
- * Each tick brings the time in milliseconds; ticks are not counted. So a process that was stopped
- * for a while notices it at once, and a leader that slept steps down before it serves anybody. For
- * this the driver must read the clocks and call `tick` before every `step`, `campaign`, `readIndex`
- * and `incomingClosed`.
+ * Ticks carry the time in milliseconds and are not counted, so a paused process notices the pause at
+ * once, and a paused leader steps down before serving requests. The driver must therefore read the
+ * clocks and call `tick` before every `step`, `campaign`, `readIndex` and `incomingClosed`.
  *
  * Source: Ongaro's thesis, 3 (core), 4.1 (membership), 6.4 (reads), 9.6 (PreVote), 10.2.1 (the
  * leader writes to its disk in parallel); etcd's raft for flow control and for the hints in
@@ -63,31 +55,28 @@ import type {
 } from './types.ts'
 
 export interface RaftTiming {
-  /** The time between the heartbeats of an idle leader. */
+  /** The heartbeat interval of an idle leader. */
   readonly heartbeatMs: number
   /**
-   * A server that hears a leader grants no votes for this long. Without a leader it stands for
-   * election after one to two times as long.
+   * A server withholds its vote for this long after contact with a leader. Without a leader, it
+   * campaigns after one to two times this timeout.
    */
   readonly electionTimeoutMs: number
   /** A leader that has not heard from a quorum for this long steps down. */
   readonly quorumTimeoutMs: number
-  /** After a failed campaign the next one begins one to two times this long later. */
+  /** A failed campaign is retried after one to two times this timeout. */
   readonly campaignTimeoutMs: number
   /** If the leader's connection closes, the election begins within this time. */
   readonly closedLeaderDelayMs: number
-  /**
-   * A leader asks only as many voters as it needs whether it still leads. If they have not answered
-   * after this long, it asks all.
-   */
+  /** A read round goes to a minimal quorum first, and to all members after this timeout. */
   readonly roundPatienceMs: number
-  /** How long a newer commit index may wait to be sent to a follower together with entries. */
+  /** How long a newer commit index may wait to be piggybacked on entries. */
   readonly commitDelayMs: number
-  /** While an append is on its way to a peer, the next one waits until it has this many bytes. */
+  /** While an append is in flight, the next one waits until it has this many bytes. */
   readonly gatherBytes: number
 }
 
-/** So long after it was sent a datagram may still arrive, for this purpose. */
+/** A heartbeat arriving this soon after its sender's connection closed may predate the close. */
 const LATE_DATAGRAM_MS = 10
 
 export const DEFAULT_TIMING: RaftTiming = {
@@ -102,29 +91,27 @@ export const DEFAULT_TIMING: RaftTiming = {
 }
 
 const APPEND_BYTES_MAX = 1024 * 1024
-/** How much the driver reads from the log at a time. It is more, as each read takes a while. */
+/** Size of the driver's log reads; larger than an append, to amortize their latency. */
 const READ_BYTES_MAX = 4 * APPEND_BYTES_MAX
 /**
- * A probe that has no answer after this share of `heartbeatMs` is sent again at the next answer to
- * a heartbeat. Less than 1, because such an answer may come a little early.
+ * A probe unanswered for this fraction of `heartbeatMs` is resent at the next heartbeat response.
+ * Less than 1, because that response may arrive slightly early.
  */
 const PROBE_PATIENCE = 0.8
-/** A candidate waits longer for votes by this many times what its own disk took for its vote. */
+/** A candidate extends its election timeout by this multiple of its own vote's sync time. */
 const DISK_PATIENCE = 3
-/** But no longer than this: a disk that hung or was full for an hour says nothing of the others. */
+/** Limit on that extension: a local disk stall of an hour says nothing about the other disks. */
 const DISK_PATIENCE_MAX_MS = 30_000
-/** If voters take long to answer, a candidate waits at most this many times as long as usual. */
+/** Maximum multiplier for the campaign timeout when voters respond slowly. */
 const VOTE_PATIENCE_MAX = 16
-/** A follower that has been writing for longer, and acknowledged nothing, has a disk that hangs. */
+/** A follower that has been writing this long without an acknowledgement has a stalled disk. */
 const WRITING_MAX_MS = 10_000
 const APPLY_BYTES_MAX = 4 * 1024 * 1024
 /** Proposals are refused while more than this is proposed and not yet applied. */
 const UNAPPLIED_BYTES_MAX = 64 * 1024 * 1024
-/**
- * All commands of an entry share its time: one that comes more than this later gets a new entry.
- */
+/** Commands share their entry's timestamp, so a command this much later starts a new entry. */
 const JOIN_MS = 10
-/** The most bytes of entries that are kept in memory for followers that lag. */
+/** Maximum size of the entries cached in memory for lagging followers. */
 const TAIL_BYTES_MAX = 64 * 1024 * 1024
 
 export interface RaftOptions<E extends Entry> {
@@ -139,7 +126,7 @@ export interface RaftOptions<E extends Entry> {
   readonly logTimeMs: number
   /** Returns random numbers, uniform in [0, 1). */
   readonly random: () => number
-  /** Makes the driver's entry for a payload. */
+  /** Creates the driver's entry for a payload. */
   readonly createEntry: (id: EntryId, timeMs: number, payload: Payload) => E
   /**
    * Adds `count` commands to the newest entry, which was not handed out yet. Returns false if that
@@ -149,7 +136,7 @@ export interface RaftOptions<E extends Entry> {
   /** Called before an entry is handed out: no more commands are added to it. */
   readonly closeEntry?: (entry: E) => void
   readonly timing?: RaftTiming
-  /** Is told why this server gives or refuses a vote. */
+  /** Receives the reason for each granted or refused vote. */
   readonly explain?: (what: string) => void
 }
 
@@ -181,33 +168,33 @@ export class Raft<E extends Entry> {
   #wallMs: number
   #passedMs: number
 
-  /** When this server last heard from a leader, and from which. */
+  /** The time of the last contact with a leader, and that leader's ID. */
   #leaderContactMs = Number.NEGATIVE_INFINITY
   #leaderContactId: ServerId | null = null
   /** The last leader whose connection closed, and when. */
   #closedLeader: { readonly id: ServerId; readonly atMs: number } | null = null
   #electionDeadlineMs: number
-  /** Since when the driver has been making term and vote durable; null if it is not. */
+  /** When the driver started persisting term and vote; null if it is not doing so. */
   #savingSinceMs: number | null = null
-  /** The next candidacy waits this many times as long as usual for votes. */
+  /** Multiplier for the next campaign's timeout. */
   #votePatience = 1
-  /** Candidate: when voters that have not answered are asked again; Infinity in other roles. */
+  /** Candidate: when to repeat unanswered vote requests; Infinity in other roles. */
   #askAgainMs = Number.POSITIVE_INFINITY
-  /** Candidate: whether the leader itself asked for this election. */
+  /** Candidate: whether this election is a leadership transfer. */
   #isAskedToStand = false
-  /** Answers to this server's campaign. `timeMs` is the voter's log time, if it gave its vote. */
+  /** Responses to this server's campaign. `timeMs` is the voter's log time, if granted. */
   #votes = new Map<ServerId, { readonly granted: boolean; readonly timeMs: number }>()
 
-  /** Follower: up to here its log is known to be the same as that of this term's leader. */
+  /** Follower: the log is known to match the current leader's up to this index. */
   #matchedIndex = 0
-  /** Follower: the term of the leader that `#matchedIndex` and `#ackedIndex` are about. */
+  /** Follower: the term to which `#matchedIndex` and `#ackedIndex` refer. */
   #matchedTerm = 0
-  /** Follower: the leader is to be sent an acknowledgement with the next `Ready`. */
+  /** Follower: the next `Ready` must include an acknowledgement to the leader. */
   #ackOwed = false
   /** Follower: the last index that was acknowledged to the leader. */
   #ackedIndex = 0
 
-  /** Leader: what it knows of every other member. */
+  /** Leader: the replication state of every other member. */
   #progress = new Map<ServerId, Progress>()
   #heartbeatDueMs = 0
   /** When all members were last sent a heartbeat. */
@@ -217,11 +204,11 @@ export class Raft<E extends Entry> {
   #firstIndex = 0
   readonly #lease: Lease
   #unappliedBytes = 0
-  /** How many bytes this server ever appended as a leader. */
+  /** Total bytes that this server has appended as leader. */
   #appendedBytes = 0
   #mayWait = false
   #isWaiting = false
-  /** Leader: who is to take over, until when, and whether that server was asked to stand yet. */
+  /** Leader: the transfer's target, its deadline, and whether `timeoutNow` was sent. */
   #handover: { readonly to: ServerId; readonly untilMs: number; isAsked: boolean } | null = null
   readonly #logTime: LogTime
 
@@ -244,9 +231,8 @@ export class Raft<E extends Entry> {
     this.#extendEntry = options.extendEntry
     this.#closeEntry = options.closeEntry
     this.#explain = options.explain
-    // This server may have voted in the term of the log's last entry. If the saved term is older,
-    // that vote is not known, so it must not give another one in that term: it is taken to have
-    // voted for itself.
+    // This server may have voted in the term of its last entry. If the saved term is older, that
+    // vote is unknown, so assume a vote for itself to prevent a second vote in that term.
     const lastTerm = this.log.last.term
     this.#term = Math.max(options.hardState.term, lastTerm)
     this.#vote = options.hardState.term >= lastTerm ? options.hardState.vote : this.id
@@ -255,7 +241,7 @@ export class Raft<E extends Entry> {
     this.#passedMs = options.passedMs
     this.#logTime = new LogTime(options.logTimeMs, options.passedMs)
     this.#lease = new Lease(this.#timing.electionTimeoutMs)
-    // Just before its process ended, this server may have promised a leader to withhold its vote.
+    // Just before the restart, this server may have promised a leader to withhold its vote.
     if (this.#keepsPromises) this.#leaderContactMs = options.nowMs
     this.#electionDeadlineMs = this.#after(this.#timing.electionTimeoutMs)
   }
@@ -264,7 +250,7 @@ export class Raft<E extends Entry> {
     return this.#role
   }
 
-  /** The newest round of heartbeats that this server has begun. */
+  /** The newest heartbeat round that this server has started. */
   get round(): number {
     return this.#reads.round
   }
@@ -285,19 +271,17 @@ export class Raft<E extends Entry> {
     return memberOf(this.config, this.id)?.voter === true
   }
 
-  /**
-   * Whether this server may stand for election. A voter that has lost entries to damage may not.
-   */
+  /** Whether this server may campaign. A voter that lost entries to corruption may not. */
   get #mayLead(): boolean {
     return this.isVoter && !this.log.isOwing
   }
 
-  /** What this leader knows of a peer; undefined on other servers. */
+  /** A peer's replication state; undefined unless this server is the leader. */
   progressOf(id: ServerId): Readonly<Progress> | undefined {
     return this.#progress.get(id)
   }
 
-  /** Log time as of the last tick: what a leader's new entries get; on other servers a guess. */
+  /** Log time at the last tick: the timestamp for a leader's new entries, an estimate elsewhere. */
   get logTimeMs(): number {
     return Math.max(this.log.lastTimeMs, this.#logTime.at(this.#passedMs))
   }
@@ -312,7 +296,7 @@ export class Raft<E extends Entry> {
     return this.#isWaiting
   }
 
-  /** When the present leader was last known to lead. */
+  /** When the current leader was last known to be the leader. */
   get ledAtMs(): number {
     return this.#role === 'leader' ? this.#nowMs : this.#leaderContactMs
   }
@@ -322,12 +306,12 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Whether a lease assures that nothing is committed anywhere that is not committed here. Then a
-   * read that had arrived before the clocks were read may be served at the commit index.
+   * Whether a lease guarantees that the local commit index is the highest in the group. If so, a read
+   * that arrived before the clocks were read may be served at the commit index.
    */
   holdsLease(monotonicMs: number, wallMs: number): boolean {
-    // Voters may elect the successor in spite of their promises, so a leader that has begun to hand
-    // over has no lease for the rest of its term, however the handover ends.
+    // Voters may elect the transfer target despite their promises, so starting a leadership
+    // transfer voids the lease for the rest of the term, whatever the outcome.
     if (this.#role !== 'leader' || this.#handover) return false
     return this.#lease.holds(monotonicMs, wallMs)
   }
@@ -361,7 +345,7 @@ export class Raft<E extends Entry> {
       }
     } else if (this.#savingSinceMs === null && this.#nowMs >= this.#electionDeadlineMs) {
       if (this.#role === 'candidate') {
-        // Too few have answered, whatever some did: the others may still be writing votes to slow disks.
+        // Too few voters responded: the others may still be writing their votes to slow disks.
         this.#votePatience = Math.min(VOTE_PATIENCE_MAX, 2 * this.#votePatience)
       }
       if (this.#mayLead) this.#campaign()
@@ -372,22 +356,21 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Term and vote of the last `Ready` are durable, and its messages are sent now. So the time to
-   * wait for votes begins now, and is longer if this server's disk was slow, as others may be too.
+   * Call when the last `Ready`'s term and vote are durable and its messages are being sent. The wait
+   * for votes starts now, and is extended if the local disk was slow, since other disks may be too.
    */
   hardStateSaved(): void {
     if (this.#savingSinceMs === null) return
     const patientMs = this.#electionDeadlineMs + DISK_PATIENCE * (this.#nowMs - this.#savingSinceMs)
     this.#electionDeadlineMs = Math.min(patientMs, this.#nowMs + DISK_PATIENCE_MAX_MS)
     this.#savingSinceMs = null
-    // They were asked only now.
+    // The vote requests are only being sent now.
     if (this.#role === 'candidate') this.#askAgainMs = this.#nowMs + this.#askAgainAfterMs
   }
 
   /**
-   * Stands for election, beginning with a PreVote. If this server has promised a leader not to, it
-   * does so when the promise is over. Does nothing on a leader, on a learner, on a server that lost
-   * entries to damage, or while votes may be on their way.
+   * Starts an election with a PreVote, after any lease promise has expired. Does nothing on a leader,
+   * on a learner, on a server whose log needs repair, or while votes may be in flight.
    */
   campaign(): void {
     if (this.#role === 'candidate' || this.#savingSinceMs !== null) return
@@ -406,9 +389,9 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Appends commands, as a new entry or as a part of the newest one, and returns that entry's id.
-   * They are committed when that entry comes out in `Ready.committed`. If an entry of another term
-   * comes out at its index, they never will be.
+   * Appends commands, as a new entry or to the newest entry, and returns that entry's ID. They are
+   * committed when the entry appears in `Ready.committed`. If an entry of another term appears at that
+   * index, they will never be committed.
    */
   propose(payload: Payload): EntryId | Refusal {
     if (this.#role !== 'leader') return { refused: 'notLeader' }
@@ -424,8 +407,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * With fewer voters no commands are accepted: a single server that lost its disk would lose what
-   * it has acknowledged. A floor of 1 allows that.
+   * Commands are refused with fewer voters, because a single server would lose acknowledged writes
+   * with its disk. A minimum voter count (`floor`) of 1 accepts that risk.
    */
   get #votersMin(): number {
     return Math.min(2, this.config.floor)
@@ -443,11 +426,11 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Hands leadership to the live voter that has most of the log (thesis 3.10). From now on this
-   * server proposes nothing more in this term, whether that succeeds or not; if it takes too long,
-   * it steps down. So once a proposal was refused, no later one is accepted in the same term.
-   * @param isFit Says whether a voter may take over.
-   * @returns false if nobody can take over.
+   * Transfers leadership to the most up-to-date live voter (thesis 3.10). The leader then refuses all
+   * proposals for the rest of the term, and steps down if the transfer times out. So after a proposal
+   * is refused for this reason, no later one is accepted in the same term.
+   * @param isEligible Restricts the choice of voter.
+   * @returns false if no voter is eligible.
    */
   handOver(isFit: (id: ServerId) => boolean = () => true): boolean {
     if (this.#role !== 'leader') return false
@@ -465,7 +448,7 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Asks for the index at which a read is linearizable. It comes out in `Ready.readStates` with
+   * Requests the index at which a read is linearizable. The result appears in `Ready.readStates` with
    * this `id`, or never if the leader changes meanwhile.
    * @returns false if no leader is known.
    */
@@ -484,8 +467,8 @@ export class Raft<E extends Entry> {
    */
   stable(id: EntryId): void {
     if (id.index <= this.log.stableIndex || this.log.termAt(id.index) !== id.term) return
-    // Entries that the driver has not been given yet may replace the one it means, and may include
-    // the same entry again. Only that second copy will count.
+    // Entries not yet handed to the driver may overwrite this entry, possibly with an identical
+    // one. Only that second write counts.
     const [unwritten] = this.#newEntries
     if (unwritten && id.index >= unwritten.index) return
     this.log.stableIndex = id.index
@@ -493,23 +476,20 @@ export class Raft<E extends Entry> {
     else if (this.#ackIndex > this.#ackedIndex) this.#ackOwed = true
   }
 
-  /**
-   * Takes the entries that a `LogRead` asked for; none if they could not be read. The driver must
-   * answer each `LogRead`.
-   */
+  /** Completes a `LogRead`, with no entries if it failed. The driver must complete every read. */
   entriesRead(read: LogRead, entries: readonly E[]): void {
     const { to } = read
     const progress = this.#progress.get(to)
     if (progress?.logRead !== read) return // the peer was lost or removed meanwhile
     progress.logRead = null
-    if (progress.nextIndex <= this.log.base.index) return // the log was cut meanwhile
+    if (progress.nextIndex <= this.log.base.index) return // the log was compacted meanwhile
     if (entries[0]?.index === progress.nextIndex) return this.#sendAppend(to, progress, entries)
-    // Don't read again at once: wait as if a probe had been sent that is not answered.
+    // Do not retry immediately: wait as if a probe were outstanding.
     progress.becomeProbe(progress.nextIndex)
     progress.probeSentMs = this.#nowMs
   }
 
-  /** What was sent to a peer may be lost. The peer is probed again when it answers a heartbeat. */
+  /** Messages to a peer may have been lost. It is probed again when it answers a heartbeat. */
   outgoingLost(id: ServerId): void {
     const progress = this.#progress.get(id)
     if (!progress || progress.state === 'snapshot') return
@@ -518,7 +498,7 @@ export class Raft<E extends Entry> {
     progress.probeSentMs = this.#nowMs
   }
 
-  /** A long message of this peer is still coming in, so it lives, though it can't say so itself. */
+  /** A large message from this peer is still arriving, which shows that the peer is alive. */
   receiving(from: ServerId): void {
     const progress = this.#progress.get(from)
     if (progress) progress.busyMs = this.#nowMs
@@ -527,18 +507,18 @@ export class Raft<E extends Entry> {
     this.#answerHeartbeat(from, 0, 'heartbeat', 'receiving')
   }
 
-  /** The driver has a keystore file that covers entries up to `index`: the log may forget them. */
+  /** Discards entries up to `index`, which the driver's snapshot covers. */
   compact(index: number): void {
     this.log.compactTo(index)
   }
 
-  /** A peer has taken a piece of a snapshot, so it lives. */
+  /** A peer has acknowledged a snapshot chunk, which shows that it is alive. */
   snapshotMoved(to: ServerId): void {
     const progress = this.#progress.get(to)
     if (progress?.state === 'snapshot') progress.contactMs = this.#nowMs
   }
 
-  /** The driver could not bring a snapshot. It is asked again when the peer answers a heartbeat. */
+  /** Sending a snapshot failed. It is requested again when the peer answers a heartbeat. */
   snapshotFailed(to: ServerId): void {
     const progress = this.#progress.get(to)
     if (progress?.state !== 'snapshot') return
@@ -547,8 +527,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * The driver has received a whole snapshot from the leader.
-   * @returns whether this server needs it; then it comes back in `Ready.install`.
+   * The driver has received a complete snapshot from the leader.
+   * @returns whether this server needs it; if so, it appears in `Ready.install`.
    */
   snapshotReceived(snapshot: Snapshot): boolean {
     const { last, config, timeMs } = snapshot
@@ -556,12 +536,12 @@ export class Raft<E extends Entry> {
     this.#ackOwed = true
     const isHere = this.log.termAt(last.index) === last.term && this.log.stableIndex >= last.index
     if (isHere || last.index <= this.log.commitIndex) {
-      // Every leader has the committed entries, so this log can go on from there.
+      // Every leader has the committed entries, so this log can continue from there.
       this.#commitTo(last.index)
       this.#matchedIndex = Math.max(this.#matchedIndex, last.index)
       return false
     }
-    // Votes that were asked for with the old log don't count.
+    // Votes requested with the old log are invalid.
     if (this.#role !== 'follower') this.#becomeFollower(this.#term, null)
     this.log.reset(last, config, timeMs)
     this.#logTime.set(timeMs, this.#passedMs)
@@ -573,9 +553,9 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * A peer's connection closed. If that peer leads, it has probably died, so this server stops
-   * withholding its vote and stands for election soon. But the leader may still live: if a lease
-   * may rest on the promise to withhold votes, that is kept first, and the election follows then.
+   * A peer's connection closed. If the peer is the leader, it has probably died, so this server stops
+   * withholding its vote and campaigns soon. But the leader may still be alive: if a lease may depend
+   * on this server's promise, the election waits until the promise expires.
    */
   incomingClosed(id: ServerId): void {
     this.outgoingLost(id)
@@ -618,7 +598,7 @@ export class Raft<E extends Entry> {
         if (this.#role !== 'candidate') return
         return this.#handlePollAnswer(message.from, message.granted, message.wallMs)
       case 'append':
-        if (this.#role === 'leader') return // no term has two leaders, so it is not from a server of this cluster
+        if (this.#role === 'leader') return // a term has one leader, so the sender is not a member
         this.#hearLeader(message.from)
         return this.#handleAppend(message)
       case 'heartbeat':
@@ -645,8 +625,8 @@ export class Raft<E extends Entry> {
   // ---------------------------------------------------------------- output
 
   /**
-   * Hands out one batch of work; null if there is none.
-   * @param mayWait More will be proposed soon: a few new entries may wait for it (`isWaiting`).
+   * Returns the next batch of work; null if there is none.
+   * @param mayWait More proposals are imminent, so a small batch may be held back (`isWaiting`).
    */
   takeReady(mayWait = false): Ready<E> | null {
     this.#mayWait = mayWait
@@ -711,9 +691,9 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Whether a leader's new entries wait before they are written to its own disk as well. They do if
-   * no voter was sent any of them, and for at least one they wait for more: a sync costs as much
-   * for a few entries as for many, and would commit nothing sooner.
+   * Whether the leader also delays writing new entries to its own disk. It does if no voter has been
+   * sent any of them and they are being batched for at least one: a sync costs the same for few
+   * entries as for many, and would commit nothing sooner.
    */
   get #isGathering(): boolean {
     const [first] = this.#newEntries
@@ -727,7 +707,7 @@ export class Raft<E extends Entry> {
     return isGathering
   }
 
-  /** Whether new entries for a peer wait, for an append on its way or for more proposals. */
+  /** Whether to hold a peer's new entries, behind an append in flight or for more proposals. */
   #mustGather(progress: Progress): boolean {
     const { gatherBytes } = this.#timing
     if (progress.mustGather(this.#appendedBytes, gatherBytes)) return true
@@ -771,8 +751,7 @@ export class Raft<E extends Entry> {
 
   #follow(leaderId: ServerId | null): void {
     this.#leaderId = leaderId
-    // A term has only one leader. So if this server campaigned for the next term in vain, what it
-    // knows of its own term's leader is still true.
+    // A term has one leader, so the match state survives a failed pre-vote for the next term.
     if (this.#matchedTerm === this.#term) return
     this.#matchedTerm = this.#term
     this.#matchedIndex = 0
@@ -813,7 +792,7 @@ export class Raft<E extends Entry> {
     this.#broadcastHeartbeat()
   }
 
-  /** Makes sure that every other member has a `Progress`, and nobody else. */
+  /** Keeps exactly one `Progress` for each other member. */
   #updateProgress(): void {
     const others = this.config.members.filter((member) => member.id !== this.id)
     for (const { id } of others) {
@@ -828,7 +807,7 @@ export class Raft<E extends Entry> {
 
   // ---------------------------------------------------------------- elections
 
-  /** Asks every other voter: a pre-candidate for a PreVote, a candidate for a vote. */
+  /** Requests pre-votes or votes from all other voters. */
   #startPoll(term: number, handover = false): void {
     const patience = this.#role === 'candidate' ? this.#votePatience : 1
     this.#electionDeadlineMs = this.#after(this.#timing.campaignTimeoutMs * patience)
@@ -842,7 +821,7 @@ export class Raft<E extends Entry> {
     return 2 * this.#timing.campaignTimeoutMs
   }
 
-  /** Asks the voters that have not answered. A candidate repeats it, as a request may get lost. */
+  /** Asks the voters that have not responded. A candidate repeats this, as requests can be lost. */
   #askForVotes(term: number): void {
     const { last } = this.log
     const isCandidate = this.#role === 'candidate'
@@ -863,13 +842,13 @@ export class Raft<E extends Entry> {
     } else if (isQuorum(this.config, (id) => this.#votes.get(id)?.granted === false)) {
       const retryMs = this.#electionDeadlineMs
       this.#becomeFollower(this.#term, null)
-      this.#electionDeadlineMs = retryMs // the campaign is lost and nobody leads: try again soon
+      this.#electionDeadlineMs = retryMs // the campaign failed and there is no leader: retry soon
     }
   }
 
   /**
-   * Whether this server refuses votes because it leads, or has heard a leader recently. This
-   * protects a live leader from servers that lost touch with it (thesis 9.6, 4.2.3).
+   * Whether this server refuses votes because it is the leader or has recently heard from one. This
+   * protects a live leader from disruption by partitioned servers (thesis 9.6, 4.2.3).
    */
   get #isWithholding(): boolean {
     return this.#role === 'leader' || this.#nowMs < this.#withheldUntilMs
@@ -880,10 +859,9 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Whether a leader's lease may rest on this server's promise to withhold its vote and not to
-   * stand for election. Then it keeps the promise whatever happens, unless that leader itself asks
-   * for an election. If damage has cut the log short, the configuration that turned leases on may
-   * be missing, so the promise is kept then as well.
+   * Whether a leader lease may depend on this server's promise not to vote or campaign. If so, only a
+   * leadership transfer overrides the promise. A log truncated by corruption may have lost the
+   * configuration that enabled leases, so the promise is kept in that case too.
    */
   get #keepsPromises(): boolean {
     return this.config.reads === 'lease' || this.log.isOwing
@@ -907,8 +885,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * If two servers stand for election at once, as when a leader's connections close, both might
-   * lose. So the one with the older log gives way; if both are equal, the one with the higher id.
+   * Simultaneous campaigns, as after a leader's connections close, can split the vote. So the server
+   * with the older log yields, or the server with the higher ID if the logs are equal.
    */
   #yieldsTo({ from, last }: PreVote): boolean {
     const own = this.log.last
@@ -918,8 +896,7 @@ export class Raft<E extends Entry> {
 
   #handleVote(message: Vote): void {
     const isFree = this.#vote === '' || this.#vote === message.from
-    // The promise may have been made to the leader of an earlier term: other messages may have
-    // brought this server to the new term since.
+    // The promise may be to an earlier term's leader: other messages may have advanced the term.
     const isPromised = this.#keepsPromises && this.#isWithholding && !message.handover
     const whyNot = !isFree
       ? `already voted for ${this.#vote}`
@@ -937,7 +914,7 @@ export class Raft<E extends Entry> {
     this.#answerVote(message.from, granted)
   }
 
-  /** @returns null where the candidate's log has all that this one has. */
+  /** @returns why the candidate's log is behind; null if it is up to date. */
   #whyBehind({ term, index }: EntryId): string | null {
     if (this.log.isUpToDate({ term, index })) return null
     const { last } = this.log
@@ -988,7 +965,7 @@ export class Raft<E extends Entry> {
     return this.#matchedIndex > this.log.stableIndex ? 'writing' : undefined
   }
 
-  /** Whether a datagram may be older than the end of its sender's connection, and so no sign of life. */
+  /** Whether a heartbeat may predate the close of its sender's connection, and so prove nothing. */
   #isLate({ type, from }: Heartbeat): boolean {
     const { id, atMs } = this.#closedLeader ?? {}
     return type === 'heartbeat' && from === id && this.#nowMs < (atMs ?? 0) + LATE_DATAGRAM_MS
@@ -1037,7 +1014,7 @@ export class Raft<E extends Entry> {
     const lastNew = newest?.index ?? prev.index
     this.#matchedIndex = Math.max(this.#matchedIndex, lastNew)
     this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
-    // If entries are still being written, `stable` has them acknowledged later.
+    // If entries are still being written, `stable` triggers the acknowledgement later.
     if (this.#matchedIndex <= this.log.stableIndex) this.#ackOwed = true
   }
 
@@ -1063,7 +1040,7 @@ export class Raft<E extends Entry> {
     this.#appendedBytes += entry.bytes
     if (entry.config) {
       this.#updateProgress()
-      this.#lease.end() // voters that have answered until now did not know this configuration
+      this.#lease.end() // earlier acknowledgements predate this configuration
     }
     return id
   }
@@ -1085,16 +1062,16 @@ export class Raft<E extends Entry> {
     return { term: entry.term, index: entry.index }
   }
 
-  /** No more commands are added to the newest entry. */
+  /** Closes the newest entry to further commands. */
   #close(): void {
     if (this.#openEntry) this.#closeEntry?.(this.#openEntry)
     this.#openEntry = null
   }
 
-  /** Sends a peer what it lacks, as far as flow control allows. */
+  /** Sends a peer its missing entries, as far as flow control allows. */
   #replicate(id: ServerId, progress: Progress): void {
-    // A newer commit index is sent with the next entries. It needs a message of its own, and a time
-    // to wake up for that, only if there are no entries to send.
+    // A newer commit index is piggybacked on entries. It needs its own message and deadline only
+    // if there are no entries to send.
     const isOwn = !progress.isPaused && progress.nextIndex > this.log.lastIndex
     if (!isOwn) progress.newsDueMs = null
     while (!progress.isPaused) {
@@ -1119,17 +1096,14 @@ export class Raft<E extends Entry> {
     }
   }
 
-  /**
-   * Whether a follower must now be told a newer commit index in a message of its own. Until then it
-   * may come with the next entries.
-   */
+  /** Whether a newer commit index has waited long enough for entries, and must be sent alone. */
   #isNewsDue(progress: Progress): boolean {
     if (progress.commitSent >= this.log.commitIndex) return false
     progress.newsDueMs ??= this.#nowMs + this.#timing.commitDelayMs
     return this.#nowMs >= progress.newsDueMs
   }
 
-  /** Asks the successor to stand for election, once it has all of the log. */
+  /** Sends `timeoutNow` to the transfer target once it has the whole log. */
   #askSuccessor(): void {
     const handover = this.#handover
     if (!handover || handover.isAsked) return
@@ -1179,7 +1153,7 @@ export class Raft<E extends Entry> {
     if (isStale) return
     progress.contactMs = this.#nowMs
     const agreed = Math.min(this.log.findHint(reject.hint).index, reject.index - 1)
-    // The follower may have had the entry that it now lacks, and lost it to damage since.
+    // The follower may have lost an acknowledged entry to corruption.
     if (reject.index <= progress.matchIndex) progress.matchIndex = agreed
     progress.becomeProbe(Math.max(agreed, progress.matchIndex) + 1)
   }
@@ -1198,18 +1172,15 @@ export class Raft<E extends Entry> {
     if (progress.state === 'snapshot') return
     const isUpToDate = progress.matchIndex >= this.log.lastIndex
     if (isUpToDate) progress.patience = 1
-    // While entries are outstanding, and the follower does not say that it is busy with them, only
-    // their acknowledgement shows that it is live.
+    // With entries outstanding and no busy report, only an acknowledgement proves liveness.
     if (isUpToDate || progress.logRead !== null) progress.contactMs = this.#nowMs
     if (progress.logRead !== null) return // the peer waits for this server's disk
-    // Even a peer that lacks nothing is probed: it takes entries as committed only up to where an
-    // append of this leader has matched.
+    // Probe even an up-to-date peer: it commits only as far as this leader's appends have matched.
     if (progress.state === 'replicate' && isUpToDate) {
       progress.idleSinceMs = null
       return
     }
-    // A small probe is sent again if the next heartbeat is answered before it. That answer may come
-    // a little sooner after the last one than the heartbeats are apart, hence PROBE_PATIENCE.
+    // A small probe is resent if the next heartbeat is answered first (see PROBE_TIMEOUT_RATIO).
     const isQuick = progress.state === 'probe' && !progress.isProbeLarge
     if (!isQuick) progress.idleSinceMs ??= this.#nowMs
     const sinceMs = isQuick ? progress.probeSentMs : progress.idleSinceMs
@@ -1231,10 +1202,7 @@ export class Raft<E extends Entry> {
     if (!this.isVoter && configIndex <= index) this.#becomeFollower(this.#term, null)
   }
 
-  /**
-   * Starts a round of heartbeats: asks only as many voters as make a quorum with this server, those
-   * that answered last. If they take too long, all are asked.
-   */
+  /** Starts a read round with a minimal quorum of the most responsive voters; all on timeout. */
   #sendRound(): void {
     if (this.config.reads === 'lease') return this.#broadcastHeartbeat()
     const voters = voterIds(this.config)
@@ -1242,14 +1210,14 @@ export class Raft<E extends Entry> {
       .filter(([id]) => voters.includes(id))
       .sort(([, a], [, b]) => b.round - a.round || b.contactMs - a.contactMs)
     for (const [to, progress] of peers.slice(0, quorumSize(voters.length) - 1)) {
-      // A voter whose stream was lost is being probed, and is asked by a datagram.
+      // A voter whose stream was lost is in the probe state, and gets a datagram instead.
       this.#sendHeartbeat(to, progress, progress.state === 'replicate' ? 'confirm' : 'heartbeat')
     }
     const patientUntilMs = this.#nowMs + this.#timing.roundPatienceMs
     this.#heartbeatDueMs = Math.min(this.#heartbeatDueMs, patientUntilMs)
   }
 
-  /** Sends a heartbeat to all members. With leases, each of these is a round of its own. */
+  /** Sends a heartbeat to all members. With leases, each broadcast starts a new round. */
   #broadcastHeartbeat(): void {
     this.#broadcastMs = this.#nowMs
     this.#heartbeatDueMs = this.#nowMs + this.#timing.heartbeatMs
@@ -1267,11 +1235,10 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * CheckQuorum: a leader that does not hear from a quorum leads nobody (thesis 6.2). Followers
-   * that say they are busy count as heard: if the disks of a quorum are slow, another leader would
-   * fare no better.
-   * One whose disk hangs counts only while the others are no majority without it: else this leader may
-   * be all that keeps them from electing another.
+   * CheckQuorum (thesis 6.2). Busy followers count as responsive: if a quorum has slow disks, another
+   * leader would do no better. A follower with a stalled disk counts only if the other followers
+   * cannot form a quorum without it. If they can, this leader's heartbeats may be all that prevents
+   * them from electing a working leader.
    */
   #hasQuorumContact(): boolean {
     if (this.#isQuorumHeard(({ contactMs }) => contactMs)) return true
@@ -1308,8 +1275,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * A follower that asks for an index still followed this leader when its reads had arrived. If
-   * these two servers are a quorum, as among three voters, a round could confirm no more than that.
+   * The request shows that the follower still followed this leader after its reads arrived. If the two
+   * servers form a quorum, as with three voters, no heartbeat round is needed.
    */
   #handleReadIndex({ from, id }: ReadIndex): void {
     const read = { from, id }
@@ -1318,10 +1285,7 @@ export class Raft<E extends Entry> {
     else this.#reads.add(read)
   }
 
-  /**
-   * Whether this leader has committed an entry of its own term. Before that it may not know of all
-   * entries that are committed.
-   */
+  /** Whether this leader has committed in its term. Until then, its commit index may be stale. */
   get #hasCommittedOwn(): boolean {
     return this.log.termAt(this.log.commitIndex) === this.#term
   }
@@ -1334,10 +1298,9 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Extends the lease by the newest round that a quorum has answered. Only voters count whose logs
-   * durably have this leader's first entry and the configuration that says `lease`: they know what
-   * they have promised, even after a restart. A voter that counts once does so as long as this
-   * server leads and appends no new configuration.
+   * Extends the lease to the newest round acknowledged by a quorum. A voter counts only if it durably
+   * stores this leader's first entry and the configuration that enables leases, so that it honors its
+   * promise after a restart. It keeps counting until the leader steps down or changes configuration.
    */
   #renewLease(): void {
     const { config, log } = this
@@ -1355,15 +1318,12 @@ export class Raft<E extends Entry> {
 
   // ---------------------------------------------------------------- helpers
 
-  /**
-   * Takes complete messages. Adding common fields here, in a copy, would cost a busy server more
-   * than the message itself.
-   */
+  /** Takes complete messages: copying to add common fields would cost more than the message. */
   #send(message: Message<E>): void {
     this.#messages.push(message)
   }
 
-  /** A moment one to two of `timeoutMs` from now. */
+  /** A random deadline between one and two `timeoutMs` from now. */
   #after(timeoutMs: number): number {
     return this.#nowMs + timeoutMs * (1 + this.#random())
   }

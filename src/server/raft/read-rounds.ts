@@ -1,11 +1,10 @@
 /**
  * ReadIndex: linearizable reads without a log entry (Ongaro's thesis, 6.4).
  *
- * A leader that has committed an entry of its own term notes its commit index, and confirms with
- * one round of heartbeats to a quorum that it still leads. Then the reads may be served once that
- * index is applied. There is one round at a time, for all reads that arrived before it started: a
- * round that is already on its way proves nothing for later reads. Under a lease reads wait for no
- * round.
+ * A leader that has committed an entry in its term records its commit index and confirms its
+ * leadership with a round of heartbeats. The reads may be served once that index is applied. One
+ * round is in flight at a time, covering only the reads that arrived before it started. Reads under
+ * a lease need no round.
  */
 import type { ServerId } from './types.ts'
 
@@ -24,7 +23,7 @@ export class ReadRounds {
     readonly reads: readonly PendingRead[]
   } | null = null
 
-  /** Whether a round that reads wait for is not yet answered. */
+  /** Whether a round with waiting reads is in flight. */
   get isUnderWay(): boolean {
     return this.#inFlight !== null
   }
@@ -33,12 +32,12 @@ export class ReadRounds {
     this.#waiting.push(read)
   }
 
-  /** Begins a round that no read waits for. @returns its number. */
+  /** Starts a round without reads. @returns its number. */
   begin(): number {
     return ++this.round
   }
 
-  /** Starts a round if reads wait and none is on its way. @returns whether it did. */
+  /** Starts a round if reads are waiting and no round is in flight. @returns whether it did. */
   maybeStart(commitIndex: number): boolean {
     if (this.#inFlight || this.#waiting.length === 0) return false
     this.#inFlight = { round: this.begin(), index: commitIndex, reads: this.takeWaiting() }
@@ -53,7 +52,7 @@ export class ReadRounds {
   }
 
   /**
-   * Notes that a quorum has answered `round` or a later one.
+   * Records that a quorum has acknowledged `round` or a later round.
    * @returns the reads that may now be served, and at which index; null if there are none.
    */
   confirm(
@@ -65,7 +64,7 @@ export class ReadRounds {
     return done
   }
 
-  /** Forgets all reads: the servers that asked for them ask the next leader. */
+  /** Discards all reads; the requesters retry with the next leader. */
   clear(): void {
     this.#waiting = []
     this.#inFlight = null

@@ -1,9 +1,6 @@
 /**
- * The term of every entry of a log, so that it is known without the entry. Terms change rarely, so
- * they are kept as runs of entries with the same term.
- *
- * A log starts after its base, the last entry that it no longer has (0/0 if it has all). Where the
- * log ends is not kept here.
+ * The term of every log entry, run-length encoded because terms change rarely. The log starts after
+ * its base, the last compacted entry (0/0 if there is none). The end of the log is not stored here.
  */
 import type { EntryId } from './types.ts'
 
@@ -69,12 +66,12 @@ export class TermRuns {
     if (term !== this.#runs.at(-1)?.term) this.#runs.push({ term, index })
   }
 
-  /** Forgets the entry at `index` and all after it. */
+  /** Discards the entry at `index` and all later entries. */
   truncateFrom(index: number): void {
     while ((this.#runs.at(-1)?.index ?? 0) >= index) this.#runs.pop()
   }
 
-  /** Makes the entry at `index` the base: the log starts after it from now on. */
+  /** Makes the entry at `index` the new base. */
   cutTo(index: number): void {
     this.#base = { term: this.termAt(index), index }
     while ((this.#runs[1]?.index ?? Infinity) <= index) this.#runs.shift()

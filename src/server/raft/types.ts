@@ -1,7 +1,4 @@
-/**
- * The values that the Raft core takes and returns: entries, configurations, messages, and `Ready`,
- * the work that the core's driver (`Replica`) has to do.
- */
+/** The inputs and outputs of the Raft core: entries, configurations, messages and `Ready`. */
 
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'
 
@@ -13,10 +10,7 @@ export interface EntryId {
   readonly index: number
 }
 
-/**
- * One log entry. The core looks only at these fields; a driver's own entries
- * carry the bytes as well (see `RaftOptions.createEntry`).
- */
+/** The fields of a log entry that the core uses. The driver's entries also carry the bytes. */
 export interface Entry extends EntryId {
   /** Log time in Unix milliseconds; never less than that of the entry before. */
   readonly timeMs: number
@@ -26,9 +20,9 @@ export interface Entry extends EntryId {
   readonly config?: Config | undefined
 }
 
-/** What an entry says. `command` is for the state machine, the other kinds are the core's own. */
+/** The content of an entry. `command` is for the state machine; the other kinds are internal. */
 export type Payload =
-  /** One command, or `count` of them, one after the other. */
+  /** One command, or `count` concatenated commands. */
   | { readonly kind: 'command'; readonly command: Uint8Array; readonly count?: number }
   | { readonly kind: 'config'; readonly config: Config }
   | { readonly kind: 'noop' }
@@ -38,34 +32,27 @@ export interface Member {
   readonly id: ServerId
   /** A voter counts toward quorums; a learner only receives entries. */
   readonly voter: boolean
-  /** Where clients reach it. */
+  /** The client address. */
   readonly cip: string
   readonly cport: number
-  /** Where peers reach it. */
+  /** The peer address. */
   readonly sip: string
   readonly sport: number
 }
 
 export interface Config {
   readonly members: readonly Member[]
-  /** No voter is removed if fewer than this many would be left. Never goes down. */
+  /** The minimum voter count; never decreases. The name is part of the disk and wire formats. */
   readonly floor: number
-  /**
-   * The version of the peers' protocol that all members speak: the log may have what came with it.
-   * Never goes down. Absent: 2.
-   */
+  /** The peer protocol version whose features the log may use; never decreases. Default: 2. */
   readonly protocol?: number
-  /** Longer values, in bytes, are refused. Absent: the default. */
+  /** Maximum value size in bytes; absent for the default. */
   readonly itemSizeMax?: number
-  /**
-   * `lease`: leaders may serve reads under a lease, and voters keep the promises that it rests on.
-   * Absent: a quorum confirms each round of reads.
-   */
+  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms each read round. */
   readonly reads?: 'lease'
   /**
-   * Which shard of its cluster this group is, and which keys it has. Like the members it counts from
-   * the moment it is in the log: a leader puts no command behind it whose key is another shard's.
-   * Absent: it has all keys.
+   * This group's shard index and hash ranges; absent if it owns all keys. Like the member list, it
+   * takes effect when appended: the leader appends no later command for a key of another shard.
    */
   readonly shard?: ShardState
 }
@@ -73,7 +60,7 @@ export interface Config {
 /** Term and vote. They must be durable before the messages of the same `Ready` are sent. */
 export interface HardState {
   readonly term: number
-  /** Who got this server's vote in `term`; empty for nobody. */
+  /** The candidate that this server voted for in `term`; empty if none. */
   readonly vote: ServerId
 }
 
@@ -90,7 +77,7 @@ export interface PreVote extends Envelope {
   readonly last: EntryId
 }
 
-/** `term` is the one that was asked for if the vote is granted, else the voter's own. */
+/** `term` is the requested term if the vote is granted, otherwise the voter's own term. */
 export interface PreVoteResp extends Envelope {
   readonly type: 'preVoteResp'
   readonly granted: boolean
@@ -99,11 +86,11 @@ export interface PreVoteResp extends Envelope {
 export interface Vote extends Envelope {
   readonly type: 'vote'
   readonly last: EntryId
-  /** The leader itself asked for this election, so voters need not withhold votes to protect it. */
+  /** The election is a leadership transfer, so voters need not withhold their votes. */
   readonly handover: boolean
 }
 
-/** Asks a voter that has all of the leader's log to stand for election at once, and take over. */
+/** Tells an up-to-date voter to start an election immediately, to transfer leadership. */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow'
 }
@@ -111,10 +98,7 @@ export interface TimeoutNow extends Envelope {
 export interface VoteResp extends Envelope {
   readonly type: 'voteResp'
   readonly granted: boolean
-  /**
-   * Log time by the voter's estimate: a new leader goes on from the median. Members that speak
-   * protocol 6 or an older one send their wall clock instead.
-   */
+  /** The voter's log time (up to protocol 6, its wall clock). A new leader adopts the median. */
   readonly wallMs: number
   /** The voter's wall clock; absent from members that speak protocol 6 or an older one. */
   readonly clockMs?: number | undefined
@@ -122,22 +106,19 @@ export interface VoteResp extends Envelope {
 
 export interface Heartbeat extends Envelope {
   /**
-   * `confirm`: reads wait for the answer. It is sent on the stream that carries appends, which
-   * costs less than a datagram but may have to wait behind them.
+   * `confirm` is a heartbeat that reads are waiting for. It uses the append stream, which is cheaper
+   * than a datagram but may queue it behind appends.
    */
   readonly type: 'heartbeat' | 'confirm'
   readonly commitIndex: number
-  /** The newest ReadIndex round; an answer confirms that one and all before it. */
+  /** The newest ReadIndex round; a response confirms this round and all earlier ones. */
   readonly round: number
 }
 
 export interface HeartbeatResp extends Envelope {
   readonly type: 'heartbeatResp' | 'confirmResp'
   readonly round: number
-  /**
-   * Why the leader's entries are not acknowledged yet: a message is still coming in, or entries are
-   * being written to the disk. Members of earlier versions do not say it.
-   */
+  /** Why the leader's entries are not acknowledged yet. Older versions omit it. */
   readonly busy?: Busy | undefined
 }
 
@@ -152,7 +133,7 @@ export interface Append<E extends Entry> extends Envelope {
 
 export interface AppendResp extends Envelope {
   readonly type: 'appendResp'
-  /** Up to here the sender's log is durable and the same as the leader's. */
+  /** The sender's log is durable and matches the leader's up to this index. */
   readonly matchIndex: number
   /** Set if the sender lacks the append's `prev`: its index, and a guess where the logs match. */
   readonly reject?: { readonly index: number; readonly hint: EntryId } | undefined
@@ -188,16 +169,14 @@ export interface ReadState {
   readonly index: number
 }
 
-/** Asks the driver for entries that a peer needs and that are only in the log's files. */
+/** Asks the driver for entries that a peer needs and that are no longer in memory. */
 export interface LogRead {
   readonly to: ServerId
   readonly firstIndex: number
   readonly bytesMax: number
 }
 
-/**
- * What the core knows of a keystore file that a leader has sent: it covers entries up to `last`.
- */
+/** The metadata of a snapshot received from the leader; it covers entries up to `last`. */
 export interface Snapshot {
   readonly last: EntryId
   /** The configuration in force at `last`. */
@@ -209,15 +188,14 @@ export interface Snapshot {
 /**
  * One batch of work that the driver must do, in this order:
  *
- * 1. If `install` is set: make that snapshot, which the driver has received, the start of the log
- *    and the state of the state machine, durably.
+ * 1. If `install` is set, durably install that snapshot as the state and as the base of the log.
  * 2. Start to make `entries` durable. An entry may replace others at its index and after.
  * 3. Make `hardState` durable.
- * 4. Send `messages`. Where there is no `hardState` they may leave before 2.
+ * 4. Send `messages`. Without `hardState`, they may be sent before step 2.
  * 5. Apply `committed`.
  * 6. Serve the reads of `readStates`.
- * 7. Read what `logReads` ask for, and pass it to `entriesRead`.
- * 8. Bring a snapshot to each peer in `snapshots`.
+ * 7. Perform `logReads`, and pass the results to `entriesRead`.
+ * 8. Send a snapshot to each peer in `snapshots`.
  */
 export interface Ready<E extends Entry> {
   readonly hardState: HardState | null
@@ -226,7 +204,7 @@ export interface Ready<E extends Entry> {
   readonly committed: readonly E[]
   readonly readStates: readonly ReadState[]
   readonly logReads: readonly LogRead[]
-  /** Peers that lack entries which are not in the log any more. */
+  /** Peers that need entries that have been compacted. */
   readonly snapshots: readonly ServerId[]
   readonly install: Snapshot | null
 }

@@ -1,59 +1,56 @@
 /**
- * Decides when a server whose data directory may be a copy may take part. Pure. In: the answers of
- * other servers. Out: who still has to answer, and in the end with what this server goes on, or
- * that another process is that server.
+ * Decides from its peers' answers whether a server whose data directory may be a copy can
+ * participate, and in what state. Pure.
  *
- * Every other voter has to say that it hears no other process with this id. For what is in the log
- * a majority would do. But if the original is alive and some voters can't hear it, it could be in
- * one majority with the others, and its copy in another with these.
+ * Every other voter must report that it sees no other process with this ID. A quorum would protect
+ * the log, but an original that some voters cannot reach could be in one quorum, the copy in another.
  *
- * Then all of them are told that from now on only this process counts, and only once they know that
- * does it take part. They also tell how much the original may have acknowledged. This server then
- * owes the furthest log that they know of, so that it votes for nobody who lacks it, and it has no
- * vote left to give in the newest term.
+ * The voters are then told that this process owns the ID, and it participates only after all have
+ * acknowledged that. Their answers bound what the original may have acknowledged: the most advanced
+ * log becomes this server's repair target, so it votes for no candidate that lacks it, and its vote
+ * in the newest term counts as used.
  *
- * The furthest log that is known says who the voters are. Of two voters, one may have given a vote
- * to a learner while the other was away, and commit entries with that one. So then learners are
- * asked as well.
+ * The most advanced log determines the voters. With two voters, learners are asked too: one voter
+ * may have promoted a learner while the other was down, and committed entries with it.
  */
 import type { InquiryResp } from '../peers/peer-messages.ts'
 import { furthest, isUpToDate } from '../raft/term-runs.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
 
-/** What a server knows of its group. */
+/** A server's term, last entry and configuration. */
 export type Position = Pick<InquiryResp, 'term' | 'last' | 'members'>
 
 export type Progress =
-  /** `missing`: the servers that have not said yet what has to be known. */
+  /** `missing`: the servers whose confirmation is outstanding. */
   | { readonly kind: 'asking'; readonly missing: readonly ServerId[] }
   | { readonly kind: 'another'; readonly at: string | null; readonly toldBy: ServerId }
-  /** No other server is known that could confirm it, so a person has to. */
+  /** No other server is known that could confirm, so the operator must. */
   | { readonly kind: 'nobody' }
   | { readonly kind: 'settled'; readonly term: number; readonly owed: EntryId }
 
 export class Confirmation {
-  /** When this process was confirmed; 0 until all voters have heard no other one. */
+  /** When this process was confirmed; 0 until all voters have reported no duplicate. */
   settledMs = 0
   readonly #id: ServerId
   readonly #own: Position
   #knownMs: number
   readonly #answers = new Map<ServerId, InquiryResp>()
 
-  /** @param knownMs When its directory was confirmed before. */
+  /** @param knownMs When the directory was previously confirmed. */
   constructor(id: ServerId, own: Position, knownMs: number) {
     this.#id = id
     this.#own = own
     this.#knownMs = knownMs
   }
 
-  /** The members according to the furthest log that is known. */
+  /** The members according to the most advanced known log. */
   get members(): Position['members'] {
     return this.#furthest.members
   }
 
   answered(answer: InquiryResp, wallMs: number): Progress {
     const before = this.#answers.get(answer.from)
-    // An answer that came late would take back what was said since.
+    // A delayed answer must not override a newer one.
     if (before && before.settledMs > answer.settledMs) return this.progress
     this.#answers.set(answer.from, answer)
     this.#knownMs = Math.max(this.#knownMs, answer.knownMs)

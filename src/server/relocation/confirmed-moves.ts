@@ -1,10 +1,7 @@
 /**
- * Keeps on disk which servers were confirmed after their data directory had been moved, and when
- * (place.ts).
- *
- * In: what `Twins` knows. Out: the same after a start. Without this file, an original could come
- * back after all machines were started again, before the server that took its place, and be taken
- * for that server.
+ * Persists which servers were confirmed after a move of their data directory, and when
+ * (fingerprint.ts). Without this file, after a restart of all machines, an original that returned
+ * before its replacement would be accepted as that server.
  *
  *     settled <server id> <Unix ms> <server id> <Unix ms> … <crc32 seeded with the cluster id>\n
  */
@@ -30,7 +27,7 @@ export class ConfirmedMoves {
     this.#twins = twins
   }
 
-  /** Tells `twins` what is on the disk, and writes down what they learn from now on. */
+  /** Loads the saved confirmations into `duplicates`, and saves future ones. */
   static async open(
     io: Io,
     directory: string,
@@ -45,11 +42,11 @@ export class ConfirmedMoves {
       twins.settled(words[at] ?? '', Number(words[at + 1]))
     }
     settlements.#saved = text
-    twins.onSettled = () => void settlements.save().catch(() => {}) // tried again with the next
+    twins.onSettled = () => void settlements.save().catch(() => {}) // the next save retries
     return settlements
   }
 
-  /** Resolves once everything that `twins` knows is on the disk. */
+  /** Resolves once all confirmations in `duplicates` are durable. */
   save(): Promise<void> {
     this.#saving = this.#saving.catch(() => {}).then(() => this.#write())
     return this.#saving

@@ -1,19 +1,17 @@
 /**
- * Writes down where a data directory is, so that a copy of it can tell that it is one:
+ * Records a fingerprint of the data directory's location, so that a copy can be detected:
  *
- *     place 1 <file> <device> <boot> <machine> <settled> <owed term> <owed index> <crc32>\n
+ *     place 1 <file> <device> <boot> <machine> <settled> <repair term> <repair index> <crc32>\n
  *
- * A `-` stands for what this system does not tell. The line is there twice, as otherwise one
- * damaged bit would make the server wait for all others.
+ * `-` marks a value that the system does not provide. The line is stored twice; otherwise a single
+ * corrupt bit would make the server wait for confirmation by all its peers.
  *
- * `file` is the id of this very file; a copy of the file has another one. A device may have another
- * number each time that the machine starts, so it is compared only within one `boot`, and otherwise
- * the machine is. Things that can change while a directory stays where it is do not count: owners,
- * containers that are created again, kernels.
+ * `file` is the ID of this file, which changes when it is copied. Device numbers can change on
+ * reboot, so devices are compared within one `boot`, and machines otherwise. Whatever can change
+ * without a move (owners, recreated containers, kernels) is ignored.
  *
- * `settled` is when it was last confirmed that this directory is the one that counts, and 0 if
- * nobody had to. Of two directories of one server, the one that was confirmed later counts. `owed`
- * is how far the other servers had the log then.
+ * `settled` is when this directory was last confirmed, or 0 if never. Of two directories of one
+ * server, the later confirmed wins. The repair target is the end of the peers' log at that time.
  */
 import { type Disk, type Io, isOutOfSpace } from '../../io/io.ts'
 import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
@@ -22,27 +20,23 @@ import type { EntryId } from '../raft/types.ts'
 
 const FORMAT = 1
 export const PLACE = 'place'
-/** Stands for what this system does not tell. */
 const NONE = '-'
-/**
- * Stands for the file's id once another process is this server: it matches no file, so the
- * directory counts as a copy wherever it is.
- */
+/** Replaces the file ID once superseded. It matches no file, so the directory counts as a copy. */
 const ANOTHER = 'another'
 
 export interface Place {
-  /** Tells this file from a copy of it; empty if this file system does not keep such ids. */
+  /** Distinguishes this file from a copy; empty if the file system has no stable file IDs. */
   readonly file: string
   readonly device: string
   readonly boot: string
   readonly machine: string
 }
 
-/** How it was confirmed that a directory belongs where it is. */
+/** The confirmation of a directory's location. */
 export interface Settlement {
-  /** Unix milliseconds; 0 if it is where it was created. */
+  /** Unix milliseconds; 0 if the directory has never moved. */
   readonly settledMs: number
-  /** How much of the log the server may have acknowledged in another place. */
+  /** The last entry that the server may have acknowledged at another location. */
   readonly owed: EntryId
 }
 
@@ -50,21 +44,18 @@ export interface PlaceRecord extends Place, Settlement {}
 
 export const UNSETTLED: Settlement = { settledMs: 0, owed: NO_ENTRY }
 
-/** What a server learns about its directory when it starts. */
+/** The result of checking the directory's location at startup. */
 export interface Arrival {
-  /** Why this may be a copy; null if it is none. */
+  /** Why the directory may be a copy; null if it is not. */
   readonly why: string | null
   readonly settlement: Settlement
 }
 
-/**
- * Checks whether the directory is still where it was. If so, writes down the boot and the machine
- * if these have changed.
- */
+/** Checks whether the directory has moved. If not, updates the recorded boot and machine. */
 export async function arrive(io: Io, directory: string): Promise<Arrival> {
   const bytes = await io.disk.readFile(`${directory}/${PLACE}`)
   if (bytes === null) {
-    // An earlier version wrote this directory, and did not write down where it is.
+    // An older version created this directory, without a fingerprint.
     await settleIfRoom(io, directory, UNSETTLED)
     return { why: null, settlement: UNSETTLED }
   }
@@ -72,17 +63,14 @@ export async function arrive(io: Io, directory: string): Promise<Arrival> {
   if (!known) return { why: `${directory}/${PLACE} is damaged`, settlement: UNSETTLED }
   const now = await here(io, `${directory}/${PLACE}`)
   const why = whyMoved(known, now)
-  // From now on the device's number in this boot counts. A container that was created again may
-  // also name another machine: that name is then compared after the next boot.
+  // Record this boot's device number. A recreated container may also report another machine
+  // name, which is compared after the next boot.
   const isNews = known.boot !== now.boot || known.machine !== now.machine
   if (why === null && isNews) await settleIfRoom(io, directory, known)
   return { why, settlement: known }
 }
 
-/**
- * Like `settle`, but does nothing if the disk is full: a server has to start all the same, and
- * writes it down at its next start.
- */
+/** Like `writeFingerprint`, but a full disk must not prevent startup: the next start retries. */
 async function settleIfRoom(io: Io, directory: string, settlement: Settlement): Promise<void> {
   try {
     await settle(io, directory, settlement)
@@ -91,7 +79,7 @@ async function settleIfRoom(io: Io, directory: string, settlement: Settlement): 
   }
 }
 
-/** Why a directory that was at `known` is not there any more; null if it is. Pure. */
+/** Why the directory is no longer at `known`; null if it has not moved. Pure. */
 export function whyMoved(known: Place, now: Place): string | null {
   if (known.file === ANOTHER) return 'another process has run with its id'
   if (known.file !== '' && known.file !== now.file) return 'its files were copied'
@@ -102,30 +90,27 @@ export function whyMoved(known: Place, now: Place): string | null {
   return isElsewhere ? 'it is on another machine' : null
 }
 
-/** Writes down that the directory belongs where it is now. */
+/** Records the directory's current location as its confirmed one. */
 export async function settle(io: Io, directory: string, settlement: Settlement): Promise<void> {
   const place = await write(io, directory, settlement)
-  // If the file has another id right after it was written, such ids tell nothing here.
+  // If the ID changed right after the write, file IDs are unreliable on this file system.
   const { file } = await here(io, `${directory}/${PLACE}`)
   if (file !== place.file) await write(io, directory, settlement, '')
 }
 
-/**
- * Writes down that another process is this server: the next start here waits until others have
- * confirmed it.
- */
+/** Records that another process owns this server ID: the next start waits for confirmation. */
 export async function doubt(io: Io, directory: string, settlement: Settlement): Promise<void> {
   await write(io, directory, settlement, ANOTHER)
 }
 
-/** Forgets where the directory was: it belongs wherever it is started next, and owes nothing. */
+/** Deletes the fingerprint: the next start accepts any location, with no repair target. */
 export async function forgetPlace(disk: Disk, directory: string): Promise<void> {
   if (!(await disk.list(directory)).includes(PLACE)) return
   await disk.remove(`${directory}/${PLACE}`)
   await disk.syncDirectory(directory)
 }
 
-/** @param fileId Absent: the id of the file that is written. */
+/** @param fileId Defaults to the ID of the file being written. */
 async function write(
   io: Io,
   directory: string,
@@ -161,10 +146,7 @@ function encodePlace(record: PlaceRecord): Buffer {
   return Buffer.from(checkedLine(text).repeat(2))
 }
 
-/**
- * One good line is enough.
- * @returns null if neither of the two verifies.
- */
+/** @returns null if neither of the two lines verifies. */
 export function decodePlace(bytes: Buffer): PlaceRecord | null {
   const half = Math.floor(bytes.length / 2)
   return decodeCopy(bytes.subarray(0, half)) ?? decodeCopy(bytes.subarray(half))

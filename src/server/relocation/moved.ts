@@ -1,6 +1,6 @@
 /**
- * Confirms a data directory that was moved, because a person says so, and that its original does
- * not run any more. This is for when the other voters can't confirm it.
+ * Confirms a moved data directory on the operator's assurance that the original no longer runs.
+ * Used when the other voters cannot confirm it.
  */
 import type { Io } from '../../io/io.ts'
 import { type Identity, loadIdentity } from '../log/identity.ts'
@@ -8,11 +8,11 @@ import { VoteFile } from '../log/vote-file.ts'
 import { arrive, settle } from './fingerprint.ts'
 
 export interface Moved extends Identity {
-  /** Why the server was waiting for that; null if it was not, and nothing has changed. */
+  /** Why confirmation was needed; null if it was not, and nothing was changed. */
   readonly why: string | null
 }
 
-/** @throws Error if the directory is in use, or is no server's. */
+/** @throws Error if the directory is in use or is not a data directory. */
 export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
   const { disk, clock, random } = io
   if ((await disk.readFile(`${directory}/identity`)) === null) {
@@ -25,8 +25,7 @@ export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
     const { why, settlement } = await arrive(io, directory)
     // A server without a cluster becomes a new server when it starts.
     if (why === null || identity.clusterId === null) return { ...identity, why: null }
-    // The original may have voted in that term since the copy was made. A vote for itself stands
-    // for that unknown one.
+    // The original may have voted in this term after the copy was made, so mark the vote as used.
     const { file, hardState } = await VoteFile.open(disk, directory, identity.serverId)
     await file.write({ ...hardState, vote: identity.serverId })
     await file.close()

@@ -1,10 +1,9 @@
 /**
- * Tells other servers where this one is, and finds out whether another process is the same server.
+ * Announces this server's address and detects duplicate processes, using notice datagrams.
  *
- * In and out: notices, as datagrams. A server whose data directory may be a copy (place.ts) asks
- * the others again and again, and takes no part in anything until they, or a person, have confirmed
- * it (confirmation.ts). A server that nobody leads, or that has another address in the log, tells
- * the others where it is, because all load balancers may be dead.
+ * A server whose data directory may be a copy (fingerprint.ts) queries its peers, and does not
+ * participate until they or the operator confirm it (confirmation.ts). A server with no leader, or
+ * with a stale address in the log, announces its address, because all load balancers may be down.
  */
 import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -17,18 +16,18 @@ import type { ServerId } from '../raft/types.ts'
 import { Confirmation, type Position, type Progress } from './confirmation.ts'
 import type { Settlement } from './fingerprint.ts'
 
-/** How often others are asked within an election timeout. */
+/** Number of inquiries per election timeout. */
 const ASKS = 6
-/** A server that still waits logs that again after this time. */
+/** Interval between log messages while waiting for confirmation. */
 const REMIND_MS = 30_000
-/** How many servers are remembered that told where they are: more than a cluster has. */
+/** Maximum number of announced addresses remembered; more than a cluster has servers. */
 const TOLD_MAX = 64
 
 export interface PresenceOptions {
   readonly io: Io
   readonly logger: Logger
   readonly directory: string
-  /** The command with which a person confirms that the directory was moved. */
+  /** The command with which the operator confirms a moved directory. */
   readonly moveCommand: string
   readonly self: ServerAddress
   readonly life: string
@@ -38,26 +37,23 @@ export interface PresenceOptions {
   readonly send: (message: Notice, to: Address) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
-  /** Servers that load balancers know. */
+  /** Servers registered with load balancers. */
   readonly registered: () => readonly Registration[]
-  /** Nobody has confirmed this server for a while. Load balancers may know where the others are. */
+  /** Confirmation is overdue. Load balancers may know the peers' current addresses. */
   readonly onStillWaiting: () => void
-  /** Another process is that server now, at `address`: the old one's streams do not count. */
+  /** A new process at `address` now owns that server ID; the old process's streams are invalid. */
   readonly onReplaced: (id: ServerId, address: Address) => void
-  /**
-   * The process with this `life` has to stop, as another one is that server. One of the two has
-   * spoken from `address`.
-   */
+  /** The incarnation `life` is a duplicate and must stop. One of the two is at `address`. */
   readonly onTwin: (id: ServerId, life: string, address: Address) => void
-  /** Resolves once it is on the disk which servers `twins` knows to be confirmed. */
+  /** Resolves once the confirmations in `duplicates` are durable. */
   readonly remember: () => Promise<void>
-  /** A server has told where it is. */
+  /** A server has announced its address. */
   readonly onTold: () => void
-  /** Another process is this server, so this one has to end. */
+  /** Another process owns this server ID, so this process must exit. */
   readonly onSuperseded: (why: string) => void
 }
 
-/** What a server goes on with once it is confirmed. */
+/** The state with which a confirmed server continues. */
 export interface Confirmed extends Settlement {
   readonly term: number
 }
@@ -75,14 +71,14 @@ interface Told {
 }
 
 export class Presence {
-  /** When this server's directory was confirmed; 0 if nobody had to. */
+  /** When this server's directory was confirmed; 0 if it never needed confirmation. */
   settledMs = 0
   readonly #options: PresenceOptions
   readonly #told = new Map<ServerId, Told>()
   #waiting: Waiting | null = null
   #timer: Timer | null = null
   #remindAtMs = 0
-  /** Where another process of this id was said to be. */
+  /** The reported address of another process with this ID. */
   #otherAt: Address | null = null
 
   constructor(options: PresenceOptions) {
@@ -92,9 +88,9 @@ export class Presence {
   // ---------------------------------------------------------------- a server that may be a copy
 
   /**
-   * Asks until it is certain that no other process is this server.
-   * @param why Why its directory may be a copy.
-   * @returns null if this process stops before that.
+   * Queries the peers until it is certain that no other process has this server ID.
+   * @param why Why the directory may be a copy.
+   * @returns null if this process stops first.
    */
   confirm(why: string, position: Position, settledMs: number): Promise<Confirmed | null> {
     const confirmation = new Confirmation(this.#options.self.id, position, settledMs)
@@ -110,15 +106,12 @@ export class Presence {
     })
   }
 
-  /** How far this server's log goes, and its members, while it waits. */
+  /** This server's log position and members, while it waits for confirmation. */
   get position(): Position | null {
     return this.#waiting?.position ?? null
   }
 
-  /**
-   * Why this server takes no part, as the rest of a sentence that begins with `this server`; null
-   * if it does take part.
-   */
+  /** Why this server is waiting, as a sentence continuing `this server`; null if it is not. */
   get whyWaiting(): string | null {
     if (!this.#waiting) return null
     const { why, confirmation } = this.#waiting
@@ -149,10 +142,7 @@ export class Presence {
     }
   }
 
-  /**
-   * The addresses of all servers to ask. This server's own id is among them with other addresses
-   * than this one: whoever answers there is the original.
-   */
+  /** The addresses to query, including other addresses of this ID, where the original may answer. */
   #addressesToAsk({ position, confirmation }: Waiting): Map<ServerId, Address[]> {
     const { self, registered } = this.#options
     const asked = new Map<ServerId, Address[]>()
@@ -182,12 +172,12 @@ export class Presence {
     if (progress.kind === 'another') return this.#end(progress)
     if (progress.kind === 'settled') {
       const { term, owed } = progress
-      this.settledMs = settledMs // or a notice to those confirmed earlier would end this one
+      this.settledMs = settledMs // otherwise a notice for superseded processes would stop this one
       return waiting.end({ settledMs, term, owed })
     }
     if (settledMs === before) return
     this.#timer?.cancel()
-    this.#ask() // this tells all others at once that this one counts
+    this.#ask() // announces the confirmation to all peers immediately
   }
 
   #end({ at }: Extract<Progress, { kind: 'another' }>): void {
@@ -202,7 +192,7 @@ export class Presence {
     return `another process runs as server ${self.id}${where}: what is in ${directory} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
   }
 
-  // ---------------------------------------------------------------- what others say
+  // ---------------------------------------------------------------- incoming notices
 
   receive(message: Notice, from: Address): void {
     switch (message.type) {
@@ -241,14 +231,14 @@ export class Presence {
       ...position,
     }
     if (from === self.id) {
-      if (this.#waiting) return // both of them ask: the others say who came first
+      if (this.#waiting) return // both processes are asking: the peers decide which was first
       if (settledMs > this.settledMs)
         return onSuperseded(this.#whySuperseded(addressText({ host: sip, port: sport })))
       const at = addressText({ host: self.sip, port: self.sport })
       return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to)
     }
     if (settledMs > 0) {
-      if (settledMs < resp.knownMs) return // another one was confirmed since
+      if (settledMs < resp.knownMs) return // another process has been confirmed since
       const isNews = settledMs > resp.knownMs
       twins.settled(from, settledMs)
       if (isNews) {
@@ -256,15 +246,14 @@ export class Presence {
         this.#hear(message)
       }
       const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to)
-      this.#options.remember().then(answer, () => {}) // it asks again
+      this.#options.remember().then(answer, () => {}) // on failure, the sender asks again
       return
     }
     send({ ...resp, verdict: twins.asked(from, message.life, this.#nowMs) }, to)
   }
 
-  // ---------------------------------------------------------------- where servers are
+  // ---------------------------------------------------------------- addresses
 
-  /** Tells others where this server is. */
   announce(members: readonly ServerAddress[]): void {
     const { self, life, protocol, send } = this.#options
     const { id: from, ...address } = self
@@ -284,7 +273,7 @@ export class Presence {
     this.#options.onTold()
   }
 
-  /** Adds what servers told about themselves. Of each server the newest news counts. */
+  /** Merges announced addresses into the registrations; the most recent entry per server wins. */
   withTold(registered: readonly Registration[]): Registration[] {
     const byId = new Map(registered.map((server) => [server.id, server]))
     for (const [id, { server, atMs }] of this.#told) {
