@@ -27,10 +27,10 @@ const KEPT_MS = 2_000
 const PROBE_MS = { unknown: 100, known: 1_000 } as const
 /** After this many unanswered probes in a row, the peer may have restarted without a key. */
 const UNANSWERED_MAX = 3
-const NOBODY = '00'.repeat(ID_BYTES)
+const UNKNOWN_ID = '00'.repeat(ID_BYTES)
 /** A challenge contains the channel and counter of the datagram that caused it. */
-const QUESTION_BYTES = 2 * NUMBER_BYTES
-const QUESTIONS_CHANNEL = 0
+const CHALLENGE_BYTES = 2 * NUMBER_BYTES
+const CHALLENGE_CHANNEL = 0
 
 interface Channel {
   readonly number: number
@@ -61,8 +61,8 @@ export class Sealer {
   readonly #options: SealerOptions
   #id: string
   readonly #channels = new Map<string, Channel>()
-  #lastChannel = QUESTIONS_CHANNEL
-  #questionCount = 0
+  #lastChannel = CHALLENGE_CHANNEL
+  #challengeCount = 0
   readonly #windows = new Map<string, Window>()
   /** Subkeys by cluster key and sender ID. */
   readonly #subkeys = new WeakMap<ClusterKey, Map<string, KeyObject>>()
@@ -93,12 +93,15 @@ export class Sealer {
     const { io, keys } = this.#options
     if (!keys.acceptsPlain) return true
     const nowMs = io.clock.monotonicMs()
-    if (nowMs - channel.probedMs >= PROBE_MS[channel.receiver === NOBODY ? 'unknown' : 'known']) {
-      if (channel.unansweredCount++ >= UNANSWERED_MAX) channel.receiver = NOBODY
+    if (
+      nowMs - channel.probedMs >=
+      PROBE_MS[channel.receiver === UNKNOWN_ID ? 'unknown' : 'known']
+    ) {
+      if (channel.unansweredCount++ >= UNANSWERED_MAX) channel.receiver = UNKNOWN_ID
       channel.probedMs = nowMs
-      this.#sendOn(channel, KINDS.probe, NOBODY, Buffer.alloc(QUESTION_BYTES))
+      this.#sendOn(channel, KINDS.probe, UNKNOWN_ID, Buffer.alloc(CHALLENGE_BYTES))
     }
-    return channel.receiver !== NOBODY
+    return channel.receiver !== UNKNOWN_ID
   }
 
   #channelTo(to: Address): Channel {
@@ -108,7 +111,14 @@ export class Sealer {
     const [oldest = ''] = this.#channels.keys()
     if (this.#channels.size >= CHANNELS_MAX) this.#channels.delete(oldest)
     const channel: Channel = {
-      ...{ number: ++this.#lastChannel, to, receiver: NOBODY, counter: 0, settled: 0, kept: [] },
+      ...{
+        number: ++this.#lastChannel,
+        to,
+        receiver: UNKNOWN_ID,
+        counter: 0,
+        settled: 0,
+        kept: [],
+      },
       ...{ probedMs: Number.NEGATIVE_INFINITY, unansweredCount: 0 },
     }
     this.#channels.set(name, channel)
@@ -151,10 +161,10 @@ export class Sealer {
     const content = unseal(subkey, bytes)
     if (!content) return dropped.add('forged', from)
     subkeys.set(head.sender, subkey)
-    if (head.kind === KINDS.question) this.#answer(head, content)
+    if (head.kind === KINDS.question) this.#onChallenge(head, content)
     else if (head.receiver === this.#id) {
       return this.#isNew(head) ? content : dropped.add('repeated', from)
-    } else if (content.length >= QUESTION_BYTES) this.#ask(key, head, from)
+    } else if (content.length >= CHALLENGE_BYTES) this.#sendChallenge(key, head, from)
     return null
   }
 
@@ -178,19 +188,19 @@ export class Sealer {
   }
 
   /** @param key The key that the sender used, which may be the only key it has. */
-  #ask(key: ClusterKey, about: Head, to: Address): void {
-    const content = Buffer.alloc(QUESTION_BYTES)
+  #sendChallenge(key: ClusterKey, about: Head, to: Address): void {
+    const content = Buffer.alloc(CHALLENGE_BYTES)
     content.writeUIntBE(about.channel, 0, NUMBER_BYTES)
     content.writeUIntBE(about.counter, NUMBER_BYTES, NUMBER_BYTES)
     const head = {
       ...{ kind: KINDS.question, keyId: key.id, sender: this.#id, receiver: about.sender },
-      ...{ channel: QUESTIONS_CHANNEL, counter: ++this.#questionCount },
+      ...{ channel: CHALLENGE_CHANNEL, counter: ++this.#challengeCount },
     }
     this.#transmit(key, head, content, to)
   }
 
-  #answer({ sender, receiver }: Head, question: Buffer): void {
-    if (receiver !== this.#id || question.length !== QUESTION_BYTES) return
+  #onChallenge({ sender, receiver }: Head, question: Buffer): void {
+    if (receiver !== this.#id || question.length !== CHALLENGE_BYTES) return
     const number = question.readUIntBE(0, NUMBER_BYTES)
     const counter = question.readUIntBE(NUMBER_BYTES, NUMBER_BYTES)
     const channel = [...this.#channels.values()].find((each) => each.number === number)

@@ -28,12 +28,12 @@ export type Verdict = User | 'wrong' | 'busy'
 /** The verification state of an account's password. */
 interface Secret {
   password: string | null
-  readonly guesses: Map<string, Promise<Fit>>
+  readonly guesses: Map<string, Promise<Match>>
   /** Resolves when the last queued guess has been verified. */
   turn: Promise<unknown>
 }
 
-type Fit = 'right' | 'wrong' | 'busy'
+type Match = 'right' | 'wrong' | 'busy'
 
 export class Users {
   /** Incremented on each change. */
@@ -60,10 +60,10 @@ export class Users {
   }
 
   /**
-   * @param wasRight The credentials were valid before the last change: ignore the queue limit.
+   * @param wasValid The credentials were valid before the last change: ignore the queue limit.
    * @returns a promise only if a hash must be computed. Its verdict reflects later user changes.
    */
-  check(credentials: Credentials, wasRight = false): Verdict | Promise<Verdict> {
+  check(credentials: Credentials, wasValid = false): Verdict | Promise<Verdict> {
     const { user, password } = credentials
     const known = this.#accounts.get(user)
     if (!known) return 'wrong'
@@ -72,15 +72,15 @@ export class Users {
       return isSamePassword(secret.password, password) ? account : 'wrong'
     }
     const waiting = secret.guesses.get(password)
-    if (!waiting && !wasRight && secret.guesses.size >= GUESSES_MAX) return 'busy'
-    return (waiting ?? this.#compare(password, account.secret, secret)).then((fit) => {
+    if (!waiting && !wasValid && secret.guesses.size >= GUESSES_MAX) return 'busy'
+    return (waiting ?? this.#compare(password, account.secret, secret)).then((match) => {
       const isCurrent = this.#accounts.get(user)?.secret === secret
-      return isCurrent && fit !== 'right' ? fit : this.check(credentials, wasRight)
+      return isCurrent && match !== 'right' ? match : this.check(credentials, wasValid)
     })
   }
 
-  #compare(password: string, hash: string, secret: Secret): Promise<Fit> {
-    const compare = async (): Promise<Fit> => {
+  #compare(password: string, hash: string, secret: Secret): Promise<Match> {
+    const compare = async (): Promise<Match> => {
       try {
         if (secret.password !== null || !(await fitsHash(password, hash))) return 'wrong'
         secret.password = password
@@ -91,13 +91,13 @@ export class Users {
         secret.guesses.delete(password)
       }
     }
-    const fit = secret.turn.then(() => {
+    const match = secret.turn.then(() => {
       const compared = this.#turn.then(compare)
       this.#turn = compared
       return compared
     })
-    secret.turn = fit
-    secret.guesses.set(password, fit)
-    return fit
+    secret.turn = match
+    secret.guesses.set(password, match)
+    return match
   }
 }

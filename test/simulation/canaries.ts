@@ -279,8 +279,8 @@ export const CANARIES: readonly Canary[] = [
     name: 'hasty-candidate',
     what: 'a candidate waits no longer for votes where disks are slow',
     edits: [
-      ['server/raft/raft.js', 'DISK_PATIENCE * (this.#nowMs - this.#savingSinceMs)', '0'],
-      ['server/raft/raft.js', 'Math.min(VOTE_PATIENCE_MAX, 2 * this.#votePatience)', '1'],
+      ['server/raft/raft.js', 'DISK_DELAY_FACTOR * (this.#nowMs - this.#savingSinceMs)', '0'],
+      ['server/raft/raft.js', 'Math.min(VOTE_BACKOFF_MAX, 2 * this.#voteBackoff)', '1'],
     ],
   },
   {
@@ -592,7 +592,9 @@ export const CANARIES: readonly Canary[] = [
     // Seeds hardly ever find it: the script snapshot holds the rule.
     name: 'unheard-snapshot',
     what: 'a snapshot that is no news is not acknowledged',
-    edits: [['server/raft/raft.js', 'this.#ackOwed = true;\n        const isHere', 'const isHere']],
+    edits: [
+      ['server/raft/raft.js', 'this.#isAckDue = true;\n        const isHere', 'const isHere'],
+    ],
   },
   {
     name: 'cut-too-far',
@@ -741,7 +743,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/raft/raft.js',
-        "if (this.#role !== 'leader' || this.#handover)",
+        "if (this.#role !== 'leader' || this.#transfer)",
         "if (this.#role !== 'leader')",
       ],
     ],

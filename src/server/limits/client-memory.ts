@@ -15,13 +15,13 @@ export const CLIENT_MEMORY_BYTES_MIN = 1024 * 1024
 /** What a connection may always hold in each pool. */
 export const LITTLE_BYTES = 16 * 1024
 /** The fraction of the remainder that a connection may hold once a pool is half full. */
-const PART_OF_REST = 1 / 16
+const REMAINDER_RATIO = 1 / 16
 /** After waiting this long, a connection may use any free memory, regardless of its share. */
-const PATIENCE_MS = 5_000
+const STARVATION_MS = 5_000
 /** A connection that holds memory without progress for this long, while others wait, is closed. */
 export const HOLD_UP_MS = 10_000
 /** Maximum number of waiters woken per event loop turn. */
-const ASKED_MAX = 16
+const WAKE_MAX = 16
 
 export class MemoryPool {
   readonly #limitBytes: number
@@ -32,9 +32,9 @@ export class MemoryPool {
   #bytes = 0
   /** Whether usage is so low that no connection is throttled. */
   isAmple = true
-  #isAskDue = false
+  #isWakeDue = false
   /** How many waiters have not been woken since memory was last released. */
-  #unaskedCount = 0
+  #unwokenCount = 0
 
   constructor(limitBytes: number, { timers, clock }: { timers: Timers; clock: Clock }) {
     this.#limitBytes = limitBytes
@@ -55,13 +55,13 @@ export class MemoryPool {
    * reserved for the current waiters, which otherwise could never proceed.
    */
   get isNearlyFull(): boolean {
-    return this.#bytes >= this.#limitBytes * (1 - PART_OF_REST)
+    return this.#bytes >= this.#limitBytes * (1 - REMAINDER_RATIO)
   }
 
   /** How much one connection may hold now. */
   get partBytes(): number {
     if (this.isAmple) return Number.POSITIVE_INFINITY
-    return Math.max(LITTLE_BYTES, (this.#limitBytes - this.#bytes) * PART_OF_REST)
+    return Math.max(LITTLE_BYTES, (this.#limitBytes - this.#bytes) * REMAINDER_RATIO)
   }
 
   get isAnyoneWaiting(): boolean {
@@ -72,8 +72,8 @@ export class MemoryPool {
     this.#bytes += bytes
     this.isAmple = 2 * this.#bytes < this.#limitBytes
     if (bytes >= 0) return
-    this.#unaskedCount = this.#waiting.size
-    this.#askSoon()
+    this.#unwokenCount = this.#waiting.size
+    this.#wakeSoon()
   }
 
   wait(holding: Holding): void {
@@ -86,21 +86,21 @@ export class MemoryPool {
   }
 
   /** Wakes waiters because memory may be free. A waiter that finds none waits again. */
-  #askSoon(): void {
-    if (this.#isAskDue || this.#waiting.size === 0) return
-    this.#isAskDue = true
+  #wakeSoon(): void {
+    if (this.#isWakeDue || this.#waiting.size === 0) return
+    this.#isWakeDue = true
     this.#timers.soon(() => {
-      this.#isAskDue = false
-      const asked: Holding[] = []
-      for (const holding of this.#waiting) if (asked.push(holding) === ASKED_MAX) break
-      this.#unaskedCount -= asked.length
-      let hasAnyGoneOn = false
-      for (const holding of asked) {
+      this.#isWakeDue = false
+      const woken: Holding[] = []
+      for (const holding of this.#waiting) if (woken.push(holding) === WAKE_MAX) break
+      this.#unwokenCount -= woken.length
+      let hasAnyResumed = false
+      for (const holding of woken) {
         this.#waiting.delete(holding)
         holding.onRoom()
-        if (!this.#waiting.has(holding)) hasAnyGoneOn = true
+        if (!this.#waiting.has(holding)) hasAnyResumed = true
       }
-      if (hasAnyGoneOn || this.#unaskedCount > 0) this.#askSoon()
+      if (hasAnyResumed || this.#unwokenCount > 0) this.#wakeSoon()
     })
   }
 }
@@ -135,7 +135,7 @@ export class Holding {
   /** Whether the connection may grow to `bytes`. If not, `onRoom` is called later. */
   mayHold(bytes: number): boolean {
     const { pool } = this
-    if (bytes <= pool.partBytes || (this.#isPatient && !pool.isFull)) {
+    if (bytes <= pool.partBytes || (this.#isStarved && !pool.isFull)) {
       this.#waitsSinceMs = null
       return true
     }
@@ -144,14 +144,14 @@ export class Holding {
     return false
   }
 
-  get #isPatient(): boolean {
+  get #isStarved(): boolean {
     const sinceMs = this.#waitsSinceMs
-    return sinceMs !== null && this.pool.clock.monotonicMs() - sinceMs > PATIENCE_MS
+    return sinceMs !== null && this.pool.clock.monotonicMs() - sinceMs > STARVATION_MS
   }
 
   /** Call periodically: wakes a long-time waiter even if no memory was released. */
   check(): void {
-    if (this.#isPatient && this.pool.forget(this)) this.onRoom()
+    if (this.#isStarved && this.pool.forget(this)) this.onRoom()
   }
 
   close(): void {

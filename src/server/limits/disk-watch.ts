@@ -3,9 +3,9 @@
  * never lags behind this server's own writes. The thresholds are in `capacity-rules.ts`.
  *
  * A write can fail despite reported free space, because of quotas or allocation units. Such a write
- * is retried until it succeeds (`withRoom`), as if the disk had stalled. The reserve file is deleted
- * for it, and also when the disk reports no free space. Until that file can be written again, the
- * space it occupied counts as the only free space.
+ * is retried until it succeeds (`withRoom`), as if the disk had stalled. The reserve file is
+ * deleted for it, and also when the disk reports no free space. Until that file can be written
+ * again, the space it occupied counts as the only free space.
  */
 import { type Disk, type Io, isOutOfSpace, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
@@ -29,9 +29,9 @@ import { ReserveFile } from './reserve-file.ts'
 /** Polling interval; short, because another process may fill the disk quickly. */
 const INTERVAL_MS = 250
 /** Delay before writing the reserve file, after startup or the previous attempt. */
-const TAKE_MS = 5_000
+const ALLOCATE_MS = 5_000
 /** How long snapshots are suspended after a snapshot ran out of space. */
-const LACK_MS = 10_000
+const SNAPSHOT_BACKOFF_MS = 10_000
 
 export interface DiskFacts {
   /** null if the disk is not monitored because there is no reserve. */
@@ -62,23 +62,23 @@ export class DiskWatch {
   readonly #options: DiskWatchOptions
   readonly #reserveBytes: number
   readonly #file: ReserveFile
-  #heardBytes = Number.MAX_SAFE_INTEGER
+  #polledBytes = Number.MAX_SAFE_INTEGER
   /** Bytes appended since the last poll, and in the interval before, which it may have missed. */
   #newBytes = 0
   #recentBytes = 0
   /** Whether a snapshot is being written, its current size, and its size at the last poll. */
   #isFileUnderWay = false
   #fileBytes = 0
-  #heardFileBytes = 0
+  #polledFileBytes = 0
   /** Bytes appended since `takesWrites` became false. */
   #scarceBytes = 0
   /** What remains of the space freed by deleting the reserve file; null in normal operation. */
   #leftBytes: number | null = null
   /** How many writes are waiting for space, and the functions that wake them. */
-  #seekerCount = 0
+  #blockedCount = 0
   readonly #waits = new Set<() => void>()
   /** When the reserve file is written next, if it is missing. */
-  #takeAtMs: number
+  #allocateAtMs: number
   /** The size of a snapshot that ran out of space, and until when no snapshot is started. */
   #lackedBytes = 0
   #lacksUntilMs = 0
@@ -90,7 +90,7 @@ export class DiskWatch {
     this.#options = options
     this.#reserveBytes = reserveBytes
     this.#file = new ReserveFile(io.disk, directory, reserveFileBytes(reserveBytes))
-    this.#takeAtMs = this.#nowMs + TAKE_MS
+    this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
   }
 
   static async open(options: DiskWatchOptions): Promise<DiskWatch> {
@@ -119,7 +119,7 @@ export class DiskWatch {
     if (this.#isStopped || this.#reserveBytes === 0) return
     this.#timer = this.#options.io.timers.after(INTERVAL_MS, () => {
       void this.look().then(() => this.start())
-      this.#maybeTakeFile()
+      this.#maybeAllocateFile()
     })
   }
 
@@ -134,7 +134,7 @@ export class DiskWatch {
     if (!this.takesWrites) this.#scarceBytes += bytes
     this.#newBytes += bytes
     if (this.#leftBytes !== null) this.#leftBytes = Math.max(0, this.#leftBytes - bytes)
-    this.#judge()
+    this.#updateRoom()
   }
 
   /** Whether to accept these entries from the leader. */
@@ -191,7 +191,7 @@ export class DiskWatch {
   /** Whether a file of this size fits only if `logBytes` of the log are deleted. */
   lacksOnly(bytes: number, logBytes: number): boolean {
     const leastBytes = bytes + this.#reserveBytes / 16
-    return this.#saidBytes < leastBytes && this.#saidBytes + logBytes >= leastBytes
+    return this.#reportedBytes < leastBytes && this.#reportedBytes + logBytes >= leastBytes
   }
 
   /** Whether space is low, and deleting `logBytes` of the log would free enough. */
@@ -208,17 +208,18 @@ export class DiskWatch {
   }
 
   /**
-   * Runs the write `work`, restarting it until there is space. To the caller the disk seems stalled.
+   * Runs the write `work`, restarting it until there is space. To the caller the disk seems
+   * stalled.
    * @throws any other error, and the out-of-space error once this server stops.
    */
   async withRoom<T>(work: () => Promise<T>): Promise<T> {
     for (let failureCount = 0; ; failureCount++) {
       try {
         const done = await work()
-        if (failureCount > 0) this.#found()
+        if (failureCount > 0) this.#onUnblocked()
         return done
       } catch (error) {
-        if (failureCount === 0 && isOutOfSpace(error)) this.#seekerCount++
+        if (failureCount === 0 && isOutOfSpace(error)) this.#blockedCount++
         if (!isOutOfSpace(error) || this.#isStopped) throw error
         await this.#makeRoom(error, failureCount > 0)
         if (this.#isStopped) throw error
@@ -232,15 +233,15 @@ export class DiskWatch {
     // Nothing to do if the reported free space is already too low.
     if (this.#isStopped || !this.hasRoomFor(bytes)) return
     this.#lackedBytes = bytes
-    this.#lacksUntilMs = this.#nowMs + LACK_MS
-    this.#judge()
+    this.#lacksUntilMs = this.#nowMs + SNAPSHOT_BACKOFF_MS
+    this.#updateRoom()
   }
 
-  #found(): void {
-    this.#seekerCount--
+  #onUnblocked(): void {
+    this.#blockedCount--
     if (this.#file.bytes > 0) return
     this.#leftBytes = null
-    this.#judge()
+    this.#updateRoom()
   }
 
   async #makeRoom(error: unknown, isAgain: boolean): Promise<void> {
@@ -248,24 +249,24 @@ export class DiskWatch {
       const isFull = error instanceof Error && 'code' in error && error.code === 'ENOSPC'
       const what = isFull ? 'the disk is full' : 'the disk quota is exceeded'
       this.#options.logger.warn(
-        { directory: this.#options.directory, saidBytes: this.#heardBytes },
+        { directory: this.#options.directory, saidBytes: this.#polledBytes },
         `${what}, regardless of reported free space: writes wait or are refused until space is freed`,
       )
     }
-    if (await this.#giveUpFile()) return
+    if (await this.#releaseFile()) return
     if (isAgain) this.#leftBytes = 0
     else this.#leftBytes ??= 0
-    this.#judge()
+    this.#updateRoom()
     await this.#wait()
   }
 
   /** Deletes the reserve file. @returns whether that freed any space. */
-  async #giveUpFile(): Promise<boolean> {
-    this.#takeAtMs = this.#nowMs + TAKE_MS
-    const givenBytes = await this.#file.giveUp()
-    if (givenBytes === 0) return false
-    this.#leftBytes = givenBytes
-    this.#judge()
+  async #releaseFile(): Promise<boolean> {
+    this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
+    const freedBytes = await this.#file.giveUp()
+    if (freedBytes === 0) return false
+    this.#leftBytes = freedBytes
+    this.#updateRoom()
     return true
   }
 
@@ -282,16 +283,16 @@ export class DiskWatch {
   }
 
   /** Recreates a missing reserve file. On success, the reported free space is trusted again. */
-  #maybeTakeFile(): void {
-    if (this.#file.isWanted || this.#seekerCount > 0 || this.#nowMs < this.#takeAtMs) return
+  #maybeAllocateFile(): void {
+    if (this.#file.isWanted || this.#blockedCount > 0 || this.#nowMs < this.#allocateAtMs) return
     // If the reported free space is accurate, this file must not be what makes space scarce.
-    if (this.#saidBytes - this.#file.bytes < this.#reserveBytes / 2) return
-    this.#takeAtMs = this.#nowMs + TAKE_MS
+    if (this.#reportedBytes - this.#file.bytes < this.#reserveBytes / 2) return
+    this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
     void this.#file.take().then((foundBytes) => {
       if (this.#isStopped) return
       if (this.#file.isTaken) this.#leftBytes = null
       else if (foundBytes !== null) this.#leftBytes ??= foundBytes
-      this.#judge()
+      this.#updateRoom()
     })
   }
 
@@ -299,8 +300,8 @@ export class DiskWatch {
     return this.#options.io.clock.monotonicMs()
   }
 
-  get #saidBytes(): number {
-    return Math.max(0, this.#heardBytes - this.#newBytes - this.#recentBytes)
+  get #reportedBytes(): number {
+    return Math.max(0, this.#polledBytes - this.#newBytes - this.#recentBytes)
   }
 
   get #isLacking(): boolean {
@@ -309,10 +310,10 @@ export class DiskWatch {
 
   get #space(): Space {
     return {
-      freeBytes: Math.min(this.#saidBytes, this.#leftBytes ?? Number.POSITIVE_INFINITY),
+      freeBytes: Math.min(this.#reportedBytes, this.#leftBytes ?? Number.POSITIVE_INFINITY),
       reserveBytes: this.#leftBytes === null ? this.#reserveBytes : FILE_SHARES * this.#file.bytes,
       dataBytes: this.#options.dataBytes(),
-      fileBytes: this.#heardFileBytes,
+      fileBytes: this.#polledFileBytes,
       isFileUnderWay: this.#isFileUnderWay,
     }
   }
@@ -325,15 +326,15 @@ export class DiskWatch {
     // On error, keep the previous value. The log detects a failed disk.
     const freeBytes = await io.disk.freeBytes(directory).catch(() => null)
     if (freeBytes === null || this.#isStopped) return
-    this.#heardBytes = freeBytes
-    this.#heardFileBytes = fileBytes
+    this.#polledBytes = freeBytes
+    this.#polledFileBytes = fileBytes
     this.#recentBytes = appended
     this.#newBytes -= appended
-    this.#judge()
-    if (this.#room === 'none' && this.#file.isTaken) await this.#giveUpFile()
+    this.#updateRoom()
+    if (this.#room === 'none' && this.#file.isTaken) await this.#releaseFile()
   }
 
-  #judge(): void {
+  #updateRoom(): void {
     const room = this.#roomNow
     const isNew = room !== this.#room
     this.#room = room

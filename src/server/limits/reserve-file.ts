@@ -7,18 +7,18 @@
 import { type Disk, isOutOfSpace } from '../../io/io.ts'
 
 const NAME = 'reserve'
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 /** Incompressible filler: some file systems use little or no space for compressible data. */
-const NOISE = createNoise(PIECE_BYTES)
+const NOISE = createNoise(CHUNK_BYTES)
 
 export class ReserveFile {
   readonly bytes: number
   readonly #disk: Disk
   readonly #path: string
   #isWanted = false
-  #taking: Promise<void> | null = null
+  #writing: Promise<void> | null = null
   /** How much of the file has been written. */
-  #takenBytes = 0
+  #writtenBytes = 0
 
   constructor(disk: Disk, directory: string, bytes: number) {
     this.#disk = disk
@@ -32,7 +32,7 @@ export class ReserveFile {
   }
 
   get isTaken(): boolean {
-    return this.#isWanted && this.#takenBytes >= this.bytes
+    return this.#isWanted && this.#writtenBytes >= this.bytes
   }
 
   /**
@@ -41,10 +41,10 @@ export class ReserveFile {
    */
   async take(): Promise<number | null> {
     this.#isWanted = true
-    this.#taking = this.#write()
+    this.#writing = this.#write()
     try {
-      await this.#taking
-      return this.#takenBytes
+      await this.#writing
+      return this.#writtenBytes
     } catch (error) {
       const foundBytes = await this.giveUp()
       return isOutOfSpace(error) ? foundBytes : null
@@ -54,9 +54,9 @@ export class ReserveFile {
   /** Deletes the file. @returns the number of bytes freed. */
   async giveUp(): Promise<number> {
     this.#isWanted = false
-    await this.#taking?.catch(() => {})
-    const bytes = this.#takenBytes
-    this.#takenBytes = 0
+    await this.#writing?.catch(() => {})
+    const bytes = this.#writtenBytes
+    this.#writtenBytes = 0
     await this.#disk.remove(this.#path).catch(() => {}) // it may not exist
     return bytes
   }
@@ -70,10 +70,10 @@ export class ReserveFile {
     if (this.bytes === 0) return
     const file = await this.#disk.open(this.#path, { create: true, isDurable: true })
     try {
-      while (this.#isWanted && this.#takenBytes < this.bytes) {
-        const piece = NOISE.subarray(0, Math.min(PIECE_BYTES, this.bytes - this.#takenBytes))
-        await file.write([piece], this.#takenBytes)
-        this.#takenBytes += piece.length
+      while (this.#isWanted && this.#writtenBytes < this.bytes) {
+        const chunk = NOISE.subarray(0, Math.min(CHUNK_BYTES, this.bytes - this.#writtenBytes))
+        await file.write([chunk], this.#writtenBytes)
+        this.#writtenBytes += chunk.length
       }
     } finally {
       await file.close()

@@ -36,11 +36,11 @@ export const DEFAULT_RETURNING: ReturningRules = {
 }
 
 /** Interval between calls of `poll`. */
-const LOOK_MS = 500
+const POLL_MS = 500
 /** Writes are not throttled for a follower that is unresponsive for longer than this. */
 const LIVE_MS = 2_000
 /** Throttle only for a follower that lagged in this many polls and still accepts entries. */
-const LOOKS_MIN = 3
+const POLLS_MIN = 3
 /** The write limit relative to the follower's throughput, and its minimum relative to past load. */
 const WRITTEN_RATIO = 0.5
 const LEAST_RATIO = 0.1
@@ -75,12 +75,12 @@ export interface Log {
 }
 
 /** The progress of a follower that is far behind. */
-interface Way {
+interface LagState {
   haveIndex: number
   /** The smallest lag so far, and when it was reached. */
   leastBytes: number
   leastMs: number
-  lookCount: number
+  pollCount: number
 }
 
 export class CatchingUp {
@@ -89,12 +89,12 @@ export class CatchingUp {
   /** Whether snapshots are sent as fast as followers accept them. */
   isUrgent = false
   readonly #rules: ReturningRules
-  #lookedMs = 0
-  #lookAtMs = 0
-  readonly #ways = new Map<ServerId, Way>()
+  #polledMs = 0
+  #pollAtMs = 0
+  readonly #lagging = new Map<ServerId, LagState>()
   /** Followers that received a snapshot and still need the entries written since. */
-  readonly #brought = new Set<ServerId>()
-  readonly #givenUpUntilMs = new Map<ServerId, number>()
+  readonly #snapshotted = new Set<ServerId>()
+  readonly #abandonedUntilMs = new Map<ServerId, number>()
   /** The write rate limit; null for none. */
   #bytesPerMs: number | null = null
   /** The average unthrottled write rate, and the bytes written since the last poll. */
@@ -115,9 +115,9 @@ export class CatchingUp {
     this.keptFromIndex = Number.POSITIVE_INFINITY
     this.isUrgent = false
     this.#bytesPerMs = null
-    this.#ways.clear()
-    this.#brought.clear()
-    this.#givenUpUntilMs.clear()
+    this.#lagging.clear()
+    this.#snapshotted.clear()
+    this.#abandonedUntilMs.clear()
   }
 
   /** Call with the size of entries appended to the log. */
@@ -146,7 +146,7 @@ export class CatchingUp {
   }
 
   isDue(nowMs: number): boolean {
-    return nowMs >= this.#lookAtMs
+    return nowMs >= this.#pollAtMs
   }
 
   /**
@@ -154,23 +154,23 @@ export class CatchingUp {
    * @param followers Empty if this server is not the leader; then only the write rate is measured.
    */
   look(nowMs: number, followers: readonly Follower[], log: Log): void {
-    const passedMs = Math.max(LOOK_MS, nowMs - this.#lookedMs)
-    this.#lookedMs = nowMs
-    this.#lookAtMs = nowMs + LOOK_MS
+    const passedMs = Math.max(POLL_MS, nowMs - this.#polledMs)
+    this.#polledMs = nowMs
+    this.#pollAtMs = nowMs + POLL_MS
     const { silentMs } = this.#rules
-    const isGivenUp = (id: ServerId) => nowMs < (this.#givenUpUntilMs.get(id) ?? 0)
+    const isAbandoned = (id: ServerId) => nowMs < (this.#abandonedUntilMs.get(id) ?? 0)
     const awaited = followers.filter(
-      ({ id, contactMs }) => nowMs - contactMs < silentMs && !isGivenUp(id),
+      ({ id, contactMs }) => nowMs - contactMs < silentMs && !isAbandoned(id),
     )
     const kept = awaited.filter((follower) => this.#isFar(follower, log)).map(haveIndexOf)
     this.keptFromIndex = log.hasRoom ? Math.min(Number.POSITIVE_INFINITY, ...kept) : Infinity
     const live = awaited.filter(({ contactMs }) => nowMs - contactMs < LIVE_MS)
-    for (const id of this.#ways.keys()) {
-      if (!live.some((follower) => follower.id === id)) this.#ways.delete(id)
+    for (const id of this.#lagging.keys()) {
+      if (!live.some((follower) => follower.id === id)) this.#lagging.delete(id)
     }
     this.isUrgent = false
     const rates = live.map((follower) => this.#rateFor(nowMs, follower, log))
-    this.#hold(nowMs, passedMs, Math.min(Number.POSITIVE_INFINITY, ...rates))
+    this.#setLimit(nowMs, passedMs, Math.min(Number.POSITIVE_INFINITY, ...rates))
   }
 
   /**
@@ -180,13 +180,13 @@ export class CatchingUp {
   #isFar(follower: Follower, { bytesBehind, keystoreIndex }: Log): boolean {
     const { id, snapshotIndex } = follower
     const haveIndex = haveIndexOf(follower)
-    if (snapshotIndex !== null) this.#brought.add(id)
-    else if (haveIndex >= keystoreIndex) this.#brought.delete(id)
-    return this.#brought.has(id) || bytesBehind(haveIndex) > this.#rules.nearBytes
+    if (snapshotIndex !== null) this.#snapshotted.add(id)
+    else if (haveIndex >= keystoreIndex) this.#snapshotted.delete(id)
+    return this.#snapshotted.has(id) || bytesBehind(haveIndex) > this.#rules.nearBytes
   }
 
   /** Sets the write limit. @param bytesPerMs The rate followers can sustain, or Infinity. */
-  #hold(nowMs: number, passedMs: number, bytesPerMs: number): void {
+  #setLimit(nowMs: number, passedMs: number, bytesPerMs: number): void {
     const writtenPerMs = this.#writtenBytes / passedMs
     this.#writtenBytes = 0
     const isFree = bytesPerMs === Number.POSITIVE_INFINITY
@@ -198,7 +198,7 @@ export class CatchingUp {
       this.#openUntilMs = nowMs
     }
     // Keep the limit until all followers have caught up; otherwise writes would come in bursts.
-    if (isFree && this.#ways.size > 0) return
+    if (isFree && this.#lagging.size > 0) return
     const leastBytesPerMs = Math.max(LEAST_BYTES_PER_MS, LEAST_RATIO * this.#freeBytesPerMs)
     this.#bytesPerMs = isFree ? null : Math.max(bytesPerMs, leastBytesPerMs)
   }
@@ -211,34 +211,34 @@ export class CatchingUp {
     const haveIndex = haveIndexOf(follower)
     const behindBytes = bytesBehind(haveIndex)
     if (snapshotIndex !== null) {
-      this.#ways.delete(id)
+      this.#lagging.delete(id)
       this.isUrgent ||= behindBytes > keystoreBytes / 2
       // Otherwise the log written during the transfer would outgrow the snapshot itself.
       return behindBytes > Math.max(nearBytes, keystoreBytes) ? 0 : Number.POSITIVE_INFINITY
     }
-    const way = this.#ways.get(id)
+    const lag = this.#lagging.get(id)
     if (behindBytes <= nearBytes) {
-      this.#ways.delete(id)
+      this.#lagging.delete(id)
       return Number.POSITIVE_INFINITY
     }
-    if (!way) {
-      this.#ways.set(id, { haveIndex, leastBytes: behindBytes, leastMs: nowMs, lookCount: 1 })
+    if (!lag) {
+      this.#lagging.set(id, { haveIndex, leastBytes: behindBytes, leastMs: nowMs, pollCount: 1 })
       return Number.POSITIVE_INFINITY
     }
-    way.lookCount++
-    const takenBytes = bytesBehind(way.haveIndex) - behindBytes
-    way.haveIndex = haveIndex
-    if (behindBytes < way.leastBytes)
-      Object.assign(way, { leastBytes: behindBytes, leastMs: nowMs })
-    if (nowMs - way.leastMs > hopelessMs) {
-      this.#ways.delete(id)
-      this.#givenUpUntilMs.set(id, nowMs + againMs)
+    lag.pollCount++
+    const takenBytes = bytesBehind(lag.haveIndex) - behindBytes
+    lag.haveIndex = haveIndex
+    if (behindBytes < lag.leastBytes)
+      Object.assign(lag, { leastBytes: behindBytes, leastMs: nowMs })
+    if (nowMs - lag.leastMs > hopelessMs) {
+      this.#lagging.delete(id)
+      this.#abandonedUntilMs.set(id, nowMs + againMs)
       return Number.POSITIVE_INFINITY
     }
     const closerBytes = takenBytes - this.#writtenBytes
-    const isSoon = closerBytes * soonMs >= behindBytes * LOOK_MS
-    if (isSoon || takenBytes === 0 || way.lookCount < LOOKS_MIN) return Number.POSITIVE_INFINITY
-    return (WRITTEN_RATIO * takenBytes) / LOOK_MS
+    const isSoon = closerBytes * soonMs >= behindBytes * POLL_MS
+    if (isSoon || takenBytes === 0 || lag.pollCount < POLLS_MIN) return Number.POSITIVE_INFINITY
+    return (WRITTEN_RATIO * takenBytes) / POLL_MS
   }
 }
 

@@ -24,8 +24,8 @@ import type { EntryId, ServerId } from '../raft/types.ts'
 import { SILENT_MS } from './membership.ts'
 
 /** How often a follower reports its disk health, and how long a report stays valid. */
-const SAY_MS = 1_000
-const KEPT_MS = 3_000
+const REPORT_MS = 1_000
+const REPORT_TTL_MS = 3_000
 /** How often the leader checks the quorum's free space and whether to transfer leadership. */
 const CHECK_MS = 100
 /** Maximum backoff between leadership transfers caused by a full disk. */
@@ -49,7 +49,7 @@ export class DiskConditions {
   readonly #ownLag: Lag
   readonly #leaderLag: Lag
   /** The latest report from each follower. */
-  readonly #said = new Map<ServerId, { readonly said: Condition; readonly atMs: number }>()
+  readonly #reports = new Map<ServerId, { readonly condition: Condition; readonly atMs: number }>()
   /** The number of corrupt regions repaired on this disk. */
   mendedCount = 0
   /** Too many voters lack disk space for writes to be committed. */
@@ -58,7 +58,7 @@ export class DiskConditions {
   isQuorumScarce = false
   /** No entry at all can be committed. */
   isQuorumFull = false
-  #sayAtMs = 0
+  #reportAtMs = 0
   #checkAtMs = 0
   /** The earliest time of the next leadership transfer for a slow disk, and for a full disk. */
   #slowAgainAtMs = Number.NEGATIVE_INFINITY
@@ -88,18 +88,18 @@ export class DiskConditions {
   /** @returns a server's disk health; null if it has not reported recently. */
   of(id: ServerId): Condition | null {
     if (id === this.#raft.id) return this.own
-    const heard = this.#said.get(id)
-    return heard && this.#nowMs - heard.atMs < KEPT_MS ? heard.said : null
+    const report = this.#reports.get(id)
+    return report && this.#nowMs - report.atMs < REPORT_TTL_MS ? report.condition : null
   }
 
-  receive(from: ServerId, said: Condition): void {
-    const isHeard = this.#raft.role === 'leader' && memberOf(this.#raft.config, from)
-    if (isHeard) this.#said.set(from, { said, atMs: this.#nowMs })
+  receive(from: ServerId, condition: Condition): void {
+    const isAccepted = this.#raft.role === 'leader' && memberOf(this.#raft.config, from)
+    if (isAccepted) this.#reports.set(from, { condition, atMs: this.#nowMs })
   }
 
   /** Call after a change: makes the periodic report and check due immediately. */
   refresh(): void {
-    this.#sayAtMs = 0
+    this.#reportAtMs = 0
     this.#checkAtMs = 0
   }
 
@@ -115,13 +115,13 @@ export class DiskConditions {
       if (nowMs < this.#checkAtMs) return
       this.#checkAtMs = nowMs + CHECK_MS
       this.#checkQuorumRoom(nowMs)
-      this.#maybeYield(nowMs)
+      this.#maybeTransferLeadership(nowMs)
     } else {
       this.#leaderLag.reset()
-      if (this.#said.size > 0) this.#said.clear()
+      if (this.#reports.size > 0) this.#reports.clear()
       this.#followedMs = nowMs
-      if (raft.leaderId === null || nowMs < this.#sayAtMs) return
-      this.#sayAtMs = nowMs + SAY_MS
+      if (raft.leaderId === null || nowMs < this.#reportAtMs) return
+      this.#reportAtMs = nowMs + REPORT_MS
       const route = { from: raft.id, to: raft.leaderId }
       const wallMs = Math.floor(this.#options.clock.wallMs())
       this.#options.send({ type: 'condition', ...route, ...this.own, wallMs })
@@ -145,7 +145,7 @@ export class DiskConditions {
     this.isQuorumFull = lacksQuorum(voters, ['none'])
   }
 
-  #maybeYield(nowMs: number): void {
+  #maybeTransferLeadership(nowMs: number): void {
     const raft = this.#raft
     if (raft.isHandingOver) return
     const { room } = this.#options.disk
@@ -156,11 +156,11 @@ export class DiskConditions {
     const isSlow = slowForMs > 0 && mayJudge
     if (!isFull && !isSlow) return
     const { stableIndex } = raft.log
-    const isFit = (id: ServerId) => {
-      if (!this.#isGood(id)) return false
+    const isEligible = (id: ServerId) => {
+      if (!this.#isHealthy(id)) return false
       return isFull || (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
     }
-    if (!raft.handOver(isFit)) return
+    if (!raft.handOver(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
     const why = noted(diskFaults(this.own)).note ?? `the log is ${Math.round(slowForMs)} ms behind`
@@ -169,9 +169,9 @@ export class DiskConditions {
   }
 
   /**
-   * How long this server keeps leadership if it is reelected with a disk that is still full. Another
-   * server may have space only while it is a follower. Without backoff, leadership would bounce too
-   * fast for followers to catch up, while each leader logs the unanswered writes again.
+   * How long this server keeps leadership if it is reelected with a disk that is still full.
+   * Another server may have space only while it is a follower. Without backoff, leadership would
+   * bounce too fast for followers to catch up, while each leader logs the unanswered writes again.
    */
   #nextFullPauseMs(nowMs: number, graceMs: number): number {
     const isNew = nowMs - this.#fullAgainAtMs > FULL_PAUSE_MAX_MS
@@ -180,7 +180,7 @@ export class DiskConditions {
   }
 
   /** Whether a server has recently reported a healthy disk. */
-  #isGood(id: ServerId): boolean {
+  #isHealthy(id: ServerId): boolean {
     const condition = this.of(id)
     return condition !== null && isWell(condition)
   }
@@ -208,6 +208,6 @@ export class DiskConditions {
    * @returns false if there is no eligible voter.
    */
   handOverToBest(): boolean {
-    return this.#raft.handOver((id) => this.#isGood(id)) || this.#raft.handOver()
+    return this.#raft.handOver((id) => this.#isHealthy(id)) || this.#raft.handOver()
   }
 }

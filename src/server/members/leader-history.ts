@@ -1,7 +1,7 @@
 /** Records leadership periods as observed by this server's monotonic clock. Pure. */
 import { REIGNS_MAX, type SeenReign } from '../../protocol/cluster/recent.ts'
 
-interface Reign {
+interface LeaderPeriod {
   readonly term: number
   readonly leader: string
   readonly firstMs: number
@@ -9,8 +9,8 @@ interface Reign {
 }
 
 export class Reigns {
-  readonly #all: Reign[] = []
-  #newest: Reign | null = null
+  readonly #all: LeaderPeriod[] = []
+  #newest: LeaderPeriod | null = null
 
   /** Records that `leader` was the leader at `atMs`. A term has at most one leader. */
   see(term: number, leader: string, atMs: number): void {

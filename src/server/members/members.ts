@@ -53,11 +53,11 @@ export class Members {
   /** Servers whose removal was requested, and when each request expires. */
   readonly #leaving = new Map<ServerId, number>()
   /** Forced removals, which may leave fewer voters than the minimum voter count. */
-  readonly #insisted = new Set<ServerId>()
+  readonly #forced = new Set<ServerId>()
   /** Members that are stopping gracefully, and when that state expires. */
   readonly #stopping = new Map<ServerId, number>()
   #decision: Decision | null = null
-  #toldWhy = ''
+  #loggedWhy = ''
 
   constructor(options: MembersOptions) {
     this.#options = options
@@ -115,12 +115,12 @@ export class Members {
    * @param isForced Allows leaving two voters, even if the minimum voter count is higher.
    * @returns why the server is still a member; null if it is not.
    */
-  remove(id: ServerId, isInsisted = false): string | null {
+  remove(id: ServerId, isForced = false): string | null {
     const { log, config } = this.#raft
     const isMember = memberOf(config, id) !== undefined
     if (isMember || this.#leaving.has(id)) this.#leaving.set(id, this.#nowMs + LEAVING_MS)
-    if (isInsisted) this.#insisted.add(id)
-    else this.#insisted.delete(id)
+    if (isForced) this.#forced.add(id)
+    else this.#forced.delete(id)
     if (!isMember) {
       const isCommitted = (log.config?.index ?? 0) <= log.commitIndex
       return isCommitted ? null : 'the change is not committed yet'
@@ -173,18 +173,18 @@ export class Members {
     return members.map(({ id }) => id)
   }
 
-  /** The most dispensable member: from the largest zone, preferably a standby, never this server. */
+  /** The most dispensable other member: from the largest zone, and preferably a standby. */
   get spare(): ServerId | null {
     const live = this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive)
     const zoneOf = ({ id, sip }: ServerAddress) => {
       return this.#registered.find((server) => server.id === id)?.zone ?? sip
     }
-    const crowdOf = (member: ServerAddress) => {
+    const zoneSizeOf = (member: ServerAddress) => {
       return live.filter((other) => zoneOf(other) === zoneOf(member)).length
     }
     const others = live.filter(({ id }) => id !== this.#raft.id)
-    const most = Math.max(...others.map(crowdOf))
-    const crowded = others.filter((member) => crowdOf(member) === most)
+    const most = Math.max(...others.map(zoneSizeOf))
+    const crowded = others.filter((member) => zoneSizeOf(member) === most)
     return (crowded.findLast(({ voter }) => !voter) ?? crowded.at(-1))?.id ?? null
   }
 
@@ -193,7 +193,7 @@ export class Members {
     const raft = this.#raft
     const nowMs = this.#nowMs
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
-    for (const id of this.#insisted) if (!this.#leaving.has(id)) this.#insisted.delete(id)
+    for (const id of this.#forced) if (!this.#leaving.has(id)) this.#forced.delete(id)
     this.#expireStopping()
     const decision = nextConfig({
       config: raft.config,
@@ -201,17 +201,17 @@ export class Members {
       registered: this.#registeredNow(),
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),
-      insisted: this.#insisted,
+      insisted: this.#forced,
       stopping: new Set(this.#stopping.keys()),
       rules: this.#options.rules,
     })
     this.#decision = decision
     if (decision.handOver) this.#options.conditions.handOverToBest()
     const isProposed = decision.change && !('refused' in raft.proposeConfig(decision.change))
-    if (isProposed && decision.why !== this.#toldWhy) {
+    if (isProposed && decision.why !== this.#loggedWhy) {
       this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)
     }
-    this.#toldWhy = decision.why
+    this.#loggedWhy = decision.why
   }
 
   #registeredNow(): Registration[] {

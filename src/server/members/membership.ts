@@ -108,7 +108,7 @@ class Membership {
       this.#stopping(learners) ??
       this.#caughtUp(learners) ??
       this.#tooMany() ??
-      this.#stranger() ??
+      this.#join() ??
       this.#nothing(learners)
     )
   }
@@ -162,8 +162,8 @@ class Membership {
       return keep('the other voters alone would have no live quorum')
     }
     const successor = this.#config.members.find((member) => this.#mayVote(member))
-    const isInsisted = insisted?.has(id) === true && !successor
-    if (rest.length >= (isInsisted ? VOTERS_MIN : this.#config.floor)) {
+    const isForced = insisted?.has(id) === true && !successor
+    if (rest.length >= (isForced ? VOTERS_MIN : this.#config.floor)) {
       if (id === self) {
         return { ...this.#nothing([]), why: `server ${id} ${cause}: handing over`, handOver: true }
       }
@@ -236,15 +236,15 @@ class Membership {
     return this.#change(demoted, `server ${last} stands by: ${this.#votersMax} voters are enough`)
   }
 
-  #stranger(): Decision | null {
+  #join(): Decision | null {
     const { leaving } = this.#situation
     if (this.#config.members.length >= MEMBERS_MAX) return null
-    const strangers = this.#strangers.filter(({ id }) => !leaving.has(id))
+    const nonMembers = this.#nonMembers.filter(({ id }) => !leaving.has(id))
     const needed = configProtocol(this.#config)
-    const stranger = strangers.find((server) => spokenBy(server) >= needed)
-    if (!stranger) return null
-    const members = [...this.#config.members, { ...addressOf(stranger), voter: false }]
-    return this.#change({ ...this.#config, members }, `server ${stranger.id} joins as a learner`)
+    const joiner = nonMembers.find((server) => protocolOf(server) >= needed)
+    if (!joiner) return null
+    const members = [...this.#config.members, { ...addressOf(joiner), voter: false }]
+    return this.#change({ ...this.#config, members }, `server ${joiner.id} joins as a learner`)
   }
 
   #upgraded(): Decision | null {
@@ -253,7 +253,7 @@ class Membership {
       const { isLive, protocol } = this.#situation.health(id)
       return isLive ? (protocol ?? 0) : 0
     })
-    const protocol = Math.min(...members, ...this.#strangers.map(spokenBy))
+    const protocol = Math.min(...members, ...this.#nonMembers.map(protocolOf))
     if (protocol <= configProtocol(this.#config)) return null
     return this.#change({ ...this.#config, protocol }, `every server speaks protocol ${protocol}`)
   }
@@ -284,10 +284,10 @@ class Membership {
     const members = this.#config.members.filter(
       ({ id }) => (health(id).protocol ?? wanted) < wanted,
     )
-    const strangers = this.#strangers.filter((server) => spokenBy(server) < wanted)
+    const nonMembers = this.#nonMembers.filter((server) => protocolOf(server) < wanted)
     return [
       ...members.map(({ id }) => id),
-      ...strangers.map(({ id, protocol }) => (protocol ? id : `${id} or its load balancer`)),
+      ...nonMembers.map(({ id, protocol }) => (protocol ? id : `${id} or its load balancer`)),
     ]
   }
 
@@ -316,7 +316,7 @@ class Membership {
   }
 
   /** Registered servers that are not members. (Members report their protocol version directly.) */
-  get #strangers(): Registration[] {
+  get #nonMembers(): Registration[] {
     const { registered } = this.#situation
     return registered.filter(({ id }) => !memberOf(this.#config, id) && this.#isRegistered(id))
   }
@@ -336,7 +336,7 @@ class Membership {
 }
 
 /** A server that reports no version uses the first version, as does an empty configuration. */
-function spokenBy({ protocol = configProtocol(EMPTY_CONFIG) }: Registration): number {
+function protocolOf({ protocol = configProtocol(EMPTY_CONFIG) }: Registration): number {
   return protocol
 }
 

@@ -26,8 +26,8 @@ export class WallClocks {
   nowMs(self: ServerId, voters: readonly ServerId[], leader: ServerId | null = null): number {
     const passedMs = this.#clock.passedMs()
     for (const id of this.#aheadMs.keys()) if (!voters.includes(id)) this.#aheadMs.delete(id)
-    const toldMs = leader === null || leader === self ? undefined : this.#aheadMs.get(leader)
-    if (toldMs !== undefined) return passedMs + toldMs
+    const reportedMs = leader === null || leader === self ? undefined : this.#aheadMs.get(leader)
+    if (reportedMs !== undefined) return passedMs + reportedMs
     const aheadMs = voters.flatMap((id) => (id === self ? [] : (this.#aheadMs.get(id) ?? [])))
     aheadMs.push(this.#clock.wallMs() - passedMs)
     aheadMs.sort((a, b) => a - b)

@@ -3,11 +3,13 @@
  * decides which must stop. Pure. A `life` is an incarnation ID, random for each process start.
  *
  * An exited process never opens another stream. If a process repeatedly opens streams after a newer
- * incarnation has, both are alive, and the newer must stop. Once is not enough: streams can be late.
+ * incarnation has, both are alive, and the newer must stop. Once is not enough: streams can be
+ * late.
  *
  * A server that knows its directory was copied asks its peers before participating
- * (confirmation.ts). They listen for another process with that ID. If none detects one, the asker is
- * confirmed (`settled`), and all processes confirmed earlier, or never, are rejected from then on.
+ * (confirmation.ts). They listen for another process with that ID. If none detects one, the asker
+ * is confirmed (`settled`), and all processes confirmed earlier, or never, are rejected from then
+ * on.
  */
 import type { ServerId } from '../raft/types.ts'
 

@@ -185,8 +185,8 @@ export function isNotice(message: PeerMessage | Notice): message is Notice {
 }
 
 /**
- * When the sender's directory was last confirmed (fingerprint.ts). Lines omit this: a stream's hello
- * carries it, and heartbeats are answered by the process they were sent to.
+ * When the sender's directory was last confirmed (fingerprint.ts). Lines omit this: a stream's
+ * hello carries it, and heartbeats are answered by the process they were sent to.
  */
 export function settledMsOf(message: PeerMessage | Notice): number {
   const { settled } = message as { readonly settled?: unknown }
@@ -268,8 +268,8 @@ export class PeerCodec {
     if (object?.type === 'forwardResp') {
       const encoded = object.results as { id: number; outcome: unknown }[]
       const results = encoded.map(({ id, outcome }) => ({ id, outcome: decodeOutcome(outcome) }))
-      const isWhole = results.every(({ outcome }) => outcome !== null)
-      return isWhole ? ({ ...object, results } as unknown as PeerMessage) : null
+      const isValid = results.every(({ outcome }) => outcome !== null)
+      return isValid ? ({ ...object, results } as unknown as PeerMessage) : null
     }
     if (object?.type === 'forward') {
       let offset = 0
@@ -305,8 +305,8 @@ export class PeerCodec {
     if (cluster !== this.#clusterId && !(OF_ANY_SHARD.has(type) && this.isNeighbour(cluster))) {
       return null
     }
-    const isWhole = isName(object.from) && isName(object.to) && hasShape(object, shapes[type] ?? {})
-    return isWhole ? object : null
+    const isValid = isName(object.from) && isName(object.to) && hasShape(object, shapes[type] ?? {})
+    return isValid ? object : null
   }
 }
 

@@ -142,11 +142,11 @@ export function messageIn(line: string, { from, to }: Route, payload: Buffer): P
     const words = new Words(line.slice(NOT_READ.length))
     const id = words.count()
     const failure = words.rest()
-    return words.isWhole ? { type: 'readsResp', from, to, id, failure, items: [] } : null
+    return words.isComplete ? { type: 'readsResp', from, to, id, failure, items: [] } : null
   }
   const words = new Words(line)
   const message = read(words, from, to, payload)
-  return words.isWhole ? message : null
+  return words.isComplete ? message : null
 }
 
 function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): PeerMessage | null {
@@ -254,7 +254,7 @@ function readResults(lines: string, payload: Buffer): ForwardResp['results'] | n
     const outcome: WriteOutcome | null = words.isAt(BRACE)
       ? decodeOutcome(parseObject(words.rest()), takeValue)
       : { kind: 'applied', index: words.count(), reply: words.rest() }
-    if (!outcome || !words.isWhole) return null
+    if (!outcome || !words.isComplete) return null
     results.push({ id, outcome })
   }
   return end === payload.length ? results : null
@@ -271,7 +271,7 @@ class Words {
   }
 
   /** Whether all fields were valid and the input is fully consumed. */
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return !this.#isBad && this.#at > this.#text.length
   }
 

@@ -57,7 +57,7 @@ import type { Refusal } from './validate.ts'
 const STREAM_BYTES_MAX = 64 * 1024 * 1024
 const RECONNECT_MS = 50
 /** Maximum number of incoming streams that have not sent a hello yet. */
-const STRANGERS_MAX = 128
+const UNIDENTIFIED_MAX = 128
 /** Maximum number of server IDs remembered: twice the maximum cluster size. */
 const IDS_MAX = 512
 const HELLO_BYTES_MAX = 4 * 1024
@@ -115,7 +115,7 @@ interface Outgoing {
 }
 
 export class Peers {
-  readonly #gate: Gate
+  readonly #transport: Gate
   readonly #io: Io
   readonly #bind: Address
   readonly #advertised: Speaker
@@ -135,37 +135,37 @@ export class Peers {
   /** When each peer was last in contact. */
   readonly #heardMs = new Map<ServerId, number>()
   readonly #incoming = new Map<ServerId, Stream>()
-  readonly #twins: Twins
+  readonly #duplicates: Twins
   /** Whether this server sends and accepts only notices. */
-  #isApart = true
+  #isQuarantined = true
   /** The protocol version of each peer, from its hello. */
   readonly #protocols = new Map<ServerId, number>()
   readonly #life: string
-  readonly #strangers = new Set<Stream>()
+  readonly #unidentified = new Set<Stream>()
   #isFlushDue = false
   #isStopped = false
 
   constructor(
-    { io, gate }: { readonly io: Io; readonly gate: Gate },
+    { io, gate: transport }: { readonly io: Io; readonly gate: Gate },
     bind: Address,
     advertised: Speaker,
-    twins: Twins,
+    duplicates: Twins,
     handler: PeersHandler,
   ) {
     this.#io = io
-    this.#gate = gate
+    this.#transport = transport
     this.#life = io.random.hex(4)
     this.#bind = bind
     this.#advertised = advertised
-    this.#twins = twins
+    this.#duplicates = duplicates
     this.#handler = handler
   }
 
   async start(): Promise<void> {
-    this.#socket = await this.#gate.bindDatagrams(this.#bind, (bytes, from) =>
+    this.#socket = await this.#transport.bindDatagrams(this.#bind, (bytes, from) =>
       this.#onDatagram(bytes, from),
     )
-    this.#listener = await this.#gate.listen(this.#bind, (stream) => this.#accept(stream))
+    this.#listener = await this.#transport.listen(this.#bind, (stream) => this.#accept(stream))
   }
 
   /** This process's incarnation ID. */
@@ -176,7 +176,7 @@ export class Peers {
   /** Restricts this server to sending and accepting notices of this cluster. */
   standApart(clusterId: string, group: number): void {
     this.#codec = new PeerCodec(clusterId, group, new RecordReader(clusterId))
-    this.#isApart = true
+    this.#isQuarantined = true
   }
 
   /**
@@ -189,7 +189,7 @@ export class Peers {
     for (const stream of this.#incoming.values()) stream.destroy()
     this.standApart(clusterId, group)
     if (this.#codec) this.#codec.settledMs = settledMs
-    this.#isApart = false
+    this.#isQuarantined = false
   }
 
   /** @param neighbours The addresses of servers in other shards. */
@@ -225,9 +225,9 @@ export class Peers {
     if (needsShards(message) && !this.#speaksShards(to)) return null
     if (!outgoing) return null
     if (outgoing.stream.bufferedBytes + outgoing.pendingBytes > STREAM_BYTES_MAX) return null
-    for (const piece of this.#codec.encodeFrame(message)) {
-      outgoing.pending.push(piece)
-      outgoing.pendingBytes += piece.length
+    for (const buffer of this.#codec.encodeFrame(message)) {
+      outgoing.pending.push(buffer)
+      outgoing.pendingBytes += buffer.length
     }
     if (!this.#isFlushDue) {
       this.#isFlushDue = true
@@ -287,11 +287,11 @@ export class Peers {
   /** Tells the incarnation `life` to stop, at `address` and at the ID's other known addresses. */
   stopTwin(id: ServerId, life: string, address: Address): void {
     const { id: from } = this.#advertised
-    const settledMs = this.#twins.settledMs(id)
-    const places = [address, this.#introduced.get(id), this.#addresses.get(id)]
-    for (const to of places) {
+    const settledMs = this.#duplicates.settledMs(id)
+    const addresses = [address, this.#introduced.get(id), this.#addresses.get(id)]
+    for (const to of addresses) {
       if (!to) continue
-      const other = places.find((place) => place && !isSame(place, to))
+      const other = addresses.find((place) => place && !isSame(place, to))
       const at = other ? addressText(other) : null
       this.sendNotice({ type: 'superseded', from, to: id, life, settledMs, at }, to)
     }
@@ -305,7 +305,7 @@ export class Peers {
     this.#isStopped = true
     for (const { stream } of this.#outgoing.values()) stream.destroy()
     for (const stream of this.#incoming.values()) stream.destroy()
-    for (const stream of this.#strangers) stream.destroy()
+    for (const stream of this.#unidentified) stream.destroy()
     await this.#listener?.close()
     await this.#socket?.close()
   }
@@ -315,7 +315,7 @@ export class Peers {
   #streamTo(id: ServerId, address: Address): Outgoing | null {
     const outgoing = this.#outgoing.get(id)
     if (!outgoing) return this.#connect(id, address)
-    if (!this.#gate.isOutdated(outgoing.stream)) return outgoing
+    if (!this.#transport.isOutdated(outgoing.stream)) return outgoing
     return this.#connect(id, address, outgoing.stream) ?? outgoing
   }
 
@@ -325,7 +325,7 @@ export class Peers {
     const nowMs = this.#io.clock.monotonicMs()
     if (nowMs < (this.#retryAtMs.get(id) ?? 0)) return null
     this.#retryAtMs.set(id, nowMs + RECONNECT_MS)
-    const stream = this.#gate.connect(address, {
+    const stream = this.#transport.connect(address, {
       onOpen: () => {
         openTimer.cancel()
         outgoing.isOpen = true
@@ -348,7 +348,7 @@ export class Peers {
     const openTimer = this.#io.timers.after(CONNECT_MS, () => stream.destroy())
     // If the machine is gone, TCP would hold the queued data for 15 minutes.
     const watch = (sinceMs: number, wasWaiting: boolean): Timer =>
-      this.#io.timers.after(this.#silenceOf(id), () => {
+      this.#io.timers.after(this.#timeoutOf(id), () => {
         const isWaiting = stream.bufferedBytes > 0
         const isSilent = (this.#heardMs.get(id) ?? 0) <= sinceMs
         if (wasWaiting && isWaiting && isSilent) stream.destroy()
@@ -391,7 +391,7 @@ export class Peers {
       return
     }
     if (message && this.#isForMe(message)) {
-      if (this.#isApart || !this.#isFromCurrent(message, text, from)) return
+      if (this.#isQuarantined || !this.#isFromCurrent(message, text, from)) return
       if (this.#refusalOf(message, from)) return
       // A server that lost its data knows no addresses. The source address lets it respond.
       if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
@@ -400,7 +400,7 @@ export class Peers {
     }
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
     if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
-    else if (this.#codec) this.#gate.dropped.add('foreign', from) // not counted during startup
+    else if (this.#codec) this.#transport.dropped.add('foreign', from) // not counted during startup
   }
 
   /** Validates a message, and counts it as dropped if it is refused. */
@@ -410,7 +410,7 @@ export class Peers {
       protocol === null || isSupportedPeer(protocol)
         ? this.#handler.refusalOf(message, protocol)
         : unsupported(message.from, protocol)
-    if (refusal) this.#gate.dropped.add(refusal.reason, from, refusal.why)
+    if (refusal) this.#transport.dropped.add(refusal.reason, from, refusal.why)
     return refusal
   }
 
@@ -429,12 +429,12 @@ export class Peers {
   /** Whether a datagram is from the process that currently owns the sender's ID. */
   #isFromCurrent(message: PeerMessage, text: string, from: Address): boolean {
     const { from: id } = message
-    const isSaid = text.charCodeAt(0) === BRACE
-    if (isSaid && !this.#twins.isCurrent(id, settledMsOf(message))) {
+    const isJson = text.charCodeAt(0) === BRACE
+    if (isJson && !this.#duplicates.isCurrent(id, settledMsOf(message))) {
       this.stopTwin(id, ANY_LIFE, from)
       return false
     }
-    if (this.#twins.isAsked) this.#twins.heard(id, this.#io.clock.monotonicMs())
+    if (this.#duplicates.isAsked) this.#duplicates.heard(id, this.#io.clock.monotonicMs())
     return true
   }
 
@@ -444,14 +444,14 @@ export class Peers {
     const nowMs = this.#io.clock.monotonicMs()
     const beforeMs = this.#heardMs.get(id) ?? nowMs
     this.#heardMs.set(id, nowMs)
-    if (nowMs - beforeMs < this.#silenceOf(id)) return
+    if (nowMs - beforeMs < this.#timeoutOf(id)) return
     if (!outgoing.isOpen || outgoing.writtenMs <= beforeMs) return
     const address = this.#addresses.get(id) ?? this.#introduced.get(id)
     if (address) this.#connect(id, address, outgoing.stream)
   }
 
   /** After this long without a datagram from the peer, its streams may be dead. */
-  #silenceOf(id: ServerId): number {
+  #timeoutOf(id: ServerId): number {
     return this.#neighbours.has(id) ? NEIGHBOUR_SILENT_MS : SILENT_MS
   }
 
@@ -469,30 +469,30 @@ export class Peers {
     let isNeighbour = false
     /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
     let knowsShards = false
-    const [oldest] = this.#strangers
-    if (oldest && this.#strangers.size >= STRANGERS_MAX) oldest.destroy()
-    this.#strangers.add(stream)
+    const [oldest] = this.#unidentified
+    if (oldest && this.#unidentified.size >= UNIDENTIFIED_MAX) oldest.destroy()
+    this.#unidentified.add(stream)
     const helloTimer = this.#io.timers.after(HELLO_MS, () => stream.destroy())
     /** When to next call `onReceiving`; null between messages. */
-    let tellAtMs: number | null = null
+    let reportAtMs: number | null = null
     const receiving = (from: ServerId): void => {
       const nowMs = this.#io.clock.monotonicMs()
-      if (tellAtMs !== null && nowMs < tellAtMs) return
-      if (tellAtMs !== null) {
+      if (reportAtMs !== null && nowMs < reportAtMs) return
+      if (reportAtMs !== null) {
         this.#heard(from)
         this.#handler.onReceiving(from)
       }
-      tellAtMs = nowMs + RECEIVING_MS
+      reportAtMs = nowMs + RECEIVING_MS
     }
 
     const drop = (reason: DropReason, why?: string): null => {
-      this.#gate.dropped.add(reason, stream.remote, why)
+      this.#transport.dropped.add(reason, stream.remote, why)
       stream.destroy()
       return null
     }
     /** The next message; null if it is incomplete, or if the stream was rejected and closed. */
     const take = (): PeerMessage | null => {
-      if (this.#isApart) {
+      if (this.#isQuarantined) {
         stream.destroy()
         return null
       }
@@ -512,15 +512,15 @@ export class Peers {
     }
     stream.handle({
       onData: (chunk) => {
-        if (!this.#gate.accepts(stream)) return void drop('unknownKey', stream.keyId)
+        if (!this.#transport.accepts(stream)) return void drop('unknownKey', stream.keyId)
         decoder.push(chunk)
-        if (route && this.#twins.isAsked) {
-          this.#twins.heard(route.from, this.#io.clock.monotonicMs())
+        if (route && this.#duplicates.isAsked) {
+          this.#duplicates.heard(route.from, this.#io.clock.monotonicMs())
         }
         for (let message = take(); message; message = take()) {
           if (message.type === 'hello') {
             helloTimer.cancel()
-            if (!this.#welcome(message, stream)) return
+            if (!this.#acceptHello(message, stream)) return
             route = { from: message.from, to: message.to }
             isNeighbour = this.#codec?.isNeighbour(message.cluster) ?? false
             knowsShards = message.protocol >= SINCE.shards
@@ -531,7 +531,7 @@ export class Peers {
             if (refusal?.reason === 'senseless') return stream.destroy()
             if (!refusal) this.#handler.onMessage(message)
           }
-          tellAtMs = null
+          reportAtMs = null
         }
         decoder.settle()
         if (route && decoder.isPartial) receiving(route.from)
@@ -540,7 +540,7 @@ export class Peers {
       onClose: (error) => {
         helloTimer.cancel()
         if (error instanceof TlsError) drop(error.isPlain ? 'plain' : 'unknownKey')
-        this.#strangers.delete(stream)
+        this.#unidentified.delete(stream)
         if (route === null || this.#incoming.get(route.from) !== stream) return
         this.#incoming.delete(route.from)
         if (!this.#isStopped) this.#handler.onIncomingClosed(route.from)
@@ -553,11 +553,11 @@ export class Peers {
    * @returns false if the stream was closed, because the peer has opened a newer one, has been
    * superseded, or speaks an unsupported version.
    */
-  #welcome(hello: Hello, stream: Stream): boolean {
+  #acceptHello(hello: Hello, stream: Stream): boolean {
     const { from, sip, sport, life, stream: number, protocol } = hello
-    this.#strangers.delete(stream)
+    this.#unidentified.delete(stream)
     const greeting = { life, stream: number, settledMs: settledMsOf(hello) }
-    const { isWelcome, stop } = this.#twins.greet(from, greeting)
+    const { isWelcome, stop } = this.#duplicates.greet(from, greeting)
     if (stop) this.stopTwin(from, stop, { host: sip, port: sport })
     if (!isWelcome) {
       stream.destroy()

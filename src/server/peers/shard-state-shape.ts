@@ -21,7 +21,7 @@ const orNull =
   (value) =>
     value === null || check(value)
 
-const isGift = shaped({ id: isCount, range: isRange, to: isName })
+const isOutgoingMigration = shaped({ id: isCount, range: isRange, to: isName })
 const isPlan = shaped({
   number: isCount,
   firsts: listOf(isCount, SHARDS_MAX, 1),
@@ -31,9 +31,11 @@ const isPlan = shaped({
   isHeld: isBoolean,
   settings: shaped({ itemSizeMax: optional(isCount), reads: optional((mode) => mode === 'lease') }),
 })
-const isTakenOne = shaped({ id: isCount, isTaken: isBoolean })
+const isMigrationOutcome = shaped({ id: isCount, isTaken: isBoolean })
 const isTaken: Check = (value) => {
-  return typeof value === 'object' && value !== null && Object.values(value).every(isTakenOne)
+  return (
+    typeof value === 'object' && value !== null && Object.values(value).every(isMigrationOutcome)
+  )
 }
 
 const MOVES: Shape = {
@@ -42,7 +44,7 @@ const MOVES: Shape = {
   had: isRanges,
   returned: orNull(shaped({ range: isRange, epoch: isCount })),
   since: isCount,
-  gift: orNull(isGift),
+  gift: orNull(isOutgoingMigration),
   taken: isTaken,
   firstPlace: isCount,
   plan: orNull(isPlan),

@@ -29,7 +29,11 @@ export class TermBound {
 type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round'>
 
 /** Excludes `snap`: a chunk being read while its sender is deposed is sent with the new term. */
-const OF_LEADERS: ReadonlySet<PeerMessage['type']> = new Set(['append', 'heartbeat', 'confirm'])
+const LEADER_MESSAGES: ReadonlySet<PeerMessage['type']> = new Set([
+  'append',
+  'heartbeat',
+  'confirm',
+])
 
 export interface Refusal {
   /** `senseless` (an invalid message; the name is a metric label) also closes the stream. */
@@ -47,14 +51,14 @@ export class Sense {
     const why = this.#whyNot(message, raft)
     if (why !== null)
       return { reason: 'senseless', why: `${message.type} from ${message.from}: ${why}` }
-    if (OF_LEADERS.has(message.type) && 'term' in message) {
+    if (LEADER_MESSAGES.has(message.type) && 'term' in message) {
       const { from: id, term = 0 } = message
-      const isNews = term !== this.#leader?.term || id !== this.#leader.id
-      if (term >= raft.term && isNews) this.#leader = { id, term }
+      const isChanged = term !== this.#leader?.term || id !== this.#leader.id
+      if (term >= raft.term && isChanged) this.#leader = { id, term }
     }
     // Without a term, there is no way to tell whether the sender has become the leader meanwhile.
     if (message.type === 'leave' && protocol !== null && protocol < SINCE.leaveTerm) return null
-    return this.#isOrderOfOther(message, raft) ? { reason: 'foreign' } : null
+    return this.#isFromNonLeader(message, raft) ? { reason: 'foreign' } : null
   }
 
   #whyNot(message: PeerMessage, raft: Core): string | null {
@@ -91,10 +95,10 @@ export class Sense {
   }
 
   /** Whether a leader-only message comes from another server, such as a former leader. */
-  #isOrderOfOther(message: PeerMessage, raft: Core): boolean {
-    const isOrder =
+  #isFromNonLeader(message: PeerMessage, raft: Core): boolean {
+    const isLeaderOnly =
       message.type === 'leave' || (message.type === 'release' && message.step !== 'ready')
-    if (!isOrder) return false
+    if (!isLeaderOnly) return false
     // A removed server has no other way to learn of a later leader.
     const term = (message.type === 'leave' && message.term) || 0
     if (raft.role === 'leader') return term <= raft.term

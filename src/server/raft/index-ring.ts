@@ -1,8 +1,9 @@
 /**
  * A ring buffer keyed by log index, or by any counter whose live values are close together.
  *
- * Lookups take constant time, with no allocation per entry. With a `Map`, V8 would rehash constantly
- * under write load, and the old tables would keep young values alive until the next full GC.
+ * Lookups take constant time, with no allocation per entry. With a `Map`, V8 would rehash
+ * constantly under write load, and the old tables would keep young values alive until the next full
+ * GC.
  */
 
 const CAPACITY_MIN = 64

@@ -1,10 +1,10 @@
 /**
  * The leader lease: how long a leader may serve reads without confirming its leadership.
  *
- * A voter that acknowledges a heartbeat round promises to withhold its vote for one election timeout
- * on its own clock. The promise starts after the round was sent, so no other leader can be elected,
- * or commit anything, within one election timeout of the *send* time. The lease is shorter than that
- * by a margin, because the voter's clock may run faster.
+ * A voter that acknowledges a heartbeat round promises to withhold its vote for one election
+ * timeout on its own clock. The promise starts after the round was sent, so no other leader can be
+ * elected, or commit anything, within one election timeout of the *send* time. The lease is shorter
+ * than that by a margin, because the voter's clock may run faster.
  *
  * The monotonic clock may stop while a machine is suspended, and the wall clock can be set, so the
  * lease must be valid on both clocks.

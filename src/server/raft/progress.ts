@@ -14,7 +14,7 @@ import type { LogRead } from './types.ts'
 
 const INFLIGHT_APPENDS_MAX = 256
 const INFLIGHT_BYTES_MAX = 16 * 1024 * 1024
-const PATIENCE_MAX = 16
+const BACKOFF_MAX = 16
 /** Maximum size of the entries in a probe, though a single entry may be larger. */
 export const PROBE_BYTES_MAX = 64 * 1024
 
@@ -33,7 +33,7 @@ export class Progress {
   probeSentMs: number | null = null
   /** The driver's pending read from the log files for this peer. */
   logRead: LogRead | null = null
-  /** When the peer last made progress or responded while up to date (see CheckQuorum in raft.ts). */
+  /** When the peer last made progress or responded while up to date (CheckQuorum in raft.ts). */
   contactMs: number
   /** When the peer last reported that it is still receiving or writing entries. */
   busyMs = Number.NEGATIVE_INFINITY
@@ -67,13 +67,13 @@ export class Progress {
    * @param appendedBytes Total bytes appended by the leader.
    * @param batchBytes A batch of this size is sent without waiting.
    */
-  mustGather(appendedBytes: number, gatherBytes: number): boolean {
-    return this.#inflight.length > 0 && this.isLittle(appendedBytes, gatherBytes)
+  mustGather(appendedBytes: number, batchBytes: number): boolean {
+    return this.#inflight.length > 0 && this.isLittle(appendedBytes, batchBytes)
   }
 
   /** Whether fewer than `batchBytes` remain to be sent. */
-  isLittle(appendedBytes: number, gatherBytes: number): boolean {
-    return appendedBytes - this.sentBytes < gatherBytes
+  isLittle(appendedBytes: number, batchBytes: number): boolean {
+    return appendedBytes - this.sentBytes < batchBytes
   }
 
   get inflightCount(): number {
@@ -103,11 +103,11 @@ export class Progress {
   }
 
   /**
-   * Treats in-flight appends as lost and doubles the retransmission timeout. On a slow link they may
-   * only be late, and retransmitting without backoff would saturate the link with duplicates.
+   * Treats in-flight appends as lost and doubles the retransmission timeout. On a slow link they
+   * may only be late, and retransmitting without backoff would saturate the link with duplicates.
    */
   becomeImpatient(): void {
-    this.patience = Math.min(PATIENCE_MAX, 2 * this.patience)
+    this.patience = Math.min(BACKOFF_MAX, 2 * this.patience)
     this.becomeProbe()
   }
 
@@ -131,8 +131,8 @@ export class Progress {
 
   /** The peer has acknowledged entries up to `matchIndex`. @returns whether that is new. */
   maybeMatch(matchIndex: number): boolean {
-    const isNews = matchIndex > this.matchIndex
-    if (isNews) this.matchIndex = matchIndex
+    const isAdvanced = matchIndex > this.matchIndex
+    if (isAdvanced) this.matchIndex = matchIndex
     this.idleSinceMs = null
     if (this.state !== 'replicate') {
       this.becomeProbe(this.matchIndex + 1)
@@ -146,6 +146,6 @@ export class Progress {
       freed++
     }
     if (freed > 0) this.#inflight.splice(0, freed)
-    return isNews
+    return isAdvanced
   }
 }

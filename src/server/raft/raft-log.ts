@@ -1,9 +1,9 @@
 /**
  * The Raft core's view of the log: the term of every entry, and the newest entries themselves.
  *
- * The in-memory tail holds all entries that are not yet both durable and applied, plus as many older
- * entries as `trim` leaves for slightly lagging followers. The driver reads older entries from the
- * log files. The base entry and everything before it exist only in the snapshot.
+ * The in-memory tail holds all entries that are not yet both durable and applied, plus as many
+ * older entries as `trim` leaves for slightly lagging followers. The driver reads older entries
+ * from the log files. The base entry and everything before it exist only in the snapshot.
  *
  * Invariants: base.index <= appliedIndex <= commitIndex <= lastIndex, appliedIndex <=
  * stableIndex <= lastIndex, tailFirst <= appliedIndex + 1.
@@ -117,7 +117,7 @@ export class RaftLog<E extends Entry> {
     return index > this.lastIndex ? 0 : this.#terms.termAt(index)
   }
 
-  /** Whether the log has entry `id`. Entries before the base are committed, so they always match. */
+  /** Whether the log has entry `id`. Entries before the base are committed and always match. */
   matches(id: EntryId): boolean {
     return (
       id.index < this.base.index ||
@@ -169,7 +169,7 @@ export class RaftLog<E extends Entry> {
     this.#terms.truncateFrom(index)
     while ((this.#configs.at(-1)?.index ?? 0) >= index) this.#configs.pop()
     this.stableIndex = Math.min(this.stableIndex, index - 1)
-    // If the last entry is not in memory, keep the time: late is harmless, but it must not decrease.
+    // If the last entry is not in memory, keep the time: late is harmless, decreasing is not.
     this.#lastTimeMs = this.#tail.get(this.#lastIndex)?.timeMs ?? this.#lastTimeMs
   }
 
@@ -210,8 +210,8 @@ export class RaftLog<E extends Entry> {
   }
 
   /**
-   * If the tail exceeds `bytesMax` or another limit, evicts the oldest entries until it is at half the
-   * limits. Entries that are not yet both durable and applied are kept.
+   * If the tail exceeds `bytesMax` or another limit, evicts the oldest entries until it is at half
+   * the limits. Entries that are not yet both durable and applied are kept.
    */
   trim(bytesMax: number): void {
     if (!isLong(this.#tail.count, this.#tailBytes, bytesMax, 1)) return

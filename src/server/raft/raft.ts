@@ -5,12 +5,12 @@
  * changes, leadership transfer, ReadIndex and lease reads. It does no I/O: its driver (`Replica`)
  * supplies time and randomness, so the same inputs always produce the same outputs.
  *
- * The driver must process each `Ready` in the documented order. Otherwise a server could send a vote
- * before it is durable, crash, and vote again in the same term, electing two leaders.
+ * The driver must process each `Ready` in the documented order. Otherwise a server could send a
+ * vote before it is durable, crash, and vote again in the same term, electing two leaders.
  *
- * Ticks carry the time in milliseconds and are not counted, so a paused process notices the pause at
- * once, and a paused leader steps down before serving requests. The driver must therefore read the
- * clocks and call `tick` before every `step`, `campaign`, `readIndex` and `incomingClosed`.
+ * Ticks carry the time in milliseconds and are not counted, so a paused process notices the pause
+ * at once, and a paused leader steps down before serving requests. The driver must therefore read
+ * the clocks and call `tick` before every `step`, `campaign`, `readIndex` and `incomingClosed`.
  *
  * Source: Ongaro's thesis, 3 (core), 4.1 (membership), 6.4 (reads), 9.6 (PreVote), 10.2.1 (the
  * leader writes to its disk in parallel); etcd's raft for flow control and for the hints in
@@ -97,13 +97,13 @@ const READ_BYTES_MAX = 4 * APPEND_BYTES_MAX
  * A probe unanswered for this fraction of `heartbeatMs` is resent at the next heartbeat response.
  * Less than 1, because that response may arrive slightly early.
  */
-const PROBE_PATIENCE = 0.8
+const PROBE_TIMEOUT_RATIO = 0.8
 /** A candidate extends its election timeout by this multiple of its own vote's sync time. */
-const DISK_PATIENCE = 3
+const DISK_DELAY_FACTOR = 3
 /** Limit on that extension: a local disk stall of an hour says nothing about the other disks. */
-const DISK_PATIENCE_MAX_MS = 30_000
+const DISK_DELAY_MAX_MS = 30_000
 /** Maximum multiplier for the campaign timeout when voters respond slowly. */
-const VOTE_PATIENCE_MAX = 16
+const VOTE_BACKOFF_MAX = 16
 /** A follower that has been writing this long without an acknowledgement has a stalled disk. */
 const WRITING_MAX_MS = 10_000
 const APPLY_BYTES_MAX = 4 * 1024 * 1024
@@ -177,11 +177,11 @@ export class Raft<E extends Entry> {
   /** When the driver started persisting term and vote; null if it is not doing so. */
   #savingSinceMs: number | null = null
   /** Multiplier for the next campaign's timeout. */
-  #votePatience = 1
+  #voteBackoff = 1
   /** Candidate: when to repeat unanswered vote requests; Infinity in other roles. */
   #askAgainMs = Number.POSITIVE_INFINITY
   /** Candidate: whether this election is a leadership transfer. */
-  #isAskedToStand = false
+  #isTransferElection = false
   /** Responses to this server's campaign. `timeMs` is the voter's log time, if granted. */
   #votes = new Map<ServerId, { readonly granted: boolean; readonly timeMs: number }>()
 
@@ -190,7 +190,7 @@ export class Raft<E extends Entry> {
   /** Follower: the term to which `#matchedIndex` and `#ackedIndex` refer. */
   #matchedTerm = 0
   /** Follower: the next `Ready` must include an acknowledgement to the leader. */
-  #ackOwed = false
+  #isAckDue = false
   /** Follower: the last index that was acknowledged to the leader. */
   #ackedIndex = 0
 
@@ -209,7 +209,7 @@ export class Raft<E extends Entry> {
   #mayWait = false
   #isWaiting = false
   /** Leader: the transfer's target, its deadline, and whether `timeoutNow` was sent. */
-  #handover: { readonly to: ServerId; readonly untilMs: number; isAsked: boolean } | null = null
+  #transfer: { readonly to: ServerId; readonly untilMs: number; isAsked: boolean } | null = null
   readonly #logTime: LogTime
 
   #hardStateDirty = false
@@ -302,17 +302,17 @@ export class Raft<E extends Entry> {
   }
 
   get isHandingOver(): boolean {
-    return this.#handover !== null
+    return this.#transfer !== null
   }
 
   /**
-   * Whether a lease guarantees that the local commit index is the highest in the group. If so, a read
-   * that arrived before the clocks were read may be served at the commit index.
+   * Whether a lease guarantees that the local commit index is the highest in the group. If so, a
+   * read that arrived before the clocks were read may be served at the commit index.
    */
   holdsLease(monotonicMs: number, wallMs: number): boolean {
     // Voters may elect the transfer target despite their promises, so starting a leadership
     // transfer voids the lease for the rest of the term, whatever the outcome.
-    if (this.#role !== 'leader' || this.#handover) return false
+    if (this.#role !== 'leader' || this.#transfer) return false
     return this.#lease.holds(monotonicMs, wallMs)
   }
 
@@ -323,7 +323,7 @@ export class Raft<E extends Entry> {
       return Math.min(this.#electionDeadlineMs, this.#askAgainMs)
     }
     let deadlineMs = this.#heartbeatDueMs
-    if (this.#handover) deadlineMs = Math.min(deadlineMs, this.#handover.untilMs)
+    if (this.#transfer) deadlineMs = Math.min(deadlineMs, this.#transfer.untilMs)
     for (const { newsDueMs } of this.#progress.values()) {
       if (newsDueMs !== null) deadlineMs = Math.min(deadlineMs, newsDueMs)
     }
@@ -337,7 +337,7 @@ export class Raft<E extends Entry> {
     this.#wallMs = wallMs
     this.#passedMs = passedMs
     if (this.#role === 'leader') {
-      const isOverdue = this.#handover !== null && this.#nowMs >= this.#handover.untilMs
+      const isOverdue = this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs
       if (isOverdue || !this.#hasQuorumContact()) {
         this.#becomeFollower(this.#term, null)
       } else if (this.#nowMs >= this.#heartbeatDueMs) {
@@ -346,7 +346,7 @@ export class Raft<E extends Entry> {
     } else if (this.#savingSinceMs === null && this.#nowMs >= this.#electionDeadlineMs) {
       if (this.#role === 'candidate') {
         // Too few voters responded: the others may still be writing their votes to slow disks.
-        this.#votePatience = Math.min(VOTE_PATIENCE_MAX, 2 * this.#votePatience)
+        this.#voteBackoff = Math.min(VOTE_BACKOFF_MAX, 2 * this.#voteBackoff)
       }
       if (this.#mayLead) this.#campaign()
       else this.#becomeFollower(this.#term, null)
@@ -356,21 +356,23 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Call when the last `Ready`'s term and vote are durable and its messages are being sent. The wait
-   * for votes starts now, and is extended if the local disk was slow, since other disks may be too.
+   * Call when the last `Ready`'s term and vote are durable and its messages are being sent. The
+   * wait for votes starts now, and is extended if the local disk was slow, since other disks may be
+   * too.
    */
   hardStateSaved(): void {
     if (this.#savingSinceMs === null) return
-    const patientMs = this.#electionDeadlineMs + DISK_PATIENCE * (this.#nowMs - this.#savingSinceMs)
-    this.#electionDeadlineMs = Math.min(patientMs, this.#nowMs + DISK_PATIENCE_MAX_MS)
+    const extendedMs =
+      this.#electionDeadlineMs + DISK_DELAY_FACTOR * (this.#nowMs - this.#savingSinceMs)
+    this.#electionDeadlineMs = Math.min(extendedMs, this.#nowMs + DISK_DELAY_MAX_MS)
     this.#savingSinceMs = null
     // The vote requests are only being sent now.
     if (this.#role === 'candidate') this.#askAgainMs = this.#nowMs + this.#askAgainAfterMs
   }
 
   /**
-   * Starts an election with a PreVote, after any lease promise has expired. Does nothing on a leader,
-   * on a learner, on a server whose log needs repair, or while votes may be in flight.
+   * Starts an election with a PreVote, after any lease promise has expired. Does nothing on a
+   * leader, on a learner, on a server whose log needs repair, or while votes may be in flight.
    */
   campaign(): void {
     if (this.#role === 'candidate' || this.#savingSinceMs !== null) return
@@ -390,12 +392,12 @@ export class Raft<E extends Entry> {
 
   /**
    * Appends commands, as a new entry or to the newest entry, and returns that entry's ID. They are
-   * committed when the entry appears in `Ready.committed`. If an entry of another term appears at that
-   * index, they will never be committed.
+   * committed when the entry appears in `Ready.committed`. If an entry of another term appears at
+   * that index, they will never be committed.
    */
   propose(payload: Payload): EntryId | Refusal {
     if (this.#role !== 'leader') return { refused: 'notLeader' }
-    if (this.#handover) return { refused: 'handingOver' }
+    if (this.#transfer) return { refused: 'handingOver' }
     if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) return { refused: 'busy' }
     if (payload.kind === 'command') {
       const joined = this.#join(payload.command, payload.count ?? 1)
@@ -417,7 +419,7 @@ export class Raft<E extends Entry> {
   /** Proposes the next configuration, which is in force as soon as it is in the log. */
   proposeConfig(config: Config): EntryId | Refusal {
     if (this.#role !== 'leader') return { refused: 'notLeader' }
-    if (this.#handover) return { refused: 'handingOver' }
+    if (this.#transfer) return { refused: 'handingOver' }
     const currentIndex = this.log.config?.index ?? 0
     if (!this.#hasCommittedOwn || currentIndex > this.log.commitIndex)
       return { refused: 'configPending' }
@@ -426,30 +428,30 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Transfers leadership to the most up-to-date live voter (thesis 3.10). The leader then refuses all
-   * proposals for the rest of the term, and steps down if the transfer times out. So after a proposal
-   * is refused for this reason, no later one is accepted in the same term.
+   * Transfers leadership to the most up-to-date live voter (thesis 3.10). The leader then refuses
+   * all proposals for the rest of the term, and steps down if the transfer times out. So after a
+   * proposal is refused for this reason, no later one is accepted in the same term.
    * @param isEligible Restricts the choice of voter.
    * @returns false if no voter is eligible.
    */
-  handOver(isFit: (id: ServerId) => boolean = () => true): boolean {
+  handOver(isEligible: (id: ServerId) => boolean = () => true): boolean {
     if (this.#role !== 'leader') return false
-    if (this.#handover) return true
+    if (this.#transfer) return true
     const voters = new Set(voterIds(this.config))
     const { electionTimeoutMs } = this.#timing
     const [best] = [...this.#progress]
       .filter(([id, progress]) => voters.has(id) && progress.isLive(this.#nowMs, electionTimeoutMs))
-      .filter(([id]) => isFit(id))
+      .filter(([id]) => isEligible(id))
       .sort(([, a], [, b]) => b.matchIndex - a.matchIndex)
     if (!best) return false
     const untilMs = this.#nowMs + electionTimeoutMs
-    this.#handover = { to: best[0], untilMs, isAsked: false }
+    this.#transfer = { to: best[0], untilMs, isAsked: false }
     return true
   }
 
   /**
-   * Requests the index at which a read is linearizable. The result appears in `Ready.readStates` with
-   * this `id`, or never if the leader changes meanwhile.
+   * Requests the index at which a read is linearizable. The result appears in `Ready.readStates`
+   * with this `id`, or never if the leader changes meanwhile.
    * @returns false if no leader is known.
    */
   readIndex(id: number): boolean {
@@ -473,7 +475,7 @@ export class Raft<E extends Entry> {
     if (unwritten && id.index >= unwritten.index) return
     this.log.stableIndex = id.index
     if (this.#role === 'leader') this.#maybeCommit()
-    else if (this.#ackIndex > this.#ackedIndex) this.#ackOwed = true
+    else if (this.#ackIndex > this.#ackedIndex) this.#isAckDue = true
   }
 
   /** Completes a `LogRead`, with no entries if it failed. The driver must complete every read. */
@@ -503,7 +505,7 @@ export class Raft<E extends Entry> {
     const progress = this.#progress.get(from)
     if (progress) progress.busyMs = this.#nowMs
     if (this.#role !== 'follower' || from !== this.#leaderId) return
-    this.#hearLeader(from)
+    this.#onLeaderContact(from)
     this.#answerHeartbeat(from, 0, 'heartbeat', 'receiving')
   }
 
@@ -533,7 +535,7 @@ export class Raft<E extends Entry> {
   snapshotReceived(snapshot: Snapshot): boolean {
     const { last, config, timeMs } = snapshot
     if (this.#role === 'leader') return false
-    this.#ackOwed = true
+    this.#isAckDue = true
     const isHere = this.log.termAt(last.index) === last.term && this.log.stableIndex >= last.index
     if (isHere || last.index <= this.log.commitIndex) {
       // Every leader has the committed entries, so this log can continue from there.
@@ -546,16 +548,16 @@ export class Raft<E extends Entry> {
     this.log.reset(last, config, timeMs)
     this.#logTime.set(timeMs, this.#passedMs)
     this.#newEntries = []
-    this.#ackOwed = true
+    this.#isAckDue = true
     this.#matchedIndex = last.index
     this.#install = snapshot
     return true
   }
 
   /**
-   * A peer's connection closed. If the peer is the leader, it has probably died, so this server stops
-   * withholding its vote and campaigns soon. But the leader may still be alive: if a lease may depend
-   * on this server's promise, the election waits until the promise expires.
+   * A peer's connection closed. If the peer is the leader, it has probably died, so this server
+   * stops withholding its vote and campaigns soon. But the leader may still be alive: if a lease
+   * may depend on this server's promise, the election waits until the promise expires.
    */
   incomingClosed(id: ServerId): void {
     this.outgoingLost(id)
@@ -599,12 +601,12 @@ export class Raft<E extends Entry> {
         return this.#handlePollAnswer(message.from, message.granted, message.wallMs)
       case 'append':
         if (this.#role === 'leader') return // a term has one leader, so the sender is not a member
-        this.#hearLeader(message.from)
+        this.#onLeaderContact(message.from)
         return this.#handleAppend(message)
       case 'heartbeat':
       case 'confirm':
         if (this.#role === 'leader' || this.#isLate(message)) return
-        this.#hearLeader(message.from)
+        this.#onLeaderContact(message.from)
         this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
         return this.#answerHeartbeat(message.from, message.round, message.type, this.#busy)
       case 'appendResp':
@@ -640,9 +642,9 @@ export class Raft<E extends Entry> {
         this.#confirmReads()
       }
       for (const [id, progress] of this.#progress) this.#replicate(id, progress)
-      this.#askSuccessor()
-    } else if (this.#ackOwed && this.#leaderId !== null) {
-      this.#ackOwed = false
+      this.#sendTimeoutNow()
+    } else if (this.#isAckDue && this.#leaderId !== null) {
+      this.#isAckDue = false
       this.#ackedIndex = this.#ackIndex
       this.#send({
         type: 'appendResp',
@@ -654,7 +656,7 @@ export class Raft<E extends Entry> {
     }
 
     const committed = this.#takeCommitted()
-    const entries = this.#isGathering ? [] : this.#newEntries
+    const entries = this.#isBatching ? [] : this.#newEntries
     const isEmpty =
       !this.#hardStateDirty &&
       entries.length === 0 &&
@@ -691,24 +693,24 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Whether the leader also delays writing new entries to its own disk. It does if no voter has been
-   * sent any of them and they are being batched for at least one: a sync costs the same for few
-   * entries as for many, and would commit nothing sooner.
+   * Whether the leader also delays writing new entries to its own disk. It does if no voter has
+   * been sent any of them and they are being batched for at least one: a sync costs the same for
+   * few entries as for many, and would commit nothing sooner.
    */
-  get #isGathering(): boolean {
+  get #isBatching(): boolean {
     const [first] = this.#newEntries
     if (this.#role !== 'leader' || !first) return false
-    let isGathering = false
+    let isBatching = false
     for (const [id, progress] of this.#progress) {
       if (progress.state !== 'replicate' || !memberOf(this.config, id)?.voter) continue
       if (progress.nextIndex > first.index) return false
-      isGathering ||= this.#mustGather(progress)
+      isBatching ||= this.#mustBatch(progress)
     }
-    return isGathering
+    return isBatching
   }
 
   /** Whether to hold a peer's new entries, behind an append in flight or for more proposals. */
-  #mustGather(progress: Progress): boolean {
+  #mustBatch(progress: Progress): boolean {
     const { gatherBytes } = this.#timing
     if (progress.mustGather(this.#appendedBytes, gatherBytes)) return true
     if (!this.#mayWait || !progress.isLittle(this.#appendedBytes, gatherBytes)) return false
@@ -737,7 +739,7 @@ export class Raft<E extends Entry> {
     }
     if (this.#role === 'leader') {
       this.#progress.clear()
-      this.#handover = null
+      this.#transfer = null
       this.#reads.clear()
       this.#lease.end()
       this.#leaderContactMs = Number.NEGATIVE_INFINITY
@@ -756,7 +758,7 @@ export class Raft<E extends Entry> {
     this.#matchedTerm = this.#term
     this.#matchedIndex = 0
     this.#ackedIndex = 0
-    this.#ackOwed = false
+    this.#isAckDue = false
   }
 
   #becomeCandidate(handover = false): void {
@@ -769,7 +771,7 @@ export class Raft<E extends Entry> {
   }
 
   #becomeLeader(): void {
-    this.#votePatience = 1
+    this.#voteBackoff = 1
     const times = [...this.#votes.values()]
       .filter((vote) => vote.granted)
       .map((vote) => vote.timeMs)
@@ -809,9 +811,9 @@ export class Raft<E extends Entry> {
 
   /** Requests pre-votes or votes from all other voters. */
   #startPoll(term: number, handover = false): void {
-    const patience = this.#role === 'candidate' ? this.#votePatience : 1
-    this.#electionDeadlineMs = this.#after(this.#timing.campaignTimeoutMs * patience)
-    this.#isAskedToStand = handover
+    const backoff = this.#role === 'candidate' ? this.#voteBackoff : 1
+    this.#electionDeadlineMs = this.#after(this.#timing.campaignTimeoutMs * backoff)
+    this.#isTransferElection = handover
     this.#votes.clear()
     this.#askForVotes(term)
     this.#handlePollAnswer(this.id, true, this.logTimeMs)
@@ -828,7 +830,7 @@ export class Raft<E extends Entry> {
     for (const to of voterIds(this.config)) {
       if (to === this.id || this.#votes.has(to)) continue
       const poll = { from: this.id, to, term, last }
-      if (isCandidate) this.#send({ type: 'vote', ...poll, handover: this.#isAskedToStand })
+      if (isCandidate) this.#send({ type: 'vote', ...poll, handover: this.#isTransferElection })
       else this.#send({ type: 'preVote', ...poll })
     }
     this.#askAgainMs = isCandidate ? this.#nowMs + this.#askAgainAfterMs : Number.POSITIVE_INFINITY
@@ -859,8 +861,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Whether a leader lease may depend on this server's promise not to vote or campaign. If so, only a
-   * leadership transfer overrides the promise. A log truncated by corruption may have lost the
+   * Whether a leader lease may depend on this server's promise not to vote or campaign. If so, only
+   * a leadership transfer overrides the promise. A log truncated by corruption may have lost the
    * configuration that enabled leases, so the promise is kept in that case too.
    */
   get #keepsPromises(): boolean {
@@ -885,8 +887,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Simultaneous campaigns, as after a leader's connections close, can split the vote. So the server
-   * with the older log yields, or the server with the higher ID if the logs are equal.
+   * Simultaneous campaigns, as after a leader's connections close, can split the vote. So the
+   * server with the older log yields, or the server with the higher ID if the logs are equal.
    */
   #yieldsTo({ from, last }: PreVote): boolean {
     const own = this.log.last
@@ -971,12 +973,12 @@ export class Raft<E extends Entry> {
     return type === 'heartbeat' && from === id && this.#nowMs < (atMs ?? 0) + LATE_DATAGRAM_MS
   }
 
-  #hearLeader(from: ServerId): void {
+  #onLeaderContact(from: ServerId): void {
     if (this.#role !== 'follower') this.#becomeFollower(this.#term, from)
     if (this.#leaderId !== from) this.#follow(from)
     this.#leaderContactMs = this.#nowMs
     this.#leaderContactId = from
-    this.#votePatience = 1
+    this.#voteBackoff = 1
     this.#electionDeadlineMs = this.#after(this.#timing.electionTimeoutMs)
   }
 
@@ -1015,7 +1017,7 @@ export class Raft<E extends Entry> {
     this.#matchedIndex = Math.max(this.#matchedIndex, lastNew)
     this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
     // If entries are still being written, `stable` triggers the acknowledgement later.
-    if (this.#matchedIndex <= this.log.stableIndex) this.#ackOwed = true
+    if (this.#matchedIndex <= this.log.stableIndex) this.#isAckDue = true
   }
 
   #truncateFrom(index: number): void {
@@ -1083,7 +1085,7 @@ export class Raft<E extends Entry> {
       }
       const hasEntries = first <= this.log.lastIndex
       if (progress.state === 'replicate') {
-        if (hasEntries ? this.#mustGather(progress) : !this.#isNewsDue(progress)) return
+        if (hasEntries ? this.#mustBatch(progress) : !this.#isCommitUpdateDue(progress)) return
       }
       const bytesMax = progress.state === 'probe' ? PROBE_BYTES_MAX : APPEND_BYTES_MAX
       if (hasEntries && first < this.log.tailFirst) {
@@ -1097,19 +1099,19 @@ export class Raft<E extends Entry> {
   }
 
   /** Whether a newer commit index has waited long enough for entries, and must be sent alone. */
-  #isNewsDue(progress: Progress): boolean {
+  #isCommitUpdateDue(progress: Progress): boolean {
     if (progress.commitSent >= this.log.commitIndex) return false
     progress.newsDueMs ??= this.#nowMs + this.#timing.commitDelayMs
     return this.#nowMs >= progress.newsDueMs
   }
 
   /** Sends `timeoutNow` to the transfer target once it has the whole log. */
-  #askSuccessor(): void {
-    const handover = this.#handover
-    if (!handover || handover.isAsked) return
-    if (this.#progress.get(handover.to)?.matchIndex !== this.log.lastIndex) return
-    handover.isAsked = true
-    this.#send({ type: 'timeoutNow', from: this.id, to: handover.to, term: this.#term })
+  #sendTimeoutNow(): void {
+    const transfer = this.#transfer
+    if (!transfer || transfer.isAsked) return
+    if (this.#progress.get(transfer.to)?.matchIndex !== this.log.lastIndex) return
+    transfer.isAsked = true
+    this.#send({ type: 'timeoutNow', from: this.id, to: transfer.to, term: this.#term })
   }
 
   #sendAppend(to: ServerId, progress: Progress, entries: readonly E[]): void {
@@ -1185,8 +1187,8 @@ export class Raft<E extends Entry> {
     if (!isQuick) progress.idleSinceMs ??= this.#nowMs
     const sinceMs = isQuick ? progress.probeSentMs : progress.idleSinceMs
     const { heartbeatMs, electionTimeoutMs } = this.#timing
-    const patienceMs = isQuick ? heartbeatMs * PROBE_PATIENCE : electionTimeoutMs
-    if (this.#nowMs - (sinceMs ?? progress.contactMs) > patienceMs * progress.patience) {
+    const timeoutMs = isQuick ? heartbeatMs * PROBE_TIMEOUT_RATIO : electionTimeoutMs
+    if (this.#nowMs - (sinceMs ?? progress.contactMs) > timeoutMs * progress.patience) {
       progress.becomeImpatient()
     }
   }
@@ -1213,8 +1215,8 @@ export class Raft<E extends Entry> {
       // A voter whose stream was lost is in the probe state, and gets a datagram instead.
       this.#sendHeartbeat(to, progress, progress.state === 'replicate' ? 'confirm' : 'heartbeat')
     }
-    const patientUntilMs = this.#nowMs + this.#timing.roundPatienceMs
-    this.#heartbeatDueMs = Math.min(this.#heartbeatDueMs, patientUntilMs)
+    const roundDeadlineMs = this.#nowMs + this.#timing.roundPatienceMs
+    this.#heartbeatDueMs = Math.min(this.#heartbeatDueMs, roundDeadlineMs)
   }
 
   /** Sends a heartbeat to all members. With leases, each broadcast starts a new round. */
@@ -1235,21 +1237,21 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * CheckQuorum (thesis 6.2). Busy followers count as responsive: if a quorum has slow disks, another
-   * leader would do no better. A follower with a stalled disk counts only if the other followers
-   * cannot form a quorum without it. If they can, this leader's heartbeats may be all that prevents
-   * them from electing a working leader.
+   * CheckQuorum (thesis 6.2). Busy followers count as responsive: if a quorum has slow disks,
+   * another leader would do no better. A follower with a stalled disk counts only if the other
+   * followers cannot form a quorum without it. If they can, this leader's heartbeats may be all
+   * that prevents them from electing a working leader.
    */
   #hasQuorumContact(): boolean {
     if (this.#isQuorumHeard(({ contactMs }) => contactMs)) return true
-    const isHung = ({ busyMs, contactMs }: Progress) => busyMs - contactMs > WRITING_MAX_MS
+    const isStalled = ({ busyMs, contactMs }: Progress) => busyMs - contactMs > WRITING_MAX_MS
     const mayDoWithout = isQuorum(this.config, (id) => {
       const progress = this.#progress.get(id)
-      return progress !== undefined && !isHung(progress)
+      return progress !== undefined && !isStalled(progress)
     })
     return this.#isQuorumHeard((progress) => {
       const { busyMs, contactMs } = progress
-      return mayDoWithout && isHung(progress) ? contactMs : Math.max(contactMs, busyMs)
+      return mayDoWithout && isStalled(progress) ? contactMs : Math.max(contactMs, busyMs)
     })
   }
 
@@ -1275,8 +1277,8 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * The request shows that the follower still followed this leader after its reads arrived. If the two
-   * servers form a quorum, as with three voters, no heartbeat round is needed.
+   * The request shows that the follower still followed this leader after its reads arrived. If the
+   * two servers form a quorum, as with three voters, no heartbeat round is needed.
    */
   #handleReadIndex({ from, id }: ReadIndex): void {
     const read = { from, id }
@@ -1298,9 +1300,10 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Extends the lease to the newest round acknowledged by a quorum. A voter counts only if it durably
-   * stores this leader's first entry and the configuration that enables leases, so that it honors its
-   * promise after a restart. It keeps counting until the leader steps down or changes configuration.
+   * Extends the lease to the newest round acknowledged by a quorum. A voter counts only if it
+   * durably stores this leader's first entry and the configuration that enables leases, so that it
+   * honors its promise after a restart. It keeps counting until the leader steps down or changes
+   * configuration.
    */
   #renewLease(): void {
     const { config, log } = this

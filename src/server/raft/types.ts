@@ -48,7 +48,7 @@ export interface Config {
   readonly protocol?: number
   /** Maximum value size in bytes; absent for the default. */
   readonly itemSizeMax?: number
-  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms each read round. */
+  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
   readonly reads?: 'lease'
   /**
    * This group's shard index and hash ranges; absent if it owns all keys. Like the member list, it
@@ -106,8 +106,8 @@ export interface VoteResp extends Envelope {
 
 export interface Heartbeat extends Envelope {
   /**
-   * `confirm` is a heartbeat that reads are waiting for. It uses the append stream, which is cheaper
-   * than a datagram but may queue it behind appends.
+   * `confirm` is a heartbeat that reads are waiting for. It uses the append stream, which is
+   * cheaper than a datagram but may queue it behind appends.
    */
   readonly type: 'heartbeat' | 'confirm'
   readonly commitIndex: number

@@ -3,7 +3,8 @@
  * participate, and in what state. Pure.
  *
  * Every other voter must report that it sees no other process with this ID. A quorum would protect
- * the log, but an original that some voters cannot reach could be in one quorum, the copy in another.
+ * the log, but an original that some voters cannot reach could be in one quorum, the copy in
+ * another.
  *
  * The voters are then told that this process owns the ID, and it participates only after all have
  * acknowledged that. Their answers bound what the original may have acknowledged: the most advanced

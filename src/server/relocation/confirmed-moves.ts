@@ -16,15 +16,15 @@ export class ConfirmedMoves {
   readonly #io: Io
   readonly #directory: string
   readonly #seed: number
-  readonly #twins: Twins
+  readonly #duplicates: Twins
   #saved = ''
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(io: Io, directory: string, clusterId: string, twins: Twins) {
+  private constructor(io: Io, directory: string, clusterId: string, duplicates: Twins) {
     this.#io = io
     this.#directory = directory
     this.#seed = seedOf(clusterId)
-    this.#twins = twins
+    this.#duplicates = duplicates
   }
 
   /** Loads the saved confirmations into `duplicates`, and saves future ones. */
@@ -32,17 +32,17 @@ export class ConfirmedMoves {
     io: Io,
     directory: string,
     clusterId: string,
-    twins: Twins,
+    duplicates: Twins,
   ): Promise<ConfirmedMoves> {
-    const settlements = new ConfirmedMoves(io, directory, clusterId, twins)
+    const settlements = new ConfirmedMoves(io, directory, clusterId, duplicates)
     const bytes = await io.disk.readFile(`${directory}/${SETTLED}`)
     const text = readCheckedLine(bytes?.toString('latin1') ?? '', settlements.#seed) ?? ''
     const [, ...words] = text.split(' ')
     for (let at = 0; at < words.length; at += 2) {
-      twins.settled(words[at] ?? '', Number(words[at + 1]))
+      duplicates.settled(words[at] ?? '', Number(words[at + 1]))
     }
     settlements.#saved = text
-    twins.onSettled = () => void settlements.save().catch(() => {}) // the next save retries
+    duplicates.onSettled = () => void settlements.save().catch(() => {}) // the next save retries
     return settlements
   }
 
@@ -53,7 +53,7 @@ export class ConfirmedMoves {
   }
 
   async #write(): Promise<void> {
-    const text = [SETTLED, ...this.#twins.settlements.flat()].join(' ')
+    const text = [SETTLED, ...this.#duplicates.settlements.flat()].join(' ')
     if (text === this.#saved || text === SETTLED) return
     const line = Buffer.from(checkedLine(text, this.#seed))
     await replaceFile(this.#io.disk, this.#directory, SETTLED, [line])

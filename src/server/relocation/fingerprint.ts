@@ -56,7 +56,7 @@ export async function arrive(io: Io, directory: string): Promise<Arrival> {
   const bytes = await io.disk.readFile(`${directory}/${PLACE}`)
   if (bytes === null) {
     // An older version created this directory, without a fingerprint.
-    await settleIfRoom(io, directory, UNSETTLED)
+    await tryWriteFingerprint(io, directory, UNSETTLED)
     return { why: null, settlement: UNSETTLED }
   }
   const known = decodePlace(bytes)
@@ -65,13 +65,17 @@ export async function arrive(io: Io, directory: string): Promise<Arrival> {
   const why = whyMoved(known, now)
   // Record this boot's device number. A recreated container may also report another machine
   // name, which is compared after the next boot.
-  const isNews = known.boot !== now.boot || known.machine !== now.machine
-  if (why === null && isNews) await settleIfRoom(io, directory, known)
+  const isChanged = known.boot !== now.boot || known.machine !== now.machine
+  if (why === null && isChanged) await tryWriteFingerprint(io, directory, known)
   return { why, settlement: known }
 }
 
 /** Like `writeFingerprint`, but a full disk must not prevent startup: the next start retries. */
-async function settleIfRoom(io: Io, directory: string, settlement: Settlement): Promise<void> {
+async function tryWriteFingerprint(
+  io: Io,
+  directory: string,
+  settlement: Settlement,
+): Promise<void> {
   try {
     await settle(io, directory, settlement)
   } catch (error) {

@@ -21,7 +21,7 @@ const ASKS = 6
 /** Interval between log messages while waiting for confirmation. */
 const REMIND_MS = 30_000
 /** Maximum number of announced addresses remembered; more than a cluster has servers. */
-const TOLD_MAX = 64
+const ANNOUNCED_MAX = 64
 
 export interface PresenceOptions {
   readonly io: Io
@@ -65,7 +65,7 @@ interface Waiting {
   readonly end: (confirmed: Confirmed | null) => void
 }
 
-interface Told {
+interface Announcement {
   readonly server: Omit<Registration, 'silentMs'>
   readonly atMs: number
 }
@@ -74,7 +74,7 @@ export class Presence {
   /** When this server's directory was confirmed; 0 if it never needed confirmation. */
   settledMs = 0
   readonly #options: PresenceOptions
-  readonly #told = new Map<ServerId, Told>()
+  readonly #announced = new Map<ServerId, Announcement>()
   #waiting: Waiting | null = null
   #timer: Timer | null = null
   #remindAtMs = 0
@@ -142,7 +142,7 @@ export class Presence {
     }
   }
 
-  /** The addresses to query, including other addresses of this ID, where the original may answer. */
+  /** The addresses to query, including others of this ID, where the original may answer. */
   #addressesToAsk({ position, confirmation }: Waiting): Map<ServerId, Address[]> {
     const { self, registered } = this.#options
     const asked = new Map<ServerId, Address[]>()
@@ -201,7 +201,7 @@ export class Presence {
         const greeting = { life, stream: null, settledMs: settledMsOf(message) }
         const { isWelcome, stop } = this.#options.twins.greet(id, greeting)
         if (stop) this.#options.onTwin(id, stop, { host: sip, port: sport })
-        if (isWelcome) this.#hear(message)
+        if (isWelcome) this.#recordAddress(message)
         return
       }
       case 'inquiry':
@@ -220,13 +220,13 @@ export class Presence {
   }
 
   #answer(message: Inquiry, to: Address): void {
-    const { self, life, twins, send, onSuperseded, onReplaced } = this.#options
+    const { self, life, twins: duplicates, send, onSuperseded, onReplaced } = this.#options
     const { from, settledMs, sip, sport } = message
     const position = this.#waiting?.position ?? this.#options.position()
     if (!position || message.life === life) return
     const resp = {
       ...({ type: 'inquiryResp', from: self.id, to: from, life: message.life, settledMs } as const),
-      knownMs: twins.settledMs(from),
+      knownMs: duplicates.settledMs(from),
       at: null,
       ...position,
     }
@@ -239,17 +239,17 @@ export class Presence {
     }
     if (settledMs > 0) {
       if (settledMs < resp.knownMs) return // another process has been confirmed since
-      const isNews = settledMs > resp.knownMs
-      twins.settled(from, settledMs)
-      if (isNews) {
+      const isNewer = settledMs > resp.knownMs
+      duplicates.settled(from, settledMs)
+      if (isNewer) {
         onReplaced(from, { host: sip, port: sport })
-        this.#hear(message)
+        this.#recordAddress(message)
       }
       const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to)
       this.#options.remember().then(answer, () => {}) // on failure, the sender asks again
       return
     }
-    send({ ...resp, verdict: twins.asked(from, message.life, this.#nowMs) }, to)
+    send({ ...resp, verdict: duplicates.asked(from, message.life, this.#nowMs) }, to)
   }
 
   // ---------------------------------------------------------------- addresses
@@ -264,19 +264,20 @@ export class Presence {
     }
   }
 
-  #hear({ from: id, cip, cport, sip, sport, protocol }: Here | Inquiry): void {
-    const [oldest] = this.#told.keys()
-    if (oldest !== undefined && this.#told.size >= TOLD_MAX) this.#told.delete(oldest)
-    this.#told.delete(id)
+  #recordAddress({ from: id, cip, cport, sip, sport, protocol }: Here | Inquiry): void {
+    const [oldest] = this.#announced.keys()
+    if (oldest !== undefined && this.#announced.size >= ANNOUNCED_MAX)
+      this.#announced.delete(oldest)
+    this.#announced.delete(id)
     const server = { id, cip, cport, sip, sport, protocol }
-    this.#told.set(id, { server, atMs: this.#nowMs })
+    this.#announced.set(id, { server, atMs: this.#nowMs })
     this.#options.onTold()
   }
 
   /** Merges announced addresses into the registrations; the most recent entry per server wins. */
   withTold(registered: readonly Registration[]): Registration[] {
     const byId = new Map(registered.map((server) => [server.id, server]))
-    for (const [id, { server, atMs }] of this.#told) {
+    for (const [id, { server, atMs }] of this.#announced) {
       const silentMs = Math.floor(this.#nowMs - atMs)
       const known = byId.get(id)
       if (!known || silentMs < known.silentMs) byId.set(id, { ...server, silentMs })
