@@ -1,4 +1,4 @@
-/** The library against servers that the test plays: what is sent where, and what of it again. */
+/** The library against mock servers: where each request is sent, and which ones are retried. */
 import { describe, expect, test } from 'vitest'
 import { CALLS_MAX } from '../../../src/client/caller.ts'
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
@@ -56,7 +56,7 @@ async function end({ cluster, client }: Pick<Played, 'cluster' | 'client'>): Pro
 }
 
 describe('connect', () => {
-  test('asks one load balancer who leads, and opens no connection to servers yet', async () => {
+  test('asks one load balancer for the leader, and does not connect to servers yet', async () => {
     const played = await play()
     expect(played.balancer.requests).toEqual(['status'])
     expect(played.leader.connectCount + played.follower.connectCount).toBe(0)
@@ -64,7 +64,7 @@ describe('connect', () => {
     await end(played)
   })
 
-  test('finds servers that are at every address of a machine where it asked for them', async () => {
+  test('reaches servers with a wildcard address at the host that it queried', async () => {
     const cluster = new FakeCluster()
     cluster.node(1, statusAnswer([LEADER], LEADER, '0.0.0.0'))
     cluster.node(LEADER, answerOf)
@@ -74,7 +74,7 @@ describe('connect', () => {
     await end({ cluster, client })
   })
 
-  test('takes the next load balancer where one refuses, and one that is silent costs little', async () => {
+  test('tries the next load balancer after a refusal, and soon after no response', async () => {
     const cluster = new FakeCluster()
     const silent = cluster.node(2, () => null)
     cluster.balancer(3, [LEADER], LEADER)
@@ -88,7 +88,7 @@ describe('connect', () => {
     await end({ cluster, client: connecting.value as Client })
   })
 
-  test('asks servers where only those are named', async () => {
+  test('queries servers if no load balancer is given', async () => {
     const cluster = new FakeCluster()
     const server = cluster.node(LEADER, (request) =>
       request === 'status'
@@ -101,7 +101,7 @@ describe('connect', () => {
     await end({ cluster, client })
   })
 
-  test('says of each that was asked why it could not tell', async () => {
+  test('reports the failure of each address that it tried', async () => {
     const cluster = new FakeCluster()
     cluster.balancer(2, [], null)
     const failed = cluster.connect(['host:1', 'host:2'])
@@ -121,14 +121,14 @@ describe('connect', () => {
     [{ servers: [] }],
     [{ port: 1 }],
     [null],
-  ])('refuses what is no address: %j', async (where) => {
+  ])('rejects an invalid address: %j', async (where) => {
     const cluster = new FakeCluster()
     await expect(cluster.connect(where as never)).rejects.toMatchObject({ code: 'invalid' })
   })
 })
 
 describe('requests', () => {
-  test('of one turn leave in one write of reads and one of writes, in order, and replies are matched in order', async () => {
+  test('from one tick are sent in one batch of reads and one of writes, and replies match in order', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     await cluster.run(client.get('first'))
@@ -166,7 +166,7 @@ describe('requests', () => {
     await end(played)
   })
 
-  test('wait where the socket is full, and those can be taken back', async () => {
+  test('wait while the socket is full, and can be cancelled meanwhile', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     await cluster.run(client.set('first', ''))
@@ -188,7 +188,7 @@ describe('requests', () => {
     await end(played)
   })
 
-  test('that are wrong reject, and nothing is sent', async () => {
+  test('that are invalid are rejected, and nothing is sent', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     for (const wrong of [
@@ -226,7 +226,7 @@ describe('requests', () => {
   })
 })
 
-test('values that wait are bounded as well, and count until their call has ended', async () => {
+test('queued values are bounded too, and count until their call completes', async () => {
   const played = await play()
   const { cluster, client, leader, follower } = played
   const value = Buffer.alloc(16 * 1024 * 1024)
@@ -249,7 +249,7 @@ test('values that wait are bounded as well, and count until their call has ended
 })
 
 /** What becomes of one call, in a cluster where something happens to it once. */
-describe('what is repeated', () => {
+describe('retries', () => {
   const CALLS = {
     read: (client: Client) => client.get('k').then(String),
     write: (client: Client) => client.set('k', 'v').then(() => 'stored'),
@@ -262,7 +262,7 @@ describe('what is repeated', () => {
     ['incr', NO_LEADER],
     ['read', UNCONFIRMED],
     ['read', 'SERVER_ERROR stopping\r\n'],
-  ])('a %s that is answered %j', async (what, line) => {
+  ])('retries a %s that is answered %j', async (what, line) => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = (request) => {
@@ -292,7 +292,7 @@ describe('what is repeated', () => {
     ['write', 'SERVER_ERROR some day\r\n', 'protocol', false],
     ['read', 'SERVER_ERROR out of memory writing get response\r\n', 'tooLarge', true],
     ['read', 'ERROR\r\n', 'protocol', true],
-  ])('not a %s that is answered %j', async (what, line, code, definite) => {
+  ])('does not retry a %s that is answered %j', async (what, line, code, definite) => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.answer = () => line
@@ -307,7 +307,7 @@ describe('what is repeated', () => {
   })
 
   test.each<What>(['read', 'write', 'incr'])(
-    'a %s whose server refuses to be connected to, elsewhere',
+    'retries a %s on another server if the connection is refused',
     async (what) => {
       const played = await play()
       const { cluster, client, leader, follower } = played
@@ -319,7 +319,7 @@ describe('what is repeated', () => {
   )
 
   test.each<What>(['read', 'write', 'incr'])(
-    'a %s that waited to be let in when the connection was lost',
+    'retries a %s that was waiting for the login when the connection was lost',
     async (what) => {
       const played = await play()
       const { cluster, client, leader, follower } = played
@@ -334,7 +334,7 @@ describe('what is repeated', () => {
     },
   )
 
-  test.each<What>(['read', 'write'])('a %s whose server does not let it in', async (what) => {
+  test.each<What>(['read', 'write'])('a %s whose server refuses the login', async (what) => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.door = 'silent'
@@ -347,7 +347,7 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test('what was never sent is sent elsewhere in the order of the calls', async () => {
+  test('unsent requests go to another server in call order', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.greeting = ''
@@ -360,22 +360,25 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test.each(['lost', 'ended'])('a read on a connection that is %s, elsewhere', async (how) => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
-    leader.answer = () => null
-    const call = watch(client.get('k'))
-    await cluster.settle()
-    leader.door = 'refuses'
-    if (how === 'lost') leader.connection.lose('ECONNRESET')
-    else leader.connection.end()
-    await cluster.advance(20)
-    expect(String(call.value)).toBe('k')
-    expect([leader.requests.length, follower.requests.length]).toEqual([1, 1])
-    await end(played)
-  })
+  test.each(['lost', 'ended'])(
+    'retries a read on another server if its connection is %s',
+    async (how) => {
+      const played = await play()
+      const { cluster, client, leader, follower } = played
+      leader.answer = () => null
+      const call = watch(client.get('k'))
+      await cluster.settle()
+      leader.door = 'refuses'
+      if (how === 'lost') leader.connection.lose('ECONNRESET')
+      else leader.connection.end()
+      await cluster.advance(20)
+      expect(String(call.value)).toBe('k')
+      expect([leader.requests.length, follower.requests.length]).toEqual([1, 1])
+      await end(played)
+    },
+  )
 
-  test.each(['lost', 'ended'])('not a write on a connection that is %s', async (how) => {
+  test.each(['lost', 'ended'])('does not retry a write if its connection is %s', async (how) => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.answer = () => null
@@ -390,7 +393,7 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test('of those on a lost connection only what was answered before is answered', async () => {
+  test('on a lost connection, only requests that were already answered get a reply', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = (request) => (request.includes('one') ? 'STORED\r\n' : null)
@@ -403,7 +406,7 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test('longer and longer pauses, until the time is over; then the last reason is the error', async () => {
+  test('backoff grows until the timeout, and the last failure is the error', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     const atMs: number[] = []
@@ -434,7 +437,7 @@ describe('what is repeated', () => {
     follower.answer = leader.answer
   }
 
-  test('a write that was refused is not sent again where it would be cut off: that is certain', async () => {
+  test('a refused write is not retried just before its timeout, so its failure stays definite', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     refuseLate(played, 2_000)
@@ -449,7 +452,7 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test('a write that was refused and then not answered says both, and is not certain', async () => {
+  test('a write that was refused and then unanswered reports both, and is not definite', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = () => {
@@ -465,7 +468,7 @@ describe('what is repeated', () => {
     await end(played)
   })
 
-  test('a server that answers what nobody asked is not believed', async () => {
+  test('a server that sends an unsolicited reply is not trusted', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     follower.door = 'refuses'
@@ -480,12 +483,12 @@ describe('what is repeated', () => {
   })
 })
 
-describe('time and signals', () => {
+describe('timeouts and abort signals', () => {
   test.each([
     ['read', true],
     ['write', false],
   ] as const)(
-    'a %s that was sent times out: definite %s; its reply is for nobody',
+    'a sent %s times out with definite %s, and its late reply is discarded',
     async (what, definite) => {
       const played = await play()
       const { cluster, client, leader } = played
@@ -506,7 +509,7 @@ describe('time and signals', () => {
     },
   )
 
-  test('what was never sent times out as definite, whatever it is', async () => {
+  test('an unsent request of any kind times out as definite', async () => {
     const played = await play({ timeoutMs: 700 })
     const { cluster, client, leader, follower } = played
     leader.door = 'refuses'
@@ -528,7 +531,7 @@ describe('time and signals', () => {
   test.each([
     ['read', true],
     ['write', false],
-  ] as const)('a signal ends a %s that was sent: definite %s', async (what, definite) => {
+  ] as const)('a signal aborts a sent %s: definite %s', async (what, definite) => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = () => null
@@ -544,7 +547,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('a signal ends what was not sent yet, and what it had ended before', async () => {
+  test('a signal aborts unsent requests, even if it fired before the call', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     const abort = new AbortController()
@@ -559,7 +562,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('what its signal ended while no server could be reached is never sent', async () => {
+  test('a request aborted while no server was reachable is never sent', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.door = 'refuses'
@@ -577,7 +580,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('many calls listen to one signal once, and no longer than they last', async () => {
+  test('calls share one listener per signal, and remove it when they complete', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     let listenerCount = 0
@@ -608,7 +611,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('a server that stalls gets nothing more; reads go elsewhere, writes wait for it', async () => {
+  test('a stalled server gets no more requests; reads fail over, writes wait for it', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.answer = () => null
@@ -652,7 +655,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('reads come back to the only server, which stalled, over a new connection', async () => {
+  test('reads return to a stalled sole server over a new connection', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     follower.door = 'refuses'
@@ -667,7 +670,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('what was not written yet when the server stalled goes elsewhere, writes as well', async () => {
+  test('unsent requests of a stalled server fail over, including writes', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     await cluster.run(client.set('first', ''))
@@ -685,7 +688,7 @@ describe('time and signals', () => {
     await end(played)
   })
 
-  test('a stalled connection that nobody waits for any more is given up', async () => {
+  test('a stalled connection without pending calls is closed', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = () => null
@@ -697,8 +700,8 @@ describe('time and signals', () => {
   })
 })
 
-describe('servers that this client alone can not reach', () => {
-  test('one that is silent holds up one round of calls, and the others serve the rest', async () => {
+describe('servers that only this client cannot reach', () => {
+  test('an unresponsive server delays one round of calls, and the others serve the rest', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.door = 'silent'
@@ -719,7 +722,7 @@ describe('servers that this client alone can not reach', () => {
     await end(played)
   })
 
-  test('where members are not at the addresses they tell, what was named is used', async () => {
+  test('uses the configured addresses if the advertised ones are unreachable', async () => {
     const cluster = new FakeCluster()
     const answer = (request: string) =>
       request === 'status'
@@ -735,7 +738,7 @@ describe('servers that this client alone can not reach', () => {
   })
 })
 
-test('an answer that came while the program was busy counts, though the time is over', async () => {
+test('a reply that arrived while the program was busy is accepted after the timeout', async () => {
   const played = await play()
   const { cluster, client, leader } = played
   await cluster.run(client.set('warm', ''))
@@ -768,7 +771,7 @@ test('a value is sent as it was when the call was made, though its Buffer is use
 })
 
 describe('the list of servers', () => {
-  test('is asked for anew when the leader is lost; calls follow the new one', async () => {
+  test('is refreshed when the leader is lost, and calls follow the new leader', async () => {
     const played = await play()
     const { cluster, client, balancer, leader, follower } = played
     const third = cluster.node(THIRD, answerOf)
@@ -802,7 +805,7 @@ describe('the list of servers', () => {
     await end(played)
   })
 
-  test('is asked for again and again while nobody leads, and calls go to any server', async () => {
+  test('is polled while there is no leader, and calls go to any server', async () => {
     const played = await play()
     const { cluster, client, balancer, leader, follower } = played
     balancer.answer = statusAnswer([LEADER, FOLLOWER], null)
@@ -836,7 +839,7 @@ describe('the list of servers', () => {
     await end(played)
   })
 
-  test('is asked for now and then though nothing is wrong', async () => {
+  test('is refreshed periodically in a healthy cluster', async () => {
     const played = await play()
     const { cluster, client, balancer, follower } = played
     balancer.answer = statusAnswer([LEADER, FOLLOWER], FOLLOWER)
@@ -852,7 +855,7 @@ describe('the list of servers', () => {
 })
 
 describe('local reads', () => {
-  test('are answered by a server that is connected, one and the same', async () => {
+  test('are all answered by the same connected server', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     await cluster.run(client.set('k', 'v'))
@@ -866,7 +869,7 @@ describe('local reads', () => {
     await end(played)
   })
 
-  test('go elsewhere where that one is lost', async () => {
+  test('fail over when that server is lost', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     await cluster.run(client.get('k', { read: 'local' }))
@@ -881,7 +884,7 @@ describe('local reads', () => {
 describe('a login', () => {
   const login = { user: 'anna', password: 'secret' }
 
-  test('comes before all else', async () => {
+  test('precedes all other requests', async () => {
     const cluster = new FakeCluster()
     cluster.balancer(1, [LEADER], LEADER)
     const leader = cluster.node(LEADER, answerOf)
@@ -899,7 +902,7 @@ describe('a login', () => {
   test.each([
     [login, 'CLIENT_ERROR authentication failure\r\n', /refused user anna/],
     [null, 'CLIENT_ERROR unauthenticated\r\n', /wants a login/],
-  ])('that is refused ends calls at once, and nothing was sent', async (given, greeting, words) => {
+  ])('that is refused fails calls at once, and nothing is sent', async (given, greeting, words) => {
     const cluster = new FakeCluster()
     cluster.balancer(1, [LEADER], LEADER)
     const leader = cluster.node(LEADER, answerOf)
@@ -912,7 +915,7 @@ describe('a login', () => {
     await end({ cluster, client })
   })
 
-  test('that is refused where servers are asked who they are', async () => {
+  test('that is refused during server discovery', async () => {
     const cluster = new FakeCluster()
     const server = cluster.node(LEADER, answerOf)
     server.greeting = 'CLIENT_ERROR unauthenticated\r\n'
@@ -920,7 +923,7 @@ describe('a login', () => {
     await expect(connecting).rejects.toMatchObject({ code: 'login', definite: true })
   })
 
-  test('is not why where a server has too many connections', async () => {
+  test('is not blamed when a server has too many connections', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.greeting = 'ERROR Too many open connections\r\n'
@@ -931,7 +934,7 @@ describe('a login', () => {
 })
 
 describe('close', () => {
-  test('waits for calls under way, refuses those that come later, and can be repeated', async () => {
+  test('waits for calls in flight, rejects later calls, and is idempotent', async () => {
     const played = await play()
     const { cluster, client, leader } = played
     leader.answer = () => null
@@ -950,7 +953,7 @@ describe('close', () => {
     await end(played)
   })
 
-  test('is over with the time of what was called before, even where no server answers', async () => {
+  test('completes within the timeout of earlier calls, even if no server answers', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     leader.door = 'silent'

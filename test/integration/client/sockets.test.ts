@@ -42,7 +42,7 @@ function resources(): string[] {
     .filter((name) => /Timeout|TCPSocketWrap|Immediate/.test(name))
 }
 
-test('a thousand clients that come and go leave nothing', async () => {
+test('a thousand short-lived clients leak nothing', async () => {
   const before = resources().length
   for (let round = 0; round < 20; round++) {
     const clients = await Promise.all(
@@ -58,7 +58,7 @@ test('a thousand clients that come and go leave nothing', async () => {
   expect(resources().length).toBeLessThanOrEqual(before)
 })
 
-test('close waits for calls under way', async () => {
+test('close waits for calls in flight', async () => {
   const client: Client = await connect([`127.0.0.1:${port}`])
   const values = Promise.all([client.get('k'), client.get('k')])
   await client.close()

@@ -1,4 +1,4 @@
-/** Connections over HTTP: requests behind each other, and clients that stop, leave or send what is none. */
+/** HTTP connections: pipelining, and clients that stall, disconnect or send invalid requests. */
 import net from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -17,8 +17,8 @@ afterEach(() => served.stop())
 
 const value = () => served.store.get('k')?.value.toString()
 
-describe('requests behind each other', () => {
-  test('take effect in their order, and are answered in it', async () => {
+describe('pipelined requests', () => {
+  test('are executed and answered in order', async () => {
     const wire = await served.connect()
     const all = ['one', 'two', 'three'].flatMap((body) => [
       `PUT ${KEY} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
@@ -29,7 +29,7 @@ describe('requests behind each other', () => {
     await wire.hear(/one.*two.*three$/s)
   })
 
-  test('wait for the one before them', async () => {
+  test('wait for the preceding request', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     wire.ask('PUT', KEY, 'x')
@@ -44,7 +44,7 @@ describe('requests behind each other', () => {
     await wire.hearStatuses(204, 200, 204)
   })
 
-  test('by the thousand: few are taken before there is room for them', async () => {
+  test('by the thousand are accepted only as capacity frees up', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     const count = 16_000
@@ -57,7 +57,7 @@ describe('requests behind each other', () => {
     wire.destroy()
   })
 
-  test('with bodies: what waits is no more than was read at once', async () => {
+  test('with bodies buffer no more than one socket read', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     const body = 'x'.repeat(60 * KIB)
@@ -79,7 +79,7 @@ async function settled(number: () => number): Promise<void> {
 }
 
 describe('bodies', () => {
-  test('in chunks', async () => {
+  test('with chunked encoding', async () => {
     const wire = await served.connect()
     wire.ask('PUT', KEY, null, 'Transfer-Encoding: chunked')
     wire.send('3\r\nabc\r\n')
@@ -88,7 +88,7 @@ describe('bodies', () => {
     expect(value()).toBe('abcde')
   })
 
-  test('that stop write nothing, and others go on', async () => {
+  test('that stall write nothing and block no other client', async () => {
     const wire = await served.connect()
     wire.ask('PUT', KEY, null, 'Content-Length: 10')
     wire.send('abc')
@@ -107,13 +107,13 @@ describe('bodies', () => {
     expect(value()).toBeUndefined()
   })
 
-  test('as long as they may be', async () => {
+  test('of the maximum size', async () => {
     const body = 'x'.repeat(MIB)
     expect((await served.ask('PUT', KEY, { body })).status).toBe(204)
     expect((await served.ask('GET', KEY)).body).toBe(body)
   })
 
-  test('too large: refused before they come, and the connection goes on', async () => {
+  test('that are too large are refused before they arrive, and the connection stays open', async () => {
     const wire = await served.connect()
     wire.ask('PUT', KEY, null, `Content-Length: ${MIB + 1}`)
     await wire.hearStatuses(413)
@@ -123,7 +123,7 @@ describe('bodies', () => {
     await wire.hearStatuses(413, 204)
   })
 
-  test('too large, in chunks', async () => {
+  test('that are too large, with chunked encoding', async () => {
     const wire = await served.connect()
     wire.ask('PUT', KEY, null, 'Transfer-Encoding: chunked')
     const chunk = `${(64 * KIB).toString(16)}\r\n${'x'.repeat(64 * KIB)}\r\n`
@@ -149,7 +149,7 @@ describe('bodies', () => {
     expect(value()).toBe('hello')
   })
 
-  test('where none is asked for', async () => {
+  test('in requests that expect no body', async () => {
     const wire = await served.connect()
     wire.ask('GET', KEY, 'x'.repeat(100 * KIB))
     wire.ask('DELETE', KEY, 'x')
@@ -158,8 +158,8 @@ describe('bodies', () => {
   })
 })
 
-describe('clients that leave', () => {
-  test('half: they get all their replies', async () => {
+describe('clients that disconnect', () => {
+  test('get all their replies after a half-close', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     wire.ask('PUT', KEY, 'hello')
@@ -172,7 +172,7 @@ describe('clients that leave', () => {
     await expectSoon(() => wire.isClosed).toBe(true)
   })
 
-  test('wholly: what was begun is done', async () => {
+  test('have their started requests completed after a full close', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     wire.ask('PUT', KEY, 'hello')
@@ -184,7 +184,7 @@ describe('clients that leave', () => {
   })
 })
 
-describe('what is no request', () => {
+describe('invalid requests', () => {
   test.each([
     ['junk', 'junk\r\n\r\n', 400],
     ['no host', 'GET /livez HTTP/1.1\r\n\r\n', 400],
@@ -212,7 +212,7 @@ describe('what is no request', () => {
     expect((await served.ask('GET', '/livez')).status).toBe(200)
   })
 
-  test('behind a write: it is no reply to that', async () => {
+  test('after a write, the error is not sent as the reply to the write', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     wire.ask('PUT', KEY, 'hello')
@@ -224,15 +224,15 @@ describe('what is no request', () => {
     expect(value()).toBe('hello')
   })
 
-  test('memcached', async () => {
+  test('memcached commands', async () => {
     const wire = await served.connect()
     wire.send('get k\r\n')
     await wire.hearStatuses(400)
   })
 })
 
-describe('a stop', () => {
-  test('answers what is under way, and ends connections that rest', async () => {
+describe('shutdown', () => {
+  test('answers requests in flight and closes idle connections', async () => {
     const resting = await served.connect()
     resting.ask('GET', '/livez')
     await resting.hearStatuses(200)
@@ -248,7 +248,7 @@ describe('a stop', () => {
     await expectSoon(() => wire.isEnded).toBe(true)
   })
 
-  test('cuts no reply short that a client is taking', async () => {
+  test('does not truncate a reply that a client is reading', async () => {
     const body = 'x'.repeat(16 * MIB)
     served.store.itemSizeMax = 16 * MIB
     expect((await served.ask('PUT', KEY, { body })).status).toBe(204)
@@ -264,7 +264,7 @@ describe('a stop', () => {
     expect(wire.text.length).toBeGreaterThan(16 * MIB)
   })
 
-  test('leaves time to say that nobody knows', async () => {
+  test('leaves time to report an unknown outcome', async () => {
     served.store.isHeld = true
     const wire = await served.connect()
     wire.ask('PUT', KEY, 'hello')
@@ -285,7 +285,7 @@ describe('a stop', () => {
   })
 })
 
-test('a connection that the system could not accept ends nothing', async () => {
+test('a failed accept does not stop the listener', async () => {
   const listen = vi.spyOn(net.Server.prototype, 'listen')
   const other = await Served.start()
   const listener = listen.mock.contexts.at(-1) as net.Server
@@ -308,7 +308,7 @@ const SENDER = `
     send()
   }`
 
-test('bodies that come a byte at a time leave others their turn', async () => {
+test('bodies that arrive one byte at a time do not starve other clients', async () => {
   let bytes = 0
   const prototype = net.Socket.prototype as { emit: (...event: never[]) => boolean }
   const { emit } = prototype

@@ -1,6 +1,6 @@
 /**
- * Clients that together want more memory than there is for them: they are refused, and others go on.
- * With LONG=1 also those that hold memory and do not move, which takes ten seconds.
+ * Clients that together exceed the client memory limit are refused while others are served. LONG=1
+ * adds stalled clients that hold memory, which takes ten seconds.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -39,7 +39,7 @@ async function greedy(count: number) {
   return wires
 }
 
-test('replies that nobody takes', async () => {
+test('replies that are never read', async () => {
   served.store.itemSizeMax = 8 * MIB
   await served.ask('PUT', KEY, { body: 'x'.repeat(8 * MIB) })
   const wires = await greedy(10)
@@ -66,7 +66,7 @@ test('replies to pipelined requests of clients that have left', async () => {
   await expectSoon(async () => (await served.ask('GET', KEY)).status).toBe(200)
 })
 
-test('many bodies that stop before their end', async () => {
+test('many bodies that stall before their end', async () => {
   const wires = await Promise.all(Array.from({ length: 40 }, () => served.connect()))
   for (const wire of wires) {
     wire.ask('PUT', KEY, null, `Content-Length: ${MIB}`)
@@ -83,7 +83,7 @@ test('many bodies that stop before their end', async () => {
   expect((await served.ask('PUT', KEY, { body: 'x'.repeat(MIB) })).status).toBe(204)
 })
 
-test('bodies that were only announced hold nothing', async () => {
+test('bodies that were only announced use no memory', async () => {
   const wires = await Promise.all(Array.from({ length: 40 }, () => served.connect()))
   for (const wire of wires) {
     wire.ask('PUT', KEY, null, `Content-Length: ${MIB}`)
@@ -92,7 +92,7 @@ test('bodies that were only announced hold nothing', async () => {
   expect((await served.ask('PUT', KEY, { body: 'x'.repeat(MIB) })).status).toBe(204)
 })
 
-longTest('who holds memory that is scarce, and does not move, is disconnected', async () => {
+longTest('a stalled client that holds scarce memory is disconnected', async () => {
   const wires = await Promise.all(Array.from({ length: 40 }, () => served.connect()))
   for (const wire of wires) {
     wire.ask('PUT', KEY, null, `Content-Length: ${MIB}`)
@@ -102,7 +102,7 @@ longTest('who holds memory that is scarce, and does not move, is disconnected', 
   await expectSoon(isClosed).toBe(true)
 })
 
-test('a value longer than all of it, where nobody else asks', async () => {
+test('a value larger than the memory limit, with no other client', async () => {
   served.store.itemSizeMax = 16 * MIB
   const body = 'x'.repeat(12 * MIB)
   expect((await served.ask('PUT', KEY, { body })).status).toBe(204)
@@ -132,7 +132,7 @@ async function heldFor(wireCount: number, text: string): Promise<number> {
 test.each([
   ['of a value', `PUT ${KEY}`, 200_000, 4],
   ['that nobody reads', `POST ${KEY}?incr=1`, 15_000, 20],
-])('a body %s that comes a byte at a time takes no more than another', async (_, ...sent) => {
+])('a body %s that arrives one byte at a time uses no extra memory', async (_, ...sent) => {
   const [line, byteCount, wireCount] = sent
   const head = `${line} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`
   const held = await heldFor(wireCount, head + '1\r\nx\r\n'.repeat(byteCount))

@@ -1,6 +1,6 @@
 /**
- * The lock of a data directory, among real processes: of this version with all that it can lock
- * with and with less, and of the releases before it, which lock by the addon alone.
+ * The data directory lock between real processes: this version, with all or only some of its
+ * locking methods, and earlier releases, which lock only through the addon.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import fs from 'node:fs'
@@ -112,7 +112,7 @@ function canSee(first: Name, second: Name): boolean {
 
 const pairs = NAMES.flatMap((first) => NAMES.map((second) => [first, second] as const))
 
-describe.runIf(process.platform === 'linux')('one process has a directory', () => {
+describe.runIf(process.platform === 'linux')('only one process can lock a directory', () => {
   test.each(pairs.filter((pair) => canSee(...pair)))('%s, then %s', async (first, second) => {
     const holder = await lock(WAYS[first])
     expect(holder.outcome).toBe('held')
@@ -121,13 +121,13 @@ describe.runIf(process.platform === 'linux')('one process has a directory', () =
     expect((await lock(WAYS[second])).outcome).toBe('held')
   })
 
-  test('of several that start at once', async () => {
+  test('when several start at once', async () => {
     const ways = [BOTH, WAYS['flock alone'], BOTH, WAYS['flock alone']]
     const outcomes = (await Promise.all(ways.map(lock))).map(({ outcome }) => outcome)
     expect(outcomes.sort()).toEqual(['held', 'taken', 'taken', 'taken'])
   })
 
-  test('where nothing can lock it, one line says why and what to install', async () => {
+  test('if no locking method is available, one line says why and what to install', async () => {
     const { outcome } = await lock({ hasAddon: false, flock: 'none' })
     expect(outcome).toMatch(
       /^\S+ can't be locked against a second process \(.*\): install util-linux/,

@@ -1,6 +1,8 @@
-// Goal: every rule of memcached's text protocol that the decoder keeps, whatever the chunks.
-// Method: each case runs whole, then byte by byte, then cut at random; the requests are
-// rendered only at the end, so that a view that was overwritten meanwhile shows.
+/**
+ * The decoder follows every rule of the memcached text protocol, however the input is chunked. Each
+ * case runs whole, byte by byte, and split at random. Requests are rendered only at the end, to
+ * expose a view that was overwritten in the meantime.
+ */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -640,7 +642,7 @@ for (const [name, cases] of GROUPS) {
       test(`${title}: byte by byte`, () => {
         expect(decode(cut(bytes, 1))).toEqual(requests)
       })
-      test(`${title}: cut anywhere`, () => {
+      test(`${title}: split anywhere`, () => {
         fc.assert(
           fc.property(cutsOf(bytes), (chunks) => {
             expect(decode(chunks)).toEqual(requests)
@@ -681,8 +683,8 @@ describe('a long line that arrives whole is parsed', () => {
   })
 })
 
-describe('the limit for values', () => {
-  test('is asked for with each', () => {
+describe('the value size limit', () => {
+  test('is read for each value', () => {
     const limits = { itemSizeMax: 2 }
     const decoder = new RequestDecoder(limits)
     decoder.push(Buffer.from('set a 0 0 3\r\nxxx\r\nset a 0 0 2\r\nxx\r\n'))
@@ -692,7 +694,7 @@ describe('the limit for values', () => {
     expect(take(decoder).map(show)).toEqual(['write set a 0 0 3\\r\\nxxx\\r\\n'])
   })
 
-  test('does not reach a value whose line was taken', () => {
+  test('does not affect a value whose command line was already accepted', () => {
     const limits = { itemSizeMax: 3 }
     const decoder = new RequestDecoder(limits)
     decoder.push(Buffer.from('set a 0 0 3\r\nx'))
@@ -703,7 +705,7 @@ describe('the limit for values', () => {
   })
 })
 
-describe('plain sets that come together', () => {
+describe('batches of plain sets', () => {
   const together = (text: string, setsMax: number, itemSizeMax = 100_000): string[] => {
     const decoder = new RequestDecoder({ itemSizeMax })
     decoder.push(Buffer.from(text, 'latin1'))
@@ -734,11 +736,11 @@ describe('plain sets that come together', () => {
     expect(together(text, 3)).toEqual(requests)
   })
 
-  test('none is longer than values may be', () => {
+  test('contain no value above the size limit', () => {
     expect(together(`${a}${a}${b}${a}`, 9, 1)).toEqual([`2: ${escaped(a + a)}`, LARGE, one(a)])
   })
 
-  test('have 16 KiB at the most, but for one', () => {
+  test('hold at most 16 KiB, except for a single set', () => {
     const long = `set a 0 0 6000\r\n${'v'.repeat(6_000)}\r\n`
     const longer = `set a 0 0 20000\r\n${'v'.repeat(20_000)}\r\n`
     const seen = together(`${long}${long}${long}${longer}${a}${a}`, 9)
@@ -751,7 +753,7 @@ describe('plain sets that come together', () => {
     ])
   })
 
-  test('are what they are one by one, wherever they are cut', () => {
+  test('decode like individual sets, wherever they are split', () => {
     fc.assert(
       fc.property(
         fc.array(fc.constantFrom(a, b, 'get a\r\n', 'once 1 2 3\r\n', 'set b 0 0 1 \r\nz\r\n')),
@@ -784,11 +786,11 @@ describe('plain sets that come together', () => {
     ['and the beginning of another one', `${a}${b.slice(0, 5)}`, 0],
     ['one wants no reply', 'set a 0 0 1 noreply\r\nx\r\n', 0],
     ['nothing', '', 0],
-  ])('are all of a chunk, or not: %s', (_what, text, count) => {
+  ])('fill a whole chunk or not: %s', (_what, text, count) => {
     expect(new RequestDecoder().countSets(Buffer.from(text), 3)).toBe(count)
   })
 
-  test('that are all of a chunk, as a get may be, are what they are in the stream', () => {
+  test('that fill a whole chunk, like a single get, decode as they do in a stream', () => {
     const halves = [a.slice(0, 9), a.slice(9), 'x\r\n', 'get a', '\r\n', 'quit\r\n']
     const part = fc.constantFrom(a, b, 'get a\r\n', 'once 1 2 3\r\n', ...halves)
     fc.assert(
@@ -828,11 +830,11 @@ test.each<[string, string | null]>([
   ['gets a\r\n', null],
   ['g', null],
   ['', null],
-])('the key of a plain get that is all of a chunk: %j', (text, key) => {
+])('the key of a plain get that fills a whole chunk: %j', (text, key) => {
   expect(new RequestDecoder().soleKey(Buffer.from(text))).toBe(key)
 })
 
-describe('while a client has to say who it is', () => {
+describe('before authentication', () => {
   /** Taken as it comes; whoever says anything is believed. */
   function guarded(chunks: readonly Buffer[]): string[] {
     const decoder = new RequestDecoder()
@@ -948,7 +950,7 @@ describe('canonical commands', () => {
     ])
   })
 
-  test('parseCommand reads back what it was made of', () => {
+  test('parseCommand returns the fields that a command was built from', () => {
     fc.assert(
       fc.property(storeFields(), ({ verb, key, flags, exptime, cas, value }) => {
         const line = canonicalStore(verb, key, `${flags}`, `${exptime}`, value.length, `${cas}`)
@@ -986,7 +988,7 @@ describe('canonical commands', () => {
     'cas a 0 0 1\r\nx\r\n',
     'noop\r\n',
     'config {}\r\n',
-  ])('%j is no canonical command', (text) => {
+  ])('%j is not a canonical command', (text) => {
     expect(isCanonical(Buffer.from(text))).toBe(false)
   })
 
@@ -1005,7 +1007,7 @@ describe('canonical commands', () => {
 })
 
 describe('fuzz', () => {
-  test('random bytes never throw; what is written is canonical', () => {
+  test('random bytes never throw, and decoded writes are canonical', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         take(pushed([Buffer.from(bytes)])).forEach(assertCanonical)
@@ -1014,7 +1016,7 @@ describe('fuzz', () => {
     )
   })
 
-  test('almost commands never throw; what is written is canonical', () => {
+  test('nearly valid commands never throw, and decoded writes are canonical', () => {
     let writes = 0
     fc.assert(
       fc.property(stream(), (bytes) => {
@@ -1027,7 +1029,7 @@ describe('fuzz', () => {
     expect(writes).toBeGreaterThan(100)
   })
 
-  test('almost commands decode the same, cut anywhere', () => {
+  test('nearly valid commands decode the same, wherever they are split', () => {
     fc.assert(
       fc.property(stream(), fc.infiniteStream(fc.integer({ min: 1, max: 20 })), (bytes, sizes) => {
         expect(decode(cutBy(bytes, sizes))).toEqual(decode([bytes]))

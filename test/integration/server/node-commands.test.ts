@@ -1,4 +1,4 @@
-/** All commands in a cluster of three: by which servers they are taken, and what each then has. */
+/** All commands in a cluster of three: which servers accept them, and the resulting state. */
 import { describe, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { configProtocol } from '../../../src/server/raft/config.ts'
@@ -41,8 +41,8 @@ async function valuesAt(world: ThreeNodes, key: string): Promise<(string | undef
   return IDS.map((id) => world.node(id).machine.get(key)?.value.toString())
 }
 
-describe('a follower that is asked', () => {
-  test('answers a get and touch with the value that the leader answered it', async () => {
+describe('a follower', () => {
+  test('answers a get-and-touch with the value that the leader returned', async () => {
     const world = await start()
     const value = 'v'.repeat(70_000)
     await write(world, 'a', `set k 7 0 ${value.length} unique=18446744073709551615\r\n${value}\r\n`)
@@ -59,7 +59,7 @@ describe('a follower that is asked', () => {
     })
   })
 
-  test('gives each of many gets at once the value of its own moment', async () => {
+  test('answers each of many concurrent gets with the value at its own log position', async () => {
     const world = await start()
     const follower = followerId(world)
     const asked = Array.from({ length: 100 }, async (_, at) => {
@@ -74,7 +74,7 @@ describe('a follower that is asked', () => {
     expect(values).toContain('100')
   })
 
-  test('counts up with the others', async () => {
+  test('increments consistently with the other servers', async () => {
     const world = await start()
     const replies: string[] = []
     for (const id of [...IDS, ...IDS]) {
@@ -86,7 +86,7 @@ describe('a follower that is asked', () => {
   })
 })
 
-describe('writes that come together', () => {
+describe('concurrent writes', () => {
   const writeAll = (world: ThreeNodes, ids: readonly string[]) =>
     Promise.all(ids.map((id, at) => write(world, id, `set k${at} 0 0 1\r\nx\r\n`)))
 
@@ -106,7 +106,7 @@ describe('writes that come together', () => {
     expect(await valuesAt(world, 'k299')).toEqual(['x', 'x', 'x'])
   })
 
-  test('are also when another server was asked', async () => {
+  test('are also one entry when sent to another server', async () => {
     const world = await start()
     await writeAll(world, [followerId(world)]) // this opens a session
     const before = leader(world).raft.log.lastIndex
@@ -116,7 +116,7 @@ describe('writes that come together', () => {
     expect(new Set(outcomes.map((one) => one.kind === 'applied' && one.index)).size).toBe(20)
   })
 
-  test('are an entry each while the configuration allows no others', async () => {
+  test('are one entry each while the configuration does not allow batching', async () => {
     const world = await startWithMemberDown({ ...CONFIG, protocol: 4 })
     const id = leader(world).raft.id
     const before = leader(world).raft.log.lastIndex
@@ -131,7 +131,7 @@ describe('a server of an older version among the members', () => {
   const { protocol: _, ...OLD } = CONFIG
   const WHY = /^the cluster has servers of an older version that do not know this/
 
-  test('keeps the first configuration from later commands while it is down', async () => {
+  test('keeps later commands disabled in the first configuration while it is down', async () => {
     const world = await startWithMemberDown(OLD)
     for (const id of ['a', 'b']) {
       expect(await write(world, id, 'set n 0 0 1\r\n1\r\n')).toMatchObject({ reply: 'STORED' })
@@ -162,7 +162,7 @@ describe('a server of an older version among the members', () => {
     expect(await valuesAt(world, 'n')).toEqual(['4', '4', '4'])
   })
 
-  test('keeps the cluster from what it does not know, whoever is asked', async () => {
+  test('blocks commands that it does not know, on every server', async () => {
     const world = await start({ ...OLD, protocol: 6 }, ['c'], 6)
     await write(world, 'a', 'set k 0 30 1\r\nx\r\n')
     for (const id of IDS) {
@@ -175,7 +175,7 @@ describe('a server of an older version among the members', () => {
     expect(await valuesAt(world, 'k')).toEqual(['x', 'x', 'x'])
   })
 
-  test('once all spoke the later one, the configuration says so for good', async () => {
+  test('once all members speak the later version, the configuration records it permanently', async () => {
     const world = await start(OLD)
     await world.until(() => configProtocol(leader(world).raft.config) === PROTOCOL)
     world.protocols.set('c', 6)
@@ -184,13 +184,13 @@ describe('a server of an older version among the members', () => {
   })
 })
 
-test('a server does not start with what a later version has written', async () => {
+test('a server does not start with data written by a later version', async () => {
   const later = start({ ...CONFIG, protocol: PROTOCOL + 1 })
   await expect(later).rejects.toThrow('was written by a later version')
 })
 
-describe('the limit for values', () => {
-  test('is the same on all servers, and there after a start', async () => {
+describe('the value size limit', () => {
+  test('is the same on all servers, and survives a restart', async () => {
     const world = await start()
     const follower = world.node(followerId(world))
     expect(follower.admin.changeItemSizeMax(2_048)).toEqual({
@@ -222,7 +222,7 @@ describe('the limit for values', () => {
     expect(await write(world, 'a', append)).toMatchObject({ reply: 'NOT_STORED' })
   })
 
-  test('asked for again while it is so, it is done', async () => {
+  test('can be set to its current value', async () => {
     const world = await start()
     await world.until(() => leader(world).admin.changeItemSizeMax(1_048_576).isDone)
     expect(leader(world).admin.changeItemSizeMax(1_048_576)).toEqual({
@@ -232,7 +232,7 @@ describe('the limit for values', () => {
   })
 })
 
-test('a flush that is pending comes to pass though nobody writes, and after a start', async () => {
+test('a pending flush takes effect without further writes, and after a restart', async () => {
   const world = await start()
   await write(world, 'a', 'set k 0 0 1\r\nx\r\n')
   expect(await write(world, 'b', 'flush_all 30\r\n')).toMatchObject({ reply: 'OK' })

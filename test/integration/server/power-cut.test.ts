@@ -1,9 +1,10 @@
-// Goal: the power of three whole servers may go at any change of any of their disks. When it is
-// back, all that a client was told is stored is there, and what it was not told is there whole
-// or not at all, in order.
-// Method: a short workload in simulated time, with segments so small that rotation, keystore
-// files, cutting the log, a restart and a snapshot all lie within it; cut off at each write,
-// sync, rename and removal in turn, for each fate of what was not synced.
+/**
+ * Three servers may lose power at any disk operation. Afterwards every acknowledged write is
+ * present, and unacknowledged writes are complete or absent, in order. A short simulated workload
+ * uses segments so small that it includes rotation, keystore files, compaction, a restart and a
+ * snapshot. It is interrupted at each write, sync, rename and removal, for each possible outcome of
+ * the unsynced data.
+ */
 import { expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import { CRASH_POLICIES, type CrashPolicy } from '../../support/io/memory-disk.ts'
@@ -68,7 +69,7 @@ async function checkRestart(
   await new CheckingClient().write(world, 'b', 1)
 }
 
-test('a power cut at every change of any disk: what was acknowledged is there, and nothing by halves', async () => {
+test('a power cut at any disk operation keeps acknowledged writes and leaves no partial one', async () => {
   const first = await createDisks()
   let snapshotCount = 0
   for (let cutAt = 1; ; cutAt++) {

@@ -1,13 +1,13 @@
-// Goal: whatever single bit rots on one of three servers while it is down, it comes back by
-// itself: it never shows anything but a state that was, never leads while it lacks something,
-// gets from the others what it lost, and is whole from then on; and where only it and a server
-// that lags are there, nothing is lost that a client was told is stored.
-// Method: three whole nodes in simulated time; each byte of the last one's log, keystore file and
-// vote in turn, one bit each, on fresh copies of all three disks; each of the two tests takes every other. Of the vote's padding, which
-// nobody reads, every 97th byte. LONG=1: each bit, and one of each byte of the padding.
-// All that was acknowledged has its seal: before, 10 ms after the last write, a rotten last
-// batch cannot be told from one that a power loss tore, and is cut.
-// What loading an identity makes of a rotten one is in restore.test.ts.
+/**
+ * One of three servers recovers by itself from any single bit flipped while it is down. It only
+ * serves states that existed, never leads while it needs repair, and is fully repaired from its
+ * peers. No acknowledged write is lost even if only it and a lagging server are up. The tests flip
+ * one bit in each byte of the last server's log, keystore file and vote file, on fresh copies of
+ * all disks in simulated time; each test takes every other byte, and every 97th byte of the vote
+ * file's unread padding. LONG=1 flips every bit, and one in each padding byte. All acknowledged
+ * entries are sealed first: until then (10 ms after the last write), a corrupt last batch looks
+ * like a torn one and is truncated. restore.test.ts covers a corrupt identity.
+ */
 import { beforeAll, describe, expect, test } from 'vitest'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
@@ -193,7 +193,7 @@ describe('a bit flipped anywhere on one of three servers', () => {
 
   const timeout = BITS ? 1_800_000 : 60_000
 
-  test('the other two are there', { timeout }, () => flipEach(false))
+  test('the other two servers are up', { timeout }, () => flipEach(false))
 
-  test('the one that has everything comes late', { timeout }, () => flipEach(true))
+  test('the only up-to-date server starts late', { timeout }, () => flipEach(true))
 })

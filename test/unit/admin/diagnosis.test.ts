@@ -44,7 +44,7 @@ test('conditions that an old load balancer passes on without their note are outd
   expect(codes(withThird({ note: null, conditions }))).toEqual([])
 })
 
-test('a follower that is far behind in bytes, but not in entries, holds up a restart', () => {
+test('a follower that is far behind in bytes, but not in entries, blocks a restart', () => {
   const behind = (lagBytes: number) => withThird({ lastIndex: 900, commitIndex: 900, lagBytes })
   expect(codes(behind(2 ** 20))).toEqual([])
   expect(codes(behind(100 * 2 ** 20))).toEqual(['followerBehind'])
@@ -58,7 +58,7 @@ test('full memory is critical, but does not hold up the restart that raises the 
   expect(whyNoneMayStop(full)).toBe(null)
 })
 
-test('a process that names itself is taken for no other member', () => {
+test('a process that reports its ID is not mistaken for another member', () => {
   const loading = status({ leader: null, members: [], server: IDS[1] })
   expect([member(2), member(3)].map((each) => isStatusOf(each, loading))).toEqual([true, false])
 })

@@ -1,4 +1,4 @@
-/** The files that say who gets in, when something is wrong with them. */
+/** Error handling for credential and certificate files. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
@@ -23,7 +23,7 @@ test('a change that could not be read is tried again, and reported once', async 
   expect(logger.error).toHaveBeenCalledOnce()
 })
 
-test('a certificate that is not valid now is warned of', async () => {
+test('a certificate that is not currently valid causes a warning', async () => {
   const { certPath: tlsCert, keyPath: tlsKey } = makePair(directory, 'own')
   const warningsAfter = async (days: number) => {
     const logger = newLogger()
@@ -35,7 +35,7 @@ test('a certificate that is not valid now is warned of', async () => {
   for (const days of [-1, 400]) expect(await warningsAfter(days)).toContain('clients refuse it')
 })
 
-test('an authority that clients can go around is warned of', async () => {
+test('a CA that clients can bypass causes a warning', async () => {
   const { certPath: tlsCert, keyPath: tlsKey } = makePair(directory, 'optional')
   const logger = newLogger()
   await watchTls(io, logger, { tlsCert, tlsKey, tlsCa: tlsCert, tlsOptional: true })
@@ -65,6 +65,6 @@ test('a server logs the suspect lines of its users file', async () => {
   expect(logger.warn.mock.calls.join()).toContain('line 1: the password ends with a blank')
 })
 
-test('a file that is out of reach is left to its reader, which names the right flag', () => {
+test('an inaccessible file is reported by its reader, which names the right flag', () => {
   expect(warningAbout(join(import.meta.filename, 'keys'))).toBeNull()
 })

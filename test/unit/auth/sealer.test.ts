@@ -74,7 +74,7 @@ function pair() {
   return { wire, a, b }
 }
 
-test('the first datagram costs a question that is no larger, and later ones nothing', () => {
+test('the first datagram costs one challenge that is no larger, and later ones cost nothing', () => {
   const { wire } = pair()
   expect(wire.say('a', 'b', 'second')).toEqual(['b: second'])
   expect(wire.recorded.map(({ from }) => from)).toEqual(['a', 'b', 'a', 'a'])
@@ -83,7 +83,7 @@ test('the first datagram costs a question that is no larger, and later ones noth
   expect(wire.recorded.some(({ bytes }) => /first|second/.test(String(bytes)))).toBe(false)
 })
 
-test('nothing is lost when either of the two starts again', () => {
+test('nothing is lost when either peer restarts', () => {
   const { wire } = pair()
   for (const host of ['a', 'b']) {
     wire.start(host)
@@ -92,7 +92,7 @@ test('nothing is lost when either of the two starts again', () => {
   }
 })
 
-test('a recording counts nowhere: not again, not after a restart, not at another member', () => {
+test('a replayed datagram is rejected, also after a restart and at another member', () => {
   const { wire, b } = pair()
   wire.start('c')
   wire.say('a', 'c', 'hello')
@@ -109,7 +109,7 @@ test('a recording counts nowhere: not again, not after a restart, not at another
   expect(wire.say('a', 'b', 'third')).toEqual(['b: third'])
 })
 
-test('with any bit changed, or cut short, a datagram is dropped and not answered', () => {
+test('a modified or truncated datagram is dropped without a reply', () => {
   const { wire } = pair()
   wire.send('a', 'b', 'text')
   const sound = wire.waiting.pop() as Datagram
@@ -125,7 +125,7 @@ test('with any bit changed, or cut short, a datagram is dropped and not answered
   expect(wire.heard).toEqual(['b: text'])
 })
 
-test('a key is replaced in three steps, and the old one counts no more', () => {
+test('a key is rotated in three steps, and the old key is then rejected', () => {
   const { wire, a, b } = pair()
   for (const file of [['one', 'two'], ['two', 'one'], ['two']]) {
     for (const { keys } of [a, b]) {
@@ -138,7 +138,7 @@ test('a key is replaced in three steps, and the old one counts no more', () => {
   expect(b.dropped).toEqual({ unknownKey: 1 })
 })
 
-test('who accepts plain reaches those without a key, those with it, and those that went back', () => {
+test('a peer that accepts plaintext reaches peers with a key, without one, and after a rollback', () => {
   const wire = new Wire()
   wire.start('a', ['one'], true)
   const sayEachSecond = (count: number) =>
@@ -154,7 +154,7 @@ test('who accepts plain reaches those without a key, those with it, and those th
   expect(sayEachSecond(5)).toEqual([0, 0, 0, 1, 1])
 })
 
-test('more senders than are remembered make no recording count again', () => {
+test('overflowing the sender table does not enable replays', () => {
   const { wire } = pair()
   const recording = [...wire.recorded]
   for (let start = 0; start < 1_100; start++) {
@@ -165,7 +165,7 @@ test('more senders than are remembered make no recording count again', () => {
   expect(wire.say('a', 'b', 'second')).toEqual(['b: second'])
 })
 
-test('however datagrams are lost, repeated and mixed, none counts twice and no nonce comes twice', () => {
+test('under loss, duplication and reordering, no datagram is accepted twice and no nonce repeats', () => {
   const { wire } = pair()
   const dice = new Dice(1)
   for (let at = 0; at < 2_000; at++) {

@@ -72,12 +72,12 @@ test('two keys work side by side, and no other one', async () => {
   for (const key of ['one', 'two'].map(keyOf)) expect(await ask(key)).toBe(`${key.id}>secret`)
 })
 
-test('no certificate stands in for the key', async () => {
+test('a certificate cannot substitute for the key', async () => {
   const { ask, seen } = await echo({ current: signed, acceptsPlain: false })
   expect([await ask(keyOf('one')), seen.text]).toEqual([expect.stringMatching(/^failed/), ''])
 })
 
-test('a session can not be resumed after its key was taken away', async () => {
+test('a session cannot be resumed after its key was removed', async () => {
   const keys = new ClusterKeys(['one'])
   const { address, seen } = await echo(keys)
   const { id: identity, secret: psk } = keys.first
@@ -103,7 +103,7 @@ test('a session can not be resumed after its key was taken away', async () => {
   expect(seen.text).toBe('x')
 })
 
-test('a port that accepts both tells them by their first byte', async () => {
+test('a port that accepts TLS and plaintext distinguishes them by the first byte', async () => {
   const { ask } = await echo({ current: signed, acceptsPlain: true })
   const long = 'x'.repeat(3_000_000)
   for (const options of [undefined, { ca }]) {
@@ -112,7 +112,7 @@ test('a port that accepts both tells them by their first byte', async () => {
   }
 })
 
-test('nothing is sent to a server that has not proved who it is', async () => {
+test('nothing is sent to an unauthenticated server', async () => {
   const options = { current: stranger, acceptsPlain: false }
   const { ask, seen } = await echo(options)
   for (const each of [{ ca }, {}, asClient({ ...signed, ca })]) {
@@ -126,7 +126,7 @@ test('nothing is sent to a server that has not proved who it is', async () => {
   expect(await ask(asClient(elsewhere))).toBe('>secret')
 })
 
-test('with an authority only its clients get in', async () => {
+test('with a CA, only clients with its certificates are accepted', async () => {
   const { ask, seen } = await echo({ current: { ...signed, ca }, acceptsPlain: false })
   expect(await ask({ ca })).toContain('check --tls-cert')
   expect(await ask({ ca, ...stranger })).toContain('is signed by its --tls-ca')
@@ -167,12 +167,14 @@ test('a failed handshake is reported with its client and its cause', async () =>
   }
 })
 
-test('who leaves in the middle of a handshake keeps no place', { timeout: 5_000 }, async () => {
+test('a client that disconnects during the handshake frees its connection slot', {
+  timeout: 5_000,
+}, async () => {
   const { address } = await echo({ current: signed, acceptsPlain: false })
   await once(net.connect(address).end('\x16\x03').resume(), 'close')
 })
 
-test('a writer is told to wait before the handshake too', async () => {
+test('backpressure applies before the handshake too', async () => {
   const { address } = await echo({ current: signed, acceptsPlain: false })
   const handler = { onData() {}, onEnd() {}, onClose() {}, onDrain: vi.fn() }
   const stream = io.network.connect(address, handler, { ca })
@@ -183,7 +185,7 @@ test('a writer is told to wait before the handshake too', async () => {
   await vi.waitFor(() => expect(handler.onDrain).toHaveBeenCalledOnce(), 10_000)
 })
 
-test('a long reply is encrypted only as fast as it is taken', async () => {
+test('a long reply is encrypted only as fast as it is read', async () => {
   const address = { host: '127.0.0.1', port: await freePorts(1) }
   let encryptedBytes = Number.NaN
   const listener = await listenHttp(

@@ -20,7 +20,7 @@ function differences(third: ClientAccess | undefined, balancer: ClientAccess = {
   return overview.differences.map(({ text }) => text)
 }
 
-test('nothing is shown if all agree, or if a server is too old to tell', () => {
+test('nothing is shown if all agree, or if a server is too old to report it', () => {
   expect([differences(GUARDED), differences(undefined)]).toEqual([[], []])
 })
 

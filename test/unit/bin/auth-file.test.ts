@@ -8,7 +8,7 @@ import { commandPath, makeDirectory } from '../../support/processes.ts'
 
 const parse = (text: string) => parseAuthFile(Buffer.from(text), 'users')
 
-test('lines user:password; the password is all that follows', () => {
+test('lines are user:password, and the password is the rest of the line', () => {
   const admin = { right: 'admin', prefix: '', isHashed: false }
   const logins = [
     { ...admin, name: 'anna', secret: 'secret' },
@@ -18,7 +18,7 @@ test('lines user:password; the password is all that follows', () => {
   expect(parse('anna:secret\r\nbob:with: colon and blanks ')).toEqual(logins)
 })
 
-test('more users than memcached takes', () => {
+test('more users than memcached allows', () => {
   const lines = Array.from({ length: 100 }, (_, at) => `user${at}:${at}`)
   expect(parse(lines.join('\n'))).toHaveLength(100)
 })
@@ -51,7 +51,7 @@ test.each([
   expect(() => parse(text)).not.toThrow(/secret/)
 })
 
-test('what is not UTF-8 is refused; what is, servers compare byte by byte', () => {
+test('invalid UTF-8 is refused, and valid UTF-8 is compared byte by byte', () => {
   const latin1 = Buffer.from('anna:p\xe4ss', 'latin1')
   expect(() => parseAuthFile(latin1, 'users')).toThrow('users is not text in UTF-8')
   const accounts = parse('änna:pässwörd')
@@ -73,7 +73,7 @@ test('a file that others can read is named in a warning', () => {
 
 const HASH = `$scrypt$ln=15,r=8,p=1$${'a'.repeat(22)}$${'b'.repeat(43)}`
 
-test('users with rights, as editors save them', () => {
+test('users with roles, as editors save them', () => {
   const text = `\ufeffusers 2 \r\n# who: why\r\n\r\nanna\tadmin\t*\t${HASH} \r\n  shop  write  a:b/*  two words`
   expect(parse(text)).toEqual([
     { name: 'anna', right: 'admin', prefix: '', secret: HASH, isHashed: true },

@@ -1,4 +1,4 @@
-/** How a backup, or an export, that can't be taken fails, as of servers that the test plays. */
+/** Failures of backups and exports, against mock servers. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
@@ -40,18 +40,21 @@ test.each([
     'CLIENT_ERROR authentication failure\r\n',
     'refused user anna: check --auth-file (library option: login)',
   ],
-])('a login that is refused is one, also behind a server that is gone', async (greeting, words) => {
-  played.node(2, () => null).greeting = greeting
-  const error = await failure([1, 2])
-  expect(error.message).toBe(
-    `server host:1: can't be reached (ECONNREFUSED); server host:2: ${words}`,
-  )
-  expect(exitStatusOf(error)).toBe(EXIT.unreachable)
-  expect(await io.disk.list(directory)).toEqual([])
-})
+])(
+  'a refused login is reported as such, even after an unreachable server',
+  async (greeting, words) => {
+    played.node(2, () => null).greeting = greeting
+    const error = await failure([1, 2])
+    expect(error.message).toBe(
+      `server host:1: can't be reached (ECONNREFUSED); server host:2: ${words}`,
+    )
+    expect(exitStatusOf(error)).toBe(EXIT.unreachable)
+    expect(await io.disk.list(directory)).toEqual([])
+  },
+)
 
 test.each(['open', 'write', 'datasync'])(
-  'a file that can not be written says so, and nothing of --data: %s',
+  'an unwritable file is reported without mentioning --data: %s',
   async (what) => {
     played.node(1, () => 'BACKUP 1\r\nx\r\nEND\r\n').greeting = 'STORED\r\n'
     const path = join(directory, 'backup.tmp')
@@ -69,7 +72,7 @@ test.each(['open', 'write', 'datasync'])(
   },
 )
 
-test('an export into what is no directory says so, and nothing of --data', async () => {
+test('an export into a non-directory is reported without mentioning --data', async () => {
   const path = join(directory, 'file', 'items.jsonl')
   writeFileSync(join(directory, 'file'), '')
   const cluster = { asked: [], whom: 'server', io, servers: io } as const
@@ -79,7 +82,7 @@ test('an export into what is no directory says so, and nothing of --data', async
   expect(exitStatusOf(error)).toBe(EXIT.file)
 })
 
-test('an export whose backup is there and can not be read says so', async () => {
+test('an export reports an existing but unreadable backup', async () => {
   const path = join(directory, 'items.jsonl')
   const cluster = { asked: [], whom: 'server', io, servers: io } as const
   const task = { cluster, clusterId: null, path, isForced: false, onResume: () => {} }

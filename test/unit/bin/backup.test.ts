@@ -1,4 +1,4 @@
-/** Whom `store backup` asks, of servers that the test plays, and what it takes from them. */
+/** Which servers `store backup` queries and which data it accepts, against mock servers. */
 import { describe, expect, test } from 'vitest'
 import { type Backup, takeBackup } from '../../../bin/lib/backup.ts'
 import type { ShardPlace } from '../../../src/protocol/cluster/shard-map.ts'
@@ -44,14 +44,14 @@ async function play(said: ClusterStatus) {
   return { disk, take, server }
 }
 
-describe('what a server sends that is damaged', () => {
+describe('corrupt data from a server', () => {
   async function rotted(): Promise<Buffer> {
     const file = await fileOf('c1')
     file.writeUInt8(file.readUInt8(file.length - 4) ^ 1, file.length - 4)
     return file
   }
 
-  test('is that one server, and the next is asked', async () => {
+  test('makes the backup try the next server', async () => {
     const { server, take, disk } = await play(status())
     const bad = server(2, await rotted())
     server(3, await fileOf('c1'))
@@ -61,7 +61,7 @@ describe('what a server sends that is damaged', () => {
     expect(disk.bytes(PATH)).toEqual(await fileOf('c1'))
   })
 
-  test('is all there is: each is named, and nothing is left', async () => {
+  test('on all servers: each is named, and no file is left', async () => {
     const { server, take, disk } = await play(status({ members: [member(1), member(2)] }))
     server(1, await rotted())
     server(2, Buffer.from('none'))
@@ -71,7 +71,7 @@ describe('what a server sends that is damaged', () => {
     expect(await disk.list('backups')).toEqual([])
   })
 
-  test('is no reason to ask on where it is the disk that fails', async () => {
+  test('a local disk failure does not make the backup try another server', async () => {
     const { server, take, disk } = await play(status())
     for (const at of [1, 2, 3]) server(at, await fileOf('c1'))
     disk.fail('datasync')
@@ -80,7 +80,7 @@ describe('what a server sends that is damaged', () => {
   })
 })
 
-describe('a backup is of the cluster that the load balancer is of', () => {
+describe('a backup comes from the cluster of the load balancer', () => {
   const stranger = member(3, { cluster: 'c2' })
 
   test('a server of another cluster, which knows this load balancer too, is not asked', async () => {
@@ -93,7 +93,7 @@ describe('a backup is of the cluster that the load balancer is of', () => {
     expect(other.connectCount).toBe(0)
   })
 
-  test('nobody is, where there are none but those', async () => {
+  test('no server is asked if all belong to other clusters', async () => {
     const { server, take, disk } = await play(
       status({ members: [stranger], leader: null, whyNoLeader: 'none for 9 ms' }),
     )
@@ -102,7 +102,7 @@ describe('a backup is of the cluster that the load balancer is of', () => {
     expect(await disk.list('backups')).toEqual([])
   })
 
-  test('a server of another cluster at an address of this one is found out by its file', async () => {
+  test('a server of another cluster at a known address is detected by its file', async () => {
     const { server, take, disk } = await play(status({ members: [member(1)] }))
     server(1, await fileOf('c2'))
     await expect(take()).rejects.toThrow(
@@ -112,7 +112,7 @@ describe('a backup is of the cluster that the load balancer is of', () => {
   })
 })
 
-describe('of several shards', () => {
+describe('with several shards', () => {
   /** Servers 1 and 2 have the first shard, 3 and 4 the second. */
   const members = [1, 2, 3, 4].map((at) => {
     const isLeader = at === 1 || at === 3
@@ -127,7 +127,7 @@ describe('of several shards', () => {
   const second = () => fileOf('c1-1', { index: 1, count: 2 })
   const first = () => fileOf('c1', { index: 0, count: 2 })
 
-  test('a follower of each is asked, and there is one file, that of no shard', async () => {
+  test('a follower of each shard is asked, and the result is one unsharded file', async () => {
     const { server, take, disk } = await play(status({ members, shards }))
     server(2, await first())
     server(4, await second())
@@ -138,7 +138,7 @@ describe('of several shards', () => {
     expect(await readKeystoreHeader(disk, PATH)).toEqual(header)
   })
 
-  test('one has none to give: it is named, and nothing is left', async () => {
+  test('a shard that cannot provide a backup is named, and no file is left', async () => {
     const { server, take, disk } = await play(status({ members, shards }))
     server(1, await first())
     server(2, await first())
@@ -150,13 +150,13 @@ describe('of several shards', () => {
     expect(await disk.list('backups')).toEqual([])
   })
 
-  test('one fails while the other is under way: only that one is named', async () => {
+  test('if one shard fails while another is in progress, only the failed one is named', async () => {
     const { server, take } = await play(status({ members: members.slice(1), shards }))
     for (const at of [2, 3, 4]) server(at, Buffer.from('none'))
     await expect(take()).rejects.toThrow(/^shard 0: server /)
   })
 
-  test('no server of one is alive: nobody is asked', async () => {
+  test('if a shard has no live server, no server is asked', async () => {
     const [a, b, ...others] = members
     const dead = others.map((each) => ({ ...each, alive: false }))
     const all = [a, b, ...dead].filter((each) => each !== undefined)
@@ -166,7 +166,7 @@ describe('of several shards', () => {
     expect(asked.connectCount).toBe(0)
   })
 
-  test('a part alone is no backup, where a load balancer does not know of the others', async () => {
+  test('one shard is not accepted as a backup if the load balancer does not know the others', async () => {
     const { server, take, disk } = await play(status({ members: [member(1)] }))
     server(1, await first())
     await expect(take()).rejects.toThrow('has shard 0 of 2, and did not name the others')

@@ -37,7 +37,7 @@ class Story {
   }
 }
 
-test('who leads after the leader has died, how long nobody did, and when all are back', () => {
+test('reports the new leader, the failover time, and when all servers are back', () => {
   const story = new Story()
   story.role('srv-1', 'follower', 2, true)
   story.news.handleEnd('srv-2')
@@ -56,7 +56,7 @@ test('who leads after the leader has died, how long nobody did, and when all are
   expect(story.said).toEqual(['all is well again: srv-1 leads, and all others follow'])
 })
 
-test('a follower that loses its leader for a while makes no news, and no later failover longer', () => {
+test('a follower that briefly loses its leader causes no event, and skews no later failover time', () => {
   const story = new Story()
   story.role('srv-1', 'follower', 2, true)
   story.nowMs += 1_000
@@ -78,7 +78,7 @@ test('a server that hangs is named once', () => {
   ])
 })
 
-test('warnings and errors, in short and not twice; the rest is for the log', () => {
+test('warnings and errors are shown briefly and once; the rest is only logged', () => {
   const story = new Story()
   story.log('srv-1', 'nothing special')
   for (let count = 0; count < 3; count++) story.log('srv-1', 'disk low', { level: 40 })
@@ -91,7 +91,7 @@ test('warnings and errors, in short and not twice; the rest is for the log', () 
   expect(story.said[2]).toBe('srv-3: port 3 of 127.0.0.1 is in use')
 })
 
-test('a server that was removed is not missed', () => {
+test('a removed server is not reported missing', () => {
   const story = new Story()
   const members = [{ id: '1', cport: 1, alive: false, note: 'no member' }]
   for (let count = 0; count < 9; count++) {

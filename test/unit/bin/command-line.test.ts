@@ -41,12 +41,12 @@ const node = process.execPath
 const start = (argv1: string, ...path: string[]) => ({ directory, argv1, path, node })
 const inShell = (line: string) => execFileSync('sh', ['-c', line], { cwd: '/', encoding: 'utf8' })
 
-test('by its name alone where the person who reads it has it', () => {
+test('the program is shown by name alone if it is in the PATH', () => {
   const line = commandLineOf('client', start(at('global', 'store'), at('none'), at('global')))
   expect(line).toBe('client')
 })
 
-test('by a path where another program of that name comes first, or npx alone has it in its PATH', () => {
+test('the program is shown by path if its name is shadowed, or is only in the PATH of npx', () => {
   const bin = at('my project', 'node_modules', '.bin')
   for (const path of [[at('other'), at('global')], [bin], []]) {
     const line = commandLineOf('client', start(join(bin, 'store'), ...path))
@@ -55,7 +55,7 @@ test('by a path where another program of that name comes first, or npx alone has
   }
 })
 
-test('with Node where the file itself was started', () => {
+test('the program is shown with node if its file was run directly', () => {
   const program = join(directory, 'client.ts')
   const [known, unknown] = [[dirname(node)], []].map((path) =>
     commandLineOf('client', start(join(directory, 'store.ts'), ...path)),

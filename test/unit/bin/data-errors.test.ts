@@ -18,7 +18,7 @@ test('names the path, what is wrong with it and what to do', () => {
   expect(explain({ code, errno, syscall: 'write' })).toMatch(/^data\/a can't be .* quota .*EDQUOT/)
 })
 
-test('leaves alone what is about other things', () => {
+test('leaves unrelated errors unchanged', () => {
   for (const fields of [
     { code: 'EADDRINUSE', syscall: 'listen', port: 1 },
     { code: 'EINVAL', syscall: 'write' },

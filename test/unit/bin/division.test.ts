@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { describeSafety, divisionOf } from '../../../bin/store/up/shard-plan.ts'
 
-describe('a division', () => {
+describe('a shard plan', () => {
   test.each([
     [{ servers: 3 }, { shards: 1, copies: 3 }],
     [
@@ -32,7 +32,7 @@ describe('a division', () => {
       { servers: 2, copies: 1, shards: 2 },
       { shards: 2, copies: 1 },
     ],
-  ])('of %j is %j', (wanted, division) => {
+  ])('for %j is %j', (wanted, division) => {
     expect(divisionOf(wanted)).toEqual(division)
   })
 
@@ -42,12 +42,12 @@ describe('a division', () => {
     [{ servers: 5, copies: 3, shards: 2 }, /^5 servers are too few: that needs 6/],
     [{ servers: 3, shards: 2 }, /^2 shards need 4 servers, two each; with --copies 1 /],
     [{ servers: 17, copies: 1 }, /^that makes 17 shards, and a cluster has 16 at most$/],
-  ])('of %j is none', (wanted, why) => {
+  ])('for %j is refused', (wanted, why) => {
     expect(() => divisionOf(wanted)).toThrow(why)
   })
 })
 
-test('what each number of copies survives', () => {
+test('the failures that each replication factor tolerates', () => {
   const texts = [1, 2, 3, 4, 5, 6].map((copies) => describeSafety({ shards: 2, copies }))
   expect(texts).toEqual([
     'each key is on one server, and there is no failover: when it fails, its keys can be used again only once it is back',

@@ -46,7 +46,7 @@ function parsePort(text: string): number {
 
 const DEFAULTS = { lbip: '127.0.0.1', lbport: 5002, restart: true }
 
-test('a flag that is not typed comes from its variable, else it is the default', async () => {
+test('an omitted flag comes from its environment variable, or else its default', async () => {
   expect((await run({})).flags).toEqual(DEFAULTS)
   const environment = { RAFTCACHED_LBPORT: '6002', RAFTCACHED_AUTH_FILE: 'users' }
   expect((await run(environment)).flags).toEqual({ ...DEFAULTS, lbport: 6002, authFile: 'users' })
@@ -62,7 +62,7 @@ test('a bad value is the error of the flag, and names the variable', async () =>
   expect((await run({ RAFTCACHED_LBPORT: 'many' }, '--lbport', '7002')).error).toBe('')
 })
 
-test('an empty variable is none', async () => {
+test('an empty variable counts as unset', async () => {
   const empty = { RAFTCACHED_LBPORT: '', RAFTCACHED_JSON: '', RAFTCACHED_AUTH_FILE: '' }
   expect(await run(empty)).toEqual({ flags: DEFAULTS, error: '' })
 })
@@ -79,7 +79,7 @@ describe('a switch', () => {
     expect((await run(off, '--json')).flags).toMatchObject({ json: true })
   })
 
-  test('takes no other word', async () => {
+  test('accepts no other value', async () => {
     const { error, flags } = await run({ RAFTCACHED_JSON: 'maybe' })
     expect(error).toBe(
       "error: option '--json' value 'maybe' from env 'RAFTCACHED_JSON' is invalid. 1 for on, or 0 for off.\n",
@@ -88,7 +88,7 @@ describe('a switch', () => {
   })
 })
 
-test('a place that is typed wins over another that a variable names', async () => {
+test('a location on the command line overrides another kind in a variable', async () => {
   const environment = { RAFTCACHED_LB: 'a:1,b:2', RAFTCACHED_SERVER: 'c:3', RAFTCACHED_LBIP: 'd' }
   const { flags } = await run(environment)
   expect(flags).toMatchObject({ lb: 'a:1,b:2', server: 'c:3', lbip: 'd' })
@@ -101,12 +101,12 @@ test('a place that is typed wins over another that a variable names', async () =
   expect((await run(environment, '--server', 'f:5')).flags).toMatchObject({ server: 'f:5' })
 })
 
-test('what can not be taken back has to be typed', async () => {
+test('irreversible flags must be given on the command line', async () => {
   expect((await run({ RAFTCACHED_FORCE: '1' })).flags).toEqual(DEFAULTS)
   expect((await run({}, '--force')).flags).toMatchObject({ force: true })
 })
 
-test('members of a local cluster get none of it', () => {
+test('members of a local cluster do not inherit the variables', () => {
   const environment = { RAFTCACHED_LB: 'a:1', PATH: '/bin', NO_COLOR: '1' }
   expect(environmentWithout(environment)).toEqual({ PATH: '/bin', NO_COLOR: '1' })
 })

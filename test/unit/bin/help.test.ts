@@ -15,7 +15,7 @@ function helpOf(command: Command): string {
   return text
 }
 
-test('both programs are here', () => {
+test('both programs are covered', () => {
   expect([store.name(), client.name()]).toEqual(['store', 'client'])
   expect(store.commands.map((command) => command.name())).toContain('status')
   expect(client.commands.map((command) => command.name())).toContain('get')
@@ -47,7 +47,7 @@ describe.each(commands)('%s', (name, command) => {
   })
 })
 
-test('every flag names its variable, but for those that have to be typed', () => {
+test('every flag names its variable, except command-line-only flags', () => {
   const flags = [store, client].flatMap(({ commands }) =>
     commands.flatMap(({ options }) => options),
   )

@@ -23,7 +23,7 @@ test.each([
   ['$RAFTCACHED_PRODUCTION_CLUSTER_KEY', 'a placeholder'],
   ['x'.repeat(64), 'not random'],
   ['01'.repeat(32), 'not random'],
-])('%s is no key', (line, why) => {
+])('%s is not a key', (line, why) => {
   expect(() => parse(`${line}\n${KEY}`)).toThrow(new RegExp(`^keys: line 1 is no key: .*${why}`))
 })
 
@@ -36,7 +36,7 @@ test.each([
   expect(parse(key)).toEqual([key])
 })
 
-test('keygen adds to a file, through a link too, and leaves one of another kind alone', async () => {
+test('keygen appends to a key file, also through a link, and leaves other files unchanged', async () => {
   const directory = makeDirectory()
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const [path, link] = [join(directory, 'keys'), join(directory, 'link')]
@@ -53,7 +53,7 @@ test('keygen adds to a file, through a link too, and leaves one of another kind 
   expect(readFileSync(path, 'utf8')).toBe('a letter')
 })
 
-test('the status says who has which key, and who is not heard because of that', () => {
+test('the status shows which keys each server has, and which servers are rejected as a result', () => {
   const gate = (name: string, keys: string[], acceptsPlain = keys.length === 0, dropped = {}) => {
     return { name, gate: { keys, acceptsPlain, dropped } }
   }

@@ -22,7 +22,7 @@ test('is appended to, also by the next process, and keeps one file before the ne
   expect(readdirSync(directory)).toEqual(['log', 'log.1'])
 })
 
-test('ends nothing where it can not be written, and goes on where it can again', () => {
+test('a write failure is not fatal, and logging resumes when possible', () => {
   const log = new LogFile(join(directory, 'log'), 4)
   log.write('one\n')
   unlinkSync(join(directory, 'log')) // it can't be moved out of the way

@@ -23,7 +23,7 @@ test.each([
   'ENOSPC', // a disk that is full
   'EIO', // a terminal that is gone
   'EPIPE', // nobody reads
-])('lines that are refused are lost and counted, and the next ones are not: %s', (code) => {
+])('refused lines are dropped and counted, and later ones are written: %s', (code) => {
   const fd = openSync(path, 'w')
   const output = new LossyOutput(fd, (count) => output.write(`lost: ${count}\n`))
   output.write('one\n')
@@ -38,7 +38,7 @@ test.each([
   expect(readFileSync(path, 'utf8')).toBe('one\nfive\nlost: 3\n')
 })
 
-test('a pipe that nobody reads holds up nothing; read again, it has all lines but those it says are lost', async () => {
+test('an unread pipe does not block, and later has all lines except those reported lost', async () => {
   execFileSync('mkfifo', [path])
   const fd = openSync(path, fs.constants.O_RDWR | fs.constants.O_NONBLOCK)
   const output = new LossyOutput(fd, (count) => output.write(`lost: ${count}\n`))

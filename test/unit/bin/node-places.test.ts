@@ -19,7 +19,7 @@ test('all nodes find the same load balancers, on the first three of the view', (
 })
 
 test.each([80, 3000, 5023, 5024, 8080, 65_535])(
-  'from port %i others follow, and lead back',
+  'other ports derive from port %i, and map back to it',
   (port) => {
     const places = placesOf({ host: '::1', port })
     const ports = Object.values(places).map((address) => address.port)

@@ -39,7 +39,7 @@ function toldBy(self: number, members: readonly MemberStatus[]): ClusterStatus {
   })
 }
 
-test('a server without data at the address of a voter that is gone is not taken for it', async () => {
+test('an empty server at the address of a dead voter is not mistaken for it', async () => {
   const members: MemberStatus[] = []
   const ports = await Promise.all([1, 2, 4].map((at) => listen(() => toldBy(at, members))))
   const [first, second, third] = ports.map((cport) => ({ cip: HOST, cport }))
@@ -59,7 +59,7 @@ test('a server without data at the address of a voter that is gone is not taken 
   expect(whyNoneMayStop(observation)).toMatch(/00000003.* another server answers at its address/)
 })
 
-test('nor is a server that has not joined a cluster yet', async () => {
+test('a server that has not joined a cluster is not mistaken for a dead voter', async () => {
   const unjoined = status({ cluster: null, leader: null, members: [] })
   const address = { cip: HOST, cport: await listen(() => unjoined) }
   const members = [
@@ -71,7 +71,7 @@ test('nor is a server that has not joined a cluster yet', async () => {
   expect([...observation.answering]).toEqual(['00000002'])
 })
 
-test('servers that speak no TLS yet are not taken for silent', async () => {
+test('servers that do not use TLS yet are not reported unreachable', async () => {
   const members: MemberStatus[] = []
   for (const at of [1, 2, 3]) {
     members.push(member(at, { cip: HOST, cport: await listen(() => toldBy(at, members)) }))

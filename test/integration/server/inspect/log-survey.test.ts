@@ -1,4 +1,4 @@
-/** The log as its segments stand, against what the log store itself finds there. */
+/** Compares the offline survey of the log segments with what the log store reads from them. */
 import { describe, expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { LogSurvey } from '../../../../src/server/inspect/log-survey.ts'
@@ -70,7 +70,7 @@ const STORY: readonly Step[] = [
 ]
 
 describe('entries in effect', () => {
-  test('are those of the log store, in a log that is open', async () => {
+  test('match those of an open log store', async () => {
     const harness = new LogHarness()
     for (const step of STORY) {
       await step(harness)
@@ -83,7 +83,7 @@ describe('entries in effect', () => {
     }
   })
 
-  test('are those that a start finds, after a crash at any moment', async () => {
+  test('match those recovered at startup, after a crash at any point', async () => {
     let tornCount = 0
     for await (const harness of runToEachChange(STORY)) {
       for (const policy of CRASH_POLICIES) {
@@ -98,7 +98,7 @@ describe('entries in effect', () => {
     expect(tornCount).toBeGreaterThan(10)
   })
 
-  test('are found in long logs with values larger than what is read at once', async () => {
+  test('are found in long logs with values larger than the read buffer', async () => {
     const random = seededRandom(7)
     const harness = new LogHarness()
     await harness.open()
@@ -138,8 +138,8 @@ async function segmentPaths(disk: MemoryDisk): Promise<string[]> {
   return (await disk.list(DIRECTORY)).map((name) => `${DIRECTORY}/${name}`)
 }
 
-describe('a log with something missing', () => {
-  test('may begin behind entry 1', async () => {
+describe('an incomplete log', () => {
+  test('may begin after entry 1', async () => {
     const disk = await threeSegments()
     const [first = '', second] = await segmentPaths(disk)
     await disk.remove(first)
@@ -156,7 +156,7 @@ describe('a log with something missing', () => {
     ])
   })
 
-  test('begins anew behind a gap', async () => {
+  test('restarts after a gap', async () => {
     const disk = await threeSegments()
     const [, second = '', third] = await segmentPaths(disk)
     await disk.remove(second)
@@ -166,7 +166,7 @@ describe('a log with something missing', () => {
     expect(survey.beginning).toEqual({ path: third, base, before })
   })
 
-  test('goes on behind damage, which it names once', async () => {
+  test('is read past corruption, which is reported once', async () => {
     const disk = await threeSegments()
     const [, second = ''] = await segmentPaths(disk)
     const at = disk.bytes(second).indexOf('set key5')
@@ -178,7 +178,7 @@ describe('a log with something missing', () => {
     expect(survey.beginning).toBe(null)
   })
 
-  test('names a segment whose first line is damaged', async () => {
+  test('reports a segment whose first line is corrupt', async () => {
     const disk = await threeSegments()
     const [first = ''] = await segmentPaths(disk)
     disk.flipBit(first, 3)
@@ -189,7 +189,7 @@ describe('a log with something missing', () => {
     expect(entries).toHaveLength(6)
   })
 
-  test('a segment of another cluster is named and not read', async () => {
+  test('a segment of another cluster is reported and not read', async () => {
     const disk = await threeSegments()
     const survey = await LogSurvey.run({ disk, directory: DIRECTORY, clusterId: 'b', group: 0 })
     expect(survey.findings).toHaveLength(3)
@@ -198,7 +198,7 @@ describe('a log with something missing', () => {
     await survey.close()
   })
 
-  test('no log is no entries', async () => {
+  test('a missing log has no entries', async () => {
     const disk = await threeSegments()
     for (const path of await segmentPaths(disk)) await disk.remove(path)
     const { survey, entries } = await surveyOf(disk)
@@ -207,7 +207,7 @@ describe('a log with something missing', () => {
   })
 })
 
-test('damage is where a start finds it, wherever a byte is flipped', async () => {
+test('corruption is located where startup locates it, whichever byte is flipped', async () => {
   const harness = new LogHarness()
   for (const step of STORY) {
     await step(harness)
@@ -236,7 +236,7 @@ test('damage is where a start finds it, wherever a byte is flipped', async () =>
   expect(damagedCount).toBeGreaterThan(50)
 })
 
-test('a segment that a server removes meanwhile is passed over', async () => {
+test('a segment that the server removes concurrently is skipped', async () => {
   const disk = await threeSegments()
   const vanished = segmentPath(99)
   const list = disk.list.bind(disk)
@@ -245,7 +245,7 @@ test('a segment that a server removes meanwhile is passed over', async () => {
   expect(entries).toHaveLength(9)
 })
 
-describe('a server that writes meanwhile', () => {
+describe('a server that writes concurrently', () => {
   /** Behind the newest entry stands a seal that is not synced, or none; room, or none. */
   async function written(isSealed: boolean, hasRoom: boolean): Promise<LogHarness> {
     const harness = new LogHarness(undefined, hasRoom ? 200_000 : undefined)
@@ -279,7 +279,7 @@ describe('a server that writes meanwhile', () => {
     ['no seal but room', false, true],
   ] as const
 
-  test.each(CASES)('once, over %s: nothing is off', async (_, isSealed, hasRoom) => {
+  test.each(CASES)('once, over %s: nothing is reported', async (_, isSealed, hasRoom) => {
     for (let writtenAt = 1, isOver = false; !isOver; writtenAt++) {
       const harness = await written(isSealed, hasRoom)
       const before = harness.lastIndex
@@ -290,13 +290,16 @@ describe('a server that writes meanwhile', () => {
     }
   })
 
-  test.each(CASES)('all the time, over %s: nothing is damaged', async (_, isSealed, hasRoom) => {
-    const harness = await written(isSealed, hasRoom)
-    const { survey } = await surveyBeside(harness, () => true)
-    expect(survey.findings.filter(({ kind }) => kind === 'damage')).toEqual([])
-  })
+  test.each(CASES)(
+    'continuously, over %s: no corruption is reported',
+    async (_, isSealed, hasRoom) => {
+      const harness = await written(isSealed, hasRoom)
+      const { survey } = await surveyBeside(harness, () => true)
+      expect(survey.findings.filter(({ kind }) => kind === 'damage')).toEqual([])
+    },
+  )
 
-  test('all the time: what is damaged is found', async () => {
+  test('continuously: real corruption is found', async () => {
     const harness = await written(true, false)
     const path = segmentPath(1)
     harness.disk.flipBit(path, harness.disk.bytes(path).indexOf('set key5'))

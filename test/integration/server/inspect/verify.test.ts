@@ -1,4 +1,4 @@
-/** A server's files, whole, damaged at every bit, cut anywhere, or not of one piece. */
+/** Verifies a server's files: intact, corrupt at every bit, truncated, or mutually inconsistent. */
 import { describe, expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import type { Finding } from '../../../../src/server/inspect/finding.ts'
@@ -42,7 +42,7 @@ async function lastSegment(disk: MemoryDisk): Promise<string> {
   return (await segments(disk)).at(-1) ?? ''
 }
 
-test('a flush that is pending is said', async () => {
+test('a pending flush is reported', async () => {
   const keystore = { index: 4, term: 1, flushAtMs: 1_800_000_000_000 }
   const { files, findings } = await verified(await madeDisk({ keystore }))
   expect(findings).toEqual([])
@@ -69,7 +69,7 @@ test.each([
   else expect(damage.join()).toContain(`does not recognize the command: "${bad}`)
 })
 
-test('whole data is well, and each file is a line', async () => {
+test('intact data passes, with one line per file', async () => {
   const { files, findings, verdict } = await verified(await madeDisk())
   expect(findings).toEqual([])
   expect(
@@ -86,7 +86,7 @@ test('whole data is well, and each file is a line', async () => {
   expect(verdict).toEqual({ damageCount: 0, lastIndex: 8, commitIndex: 4 })
 })
 
-test('parts of it can be named, and a recovered cluster has its own', async () => {
+test('individual parts can be selected, and a recovered cluster has its own', async () => {
   const disk = await madeDisk({ clusterId: 'c1.2-a' })
   const group = `${DATA}/groups/0.2-a`
   for (const [directory, count] of [
@@ -102,7 +102,7 @@ test('parts of it can be named, and a recovered cluster has its own', async () =
   await expect(verified(disk, 'elsewhere')).rejects.toThrow('elsewhere is empty or missing')
 })
 
-describe('every bit that is flipped is found', () => {
+describe('every flipped bit is detected', () => {
   /** Flips each bit of some bytes in turn. */
   async function* flips(disk: MemoryDisk, path: string, from: number, to: number) {
     for (let offset = from; offset < to; offset++) {
@@ -127,7 +127,7 @@ describe('every bit that is flipped is found', () => {
     }
   })
 
-  test('in the vote; in the padding behind a copy it is a note', async () => {
+  test('in the vote file; in the padding after a copy it is only a note', async () => {
     const disk = await madeDisk()
     const path = `${DATA}/vote`
     const lineBytes = disk.bytes(path).indexOf('\n') + 1
@@ -151,7 +151,7 @@ describe('every bit that is flipped is found', () => {
     }
   })
 
-  test('in the log; in the last seal of a segment, which nothing vouches for, it is a note', async () => {
+  test('in the log; in the last seal of a segment, which nothing covers, it is only a note', async () => {
     const disk = await madeDisk()
     for (const [at, path] of (await segments(disk)).entries()) {
       const bytes = disk.bytes(path)
@@ -171,7 +171,7 @@ function countingBytes(at: number, bytes: Buffer): number {
   return at === 1 ? 0 : bytes.length
 }
 
-test('damage is named by byte and entry', async () => {
+test('corruption is reported by byte offset and entry', async () => {
   const disk = await madeDisk()
   const [, , path = ''] = await segments(disk)
   const at = disk.bytes(path).indexOf('6 2 ')
@@ -181,7 +181,7 @@ test('damage is named by byte and entry', async () => {
   ])
 })
 
-test('a file that is cut is never a crash of the command', async () => {
+test('a truncated file never crashes the command', async () => {
   const whole = await madeDisk()
   const uncovered = await madeDisk({ keystore: null })
   const last = await lastSegment(whole)
@@ -214,7 +214,7 @@ test('a file that is cut is never a crash of the command', async () => {
   ])
 })
 
-test('bytes that are anything anywhere are damage or a note, and nothing worse', async () => {
+test('random bytes anywhere produce only a corruption report or a note', async () => {
   const disk = await madeDisk()
   const random = seededRandom(3)
   const below = (count: number) => Math.floor(random() * count)
@@ -235,7 +235,7 @@ test('bytes that are anything anywhere are damage or a note, and nothing worse',
   }
 })
 
-describe('files that do not go together', () => {
+describe('inconsistent files', () => {
   const CASES: readonly (readonly [why: string, made: Made, expected: RegExp])[] = [
     [
       'a vote of before the log',
@@ -264,7 +264,7 @@ describe('files that do not go together', () => {
     expect(damage[0]).toMatch(expected)
   })
 
-  test('a log that begins where the keystore ends, or earlier, is well; later is not', async () => {
+  test('the log may begin at or before the end of the keystore, but not after it', async () => {
     for (const [index, damage] of [
       [8, []],
       [7, []],
@@ -281,7 +281,7 @@ describe('files that do not go together', () => {
     }
   })
 
-  test('things that are missing', async () => {
+  test('missing files', async () => {
     for (const name of ['identity', 'vote']) {
       const disk = await madeDisk()
       await disk.remove(`${DATA}/${name}`)
@@ -303,7 +303,7 @@ describe('files that do not go together', () => {
   })
 })
 
-describe('a log that was damaged, and went on', () => {
+describe('a log that continued after corruption', () => {
   /** Damages the entry 6 that counts, and lets a server open the log. */
   async function reopened(entries: readonly number[]): Promise<MemoryDisk> {
     const disk = await madeDisk({ lastOpening: false })
@@ -313,7 +313,7 @@ describe('a log that was damaged, and went on', () => {
     return disk
   }
 
-  test('owes what is not reached again yet', async () => {
+  test('needs repair until it reaches its former end', async () => {
     const { findings, verdict } = await verified(await reopened([]))
     expect(findings.map(describeFinding)).toEqual([
       expect.stringMatching(
@@ -324,7 +324,7 @@ describe('a log that was damaged, and went on', () => {
     expect(verdict.lastIndex).toBe(5)
   })
 
-  test('is well once all of it is there again', async () => {
+  test('passes once it is fully repaired', async () => {
     const { findings, verdict } = await verified(await reopened([6, 7]))
     expect(findings).toMatchObject([{ kind: 'note', index: 6 }])
     expect(verdict).toMatchObject({ damageCount: 0, lastIndex: 7 })
@@ -332,7 +332,7 @@ describe('a log that was damaged, and went on', () => {
 })
 
 describe('snapshots', () => {
-  test('a whole one covers the log, a part of one counts for nothing', async () => {
+  test('a complete snapshot covers the log, and a partial one is ignored', async () => {
     const disk = await madeDisk()
     const other = await madeDisk({ keystore: { index: 7, term: 2 } })
     disk.put(`${GROUP}/snapshot`, other.bytes(`${GROUP}/keystore`))
@@ -350,13 +350,13 @@ describe('snapshots', () => {
     expect(verdict.damageCount).toBe(0)
   })
 
-  test('a damaged one is named', async () => {
+  test('a corrupt snapshot is reported', async () => {
     const disk = await madeDisk()
     disk.put(`${GROUP}/snapshot`, Buffer.from('keystore'))
     expect((await verified(disk)).damage).toMatchObject([{ path: `${GROUP}/snapshot` }])
   })
 
-  test('a log that begins behind one counts, whatever stands before', async () => {
+  test('a log that begins after a snapshot is valid, whatever precedes it', async () => {
     const disk = await madeDisk({
       keystore: { index: 20, term: 3 },
       beginsBehind: [3, 20],
@@ -372,7 +372,7 @@ describe('snapshots', () => {
   })
 })
 
-describe('what a crash leaves is a note', () => {
+describe('leftovers of a crash are only notes', () => {
   test('copies of the vote that differ', async () => {
     const disk = await madeDisk()
     const newer = await madeDisk({ vote: { term: 3, vote: '' } })

@@ -72,7 +72,7 @@ function collidingKeys(pieceCount: number): string[] {
 }
 
 describe('items', () => {
-  test('what is set is there, all of it', () => {
+  test('a stored item is returned with all its fields', () => {
     const store = new ItemStore()
     const most = { flags: 2 ** 32 - 1, expiresAtMs: 2 ** 53 - 1, casUnique: 2 ** 53 - 2 }
     const fields = { ...most, marks: STALE | WON, isFetched: true, accessedS: 2 ** 32 - 1 }
@@ -108,7 +108,7 @@ describe('items', () => {
     ])
   })
 
-  test('keys and values of any length that there is', () => {
+  test('keys and values of every allowed length', () => {
     const store = new ItemStore()
     const lengths = [0, 1, 6, 7, 8, 9, 22, 23, 24, 100, 65_535, 65_536, 65_537, MIB, 5 * MIB]
     for (const length of lengths) {
@@ -124,7 +124,7 @@ describe('items', () => {
     expect(() => store.set('k'.repeat(256), item(''))).toThrow('a key of 256 bytes')
   })
 
-  test('it copies what it is given, and gives copies', () => {
+  test('the store copies values in and out', () => {
     const store = new ItemStore()
     const value = Buffer.from('one')
     store.set('k', { ...item(''), value })
@@ -134,7 +134,7 @@ describe('items', () => {
     expect(got?.value.toString()).toBe('one')
   })
 
-  test('a large value that comes back with another expiry is not copied, any other is', () => {
+  test('a large value is not copied if only its expiry changes, and is copied otherwise', () => {
     const store = new ItemStore()
     const given = Buffer.alloc(100_000, 'x')
     store.set('large', item(given))
@@ -146,7 +146,7 @@ describe('items', () => {
     expect(store.heldBytes).toBeLessThan(1.1 * given.length)
   })
 
-  test('a large value that was got stays as it is', () => {
+  test('a large value that was returned never changes', () => {
     const store = new ItemStore()
     store.set('k', item(Buffer.alloc(MIB, 'a')))
     const got = store.get('k')
@@ -155,7 +155,7 @@ describe('items', () => {
     expect(store.heldBytes).toBeLessThan(2 * MIB)
   })
 
-  test('it counts items, those that expire, and bytes', () => {
+  test('the store counts items, expiring items and bytes', () => {
     const store = new ItemStore()
     store.set('abc', item('1234', { expiresAtMs: 5 }))
     store.set('large', item(Buffer.alloc(100_000)))
@@ -172,7 +172,7 @@ describe('items', () => {
     expect(itemBytes(16, 100)).toBeLessThan(190)
   })
 
-  test('one of the same size takes the place of the one before, all of it', () => {
+  test('an item of the same size fully replaces the previous one in place', () => {
     const store = new ItemStore()
     fill(store, 1_000, Buffer.alloc(100, 'a'))
     const { heldBytes, bytes } = store
@@ -191,7 +191,7 @@ describe('items', () => {
     expect(store.look('k7')).toEqual(item(value))
   })
 
-  test('what is set again with the value that was looked at has that value', () => {
+  test('an item can be set again from its own peeked value', () => {
     const store = new ItemStore()
     for (const length of [10, 100, 1_000, 65_536]) {
       const value = Buffer.alloc(length, 'some value')
@@ -201,7 +201,7 @@ describe('items', () => {
     }
   })
 
-  test('an empty store, and a small one, is small', () => {
+  test('an empty or small store uses little memory', () => {
     const store = new ItemStore()
     expect(store.heldBytes).toBeLessThan(1_000)
     store.set('k', item('v'))
@@ -213,13 +213,13 @@ describe('items', () => {
 describe.each([
   ['small', Buffer.from('value')],
   ['large', LARGE],
-])('the use of a %s item', (_, value) => {
+])('the access record of a %s item', (_, value) => {
   const used = (store: ItemStore) => {
     const { isFetched, accessedS } = store.look('k') as StoredItem
     return [isFetched, accessedS]
   }
 
-  test('is noted by a get that says the time, and seen by those after it', () => {
+  test('is updated by a get with a time, and visible to later gets', () => {
     const store = new ItemStore()
     store.set('k', item(value, { marks: STALE | WON, accessedS: 100 }))
     expect(store.get('k', 107)).toMatchObject({ isFetched: false, accessedS: 100 })
@@ -229,7 +229,7 @@ describe.each([
     )
   })
 
-  test('is not noted by peek, or by a get without the time', () => {
+  test('is not updated by peek, or by a get without a time', () => {
     const store = new ItemStore()
     store.set('k', item(value, { accessedS: 100 }))
     store.get('k')
@@ -237,7 +237,7 @@ describe.each([
     expect(used(store)).toEqual([false, 100])
   })
 
-  test('is what it is set to', () => {
+  test('can be set directly', () => {
     const store = new ItemStore()
     store.set('k', item(value, { isFetched: true, accessedS: 100 }))
     expect(used(store)).toEqual([true, 100])
@@ -245,7 +245,7 @@ describe.each([
     expect(used(store)).toEqual([false, 200])
   })
 
-  test('is no part of a view, open before it or after', () => {
+  test('is not part of a view, whenever the view was opened', () => {
     const store = new ItemStore()
     store.set('k', item(value, { marks: WON, casUnique: 7 }))
     const before = store.view()
@@ -256,7 +256,7 @@ describe.each([
     expect([...store]).toEqual([['k', wanted]])
   })
 
-  test('goes with it when its record is moved', () => {
+  test('moves with the item when its record is relocated', () => {
     const store = new ItemStore()
     store.set('k', item(value, { accessedS: 100 }))
     store.get('k', 107)
@@ -282,7 +282,7 @@ describe('against a Map', () => {
     fc.record({ kind: fc.constant('close' as const) }),
   )
 
-  test('anything, with views taken at any moment staying as they were', () => {
+  test('random operations match, and open views never change', () => {
     const property = fc.property(fc.array(action, { maxLength: 25 }), (actions) => {
       const store = new ItemStore()
       const model = new Map<string, Item>()
@@ -361,7 +361,7 @@ describe('growing and shrinking', () => {
     expect(store.count).toBe(1000)
   })
 
-  test('keys of one hash, more than a page holds', () => {
+  test('more keys with the same hash than a page holds', () => {
     const keys = collidingKeys(10)
     expect(new Set(keys.map(hashOf)).size).toBe(1)
     expect(new Set(keys).size).toBe(1024)
@@ -380,7 +380,7 @@ describe('growing and shrinking', () => {
 describe('memory', () => {
   const VALUE = Buffer.alloc(100)
 
-  longTest('of items written again and again is bounded', () => {
+  longTest('of repeatedly overwritten items is bounded', () => {
     const store = new ItemStore()
     const random = seededRandom(1)
     fill(store, 50_000, VALUE)
@@ -410,7 +410,7 @@ describe('memory', () => {
     },
   )
 
-  test('of deleted items is used again, or given back with the changes that follow', () => {
+  test('of deleted items is reused, or released during later changes', () => {
     const store = new ItemStore()
     fill(store, 300_000, VALUE)
     const full = store.heldBytes
@@ -422,7 +422,7 @@ describe('memory', () => {
     expect(store.heldBytes).toBeLessThan(1.5 * full)
   })
 
-  longTest('while views are open is what they need and what is there now', () => {
+  longTest('with open views is limited to the views plus the current items', () => {
     const store = new ItemStore()
     fill(store, 100_000, VALUE)
     const one = store.heldBytes
@@ -446,7 +446,7 @@ describe('memory', () => {
 })
 
 describe('views', () => {
-  test('a closed one is not read any more', () => {
+  test('a closed view cannot be read', () => {
     const store = new ItemStore()
     fill(store, 10, Buffer.alloc(10))
     const view = store.view()
@@ -458,7 +458,7 @@ describe('views', () => {
     expect(() => [...store.view()]).not.toThrow()
   })
 
-  test('is read piece by piece while everything in it changes', () => {
+  test('a view is read incrementally while all its items change', () => {
     const store = new ItemStore()
     for (let at = 0; at < 20_000; at++) store.set(`k${at}`, item(`value ${at}`))
     const wanted = contentsOf(store)
@@ -475,7 +475,7 @@ describe('views', () => {
 })
 
 describe('clearing', () => {
-  test('leaves nothing, and a store like any other', () => {
+  test('leaves an empty, usable store', () => {
     const store = new ItemStore()
     fill(store, 20_000, Buffer.alloc(100))
     store.set('large', item(LARGE, { expiresAtMs: 5 }))
@@ -492,7 +492,7 @@ describe('clearing', () => {
     expect(contentsOf(store)).toEqual([line('k1', item('again'))])
   })
 
-  test('views of before it stay, and those of after it are of what came after', () => {
+  test('keeps earlier views, and later views see only later items', () => {
     const random = seededRandom(3)
     const store = new ItemStore()
     const views: { view: ItemsView; contents: string[] }[] = []
@@ -533,7 +533,7 @@ describe('clearing', () => {
     }
   })
 
-  test('memory is used again', () => {
+  test('memory is reused', () => {
     const store = new ItemStore()
     fill(store, 100_000, Buffer.alloc(100))
     const full = store.heldBytes
@@ -544,7 +544,7 @@ describe('clearing', () => {
     }
   })
 
-  test('memory is given back with the changes that follow', () => {
+  test('memory is released during later changes', () => {
     const store = new ItemStore()
     fill(store, 200_000, Buffer.alloc(100))
     const full = store.heldBytes
@@ -553,7 +553,7 @@ describe('clearing', () => {
     expect(store.heldBytes).toBeLessThan(full / 2)
   })
 
-  test('large values go as others come, not all at once', () => {
+  test('large values are released gradually as others are stored', () => {
     const store = new ItemStore()
     fill(store, 200, LARGE)
     const full = store.heldBytes
@@ -570,7 +570,7 @@ describe('clearing', () => {
     expect(store.heldBytes).toBeLessThan(1.5 * store.bytes)
   })
 
-  test('large values go once no view holds them', () => {
+  test('large values are released once no view holds them', () => {
     const store = new ItemStore()
     fill(store, 20, LARGE)
     const view = store.view()
@@ -585,7 +585,7 @@ describe('clearing', () => {
 })
 
 describe('sweeping', () => {
-  test('takes what has expired from one part of the hashes, and all once round', () => {
+  test('removes expired items from one hash range at a time, and all in a full cycle', () => {
     const store = new ItemStore()
     for (let at = 0; at < 20_000; at++) {
       store.set(`k${at}`, item('x', { expiresAtMs: [0, 1000, 2000][at % 3] ?? 0 }))
@@ -607,7 +607,7 @@ describe('sweeping', () => {
   })
 })
 
-describe('a walk over all items', () => {
+describe('a scan of all items', () => {
   /** All keys, so many at a time. */
   function walk(store: ItemStore, countMax: number, between = () => {}): string[] {
     const keys: string[] = []
@@ -619,17 +619,20 @@ describe('a walk over all items', () => {
     }
   }
 
-  test.each([0, 1, 9, 1_000, 20_000])('of %i items finds each once, in one order', (count) => {
-    const [store, other] = [new ItemStore(), new ItemStore()]
-    fill(store, count, Buffer.from('x'))
-    for (let at = count - 1; at >= 0; at--) other.set(`k${at}`, item('other'))
-    const keys = walk(store, 100)
-    expect(new Set(keys).size).toBe(count)
-    expect(keys).toHaveLength(count)
-    expect(walk(other, 7)).toEqual(keys)
-  })
+  test.each([0, 1, 9, 1_000, 20_000])(
+    'of %i items returns each once, in a stable order',
+    (count) => {
+      const [store, other] = [new ItemStore(), new ItemStore()]
+      fill(store, count, Buffer.from('x'))
+      for (let at = count - 1; at >= 0; at--) other.set(`k${at}`, item('other'))
+      const keys = walk(store, 100)
+      expect(new Set(keys).size).toBe(count)
+      expect(keys).toHaveLength(count)
+      expect(walk(other, 7)).toEqual(keys)
+    },
+  )
 
-  test('has the items as they are', () => {
+  test('returns the current items', () => {
     const store = new ItemStore()
     const small = item('small', { flags: 7, expiresAtMs: 9, accessedS: 5, isFetched: true })
     store.set('small', small)
@@ -637,7 +640,7 @@ describe('a walk over all items', () => {
     expect(Object.fromEntries(store.itemsAfter(null, 9))).toEqual({ small, large: item(LARGE) })
   })
 
-  test('keys of one hash may come in several parts', () => {
+  test('may split keys with the same hash across batches', () => {
     const store = new ItemStore()
     const keys = collidingKeys(3)
     for (const key of keys) store.set(key, item('x'))
@@ -645,27 +648,30 @@ describe('a walk over all items', () => {
     expect(walk(store, 3).filter((key) => !key.startsWith('k'))).toEqual([...keys].sort())
   })
 
-  test.each([1, 2, 3])('finds once what stays, whatever comes and goes (%i)', (seed) => {
-    const random = seededRandom(seed)
-    const store = new ItemStore()
-    fill(store, 2_000, Buffer.from('x'), 'stays')
-    let others = 0
-    // The index grows to many times its size, and shrinks again.
-    const between = () => {
-      const isGrowing = others < 10_000 && random() < 0.5
-      for (let count = Math.floor(random() * 2_000); count > 0; count--) {
-        if (isGrowing) store.set(`other${others++}`, item('x'))
-        else if (others > 0) store.delete(`other${--others}`)
+  test.each([1, 2, 3])(
+    'returns each remaining item once, despite concurrent changes (%i)',
+    (seed) => {
+      const random = seededRandom(seed)
+      const store = new ItemStore()
+      fill(store, 2_000, Buffer.from('x'), 'stays')
+      let others = 0
+      // The index grows to many times its size, and shrinks again.
+      const between = () => {
+        const isGrowing = others < 10_000 && random() < 0.5
+        for (let count = Math.floor(random() * 2_000); count > 0; count--) {
+          if (isGrowing) store.set(`other${others++}`, item('x'))
+          else if (others > 0) store.delete(`other${--others}`)
+        }
+        store.set(`stays${Math.floor(random() * 2_000)}`, item('y'.repeat(random() * 100)))
       }
-      store.set(`stays${Math.floor(random() * 2_000)}`, item('y'.repeat(random() * 100)))
-    }
-    between()
-    const keys = walk(store, 50 + Math.floor(random() * 100), between)
-    expect(keys.filter((key) => key.startsWith('stays'))).toHaveLength(2_000)
-    expect(new Set(keys).size).toBe(keys.length)
-  })
+      between()
+      const keys = walk(store, 50 + Math.floor(random() * 100), between)
+      expect(keys.filter((key) => key.startsWith('stays'))).toHaveLength(2_000)
+      expect(new Set(keys).size).toBe(keys.length)
+    },
+  )
 
-  test('goes on behind a key that is gone, and after everything was removed', () => {
+  test('resumes after a deleted key, and after the store was emptied', () => {
     const store = new ItemStore()
     fill(store, 100, Buffer.from('x'))
     const keys = walk(store, 200)

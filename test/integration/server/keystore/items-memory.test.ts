@@ -1,4 +1,4 @@
-/** What the items hold in memory, whatever came before. LONG=1: ten minutes of it. */
+/** Memory used by items, after any history of changes. LONG=1 runs for ten minutes. */
 import { test } from 'vitest'
 import { longTest } from '../../../support/long.ts'
 import { Trial } from '../../../support/server/keystore/items-trial.ts'
@@ -10,14 +10,14 @@ const PHASES = 12
 const ITEMS_BYTES = process.env.LONG ? 200 * MIB : 60 * MIB
 
 test.runIf(!process.env.LONG).each(SEEDS)(
-  'items hold little more than they count, seed %d',
+  'items use little more memory than is accounted, seed %d',
   (seed) => {
     new Trial(seed, ITEMS_BYTES).run(PHASES)
   },
 )
 
 longTest(
-  'items hold little more than they count, for ten minutes',
+  'items use little more memory than is accounted, for ten minutes',
   () => {
     let worst = 0
     const endMs = Date.now() + LONG_MS

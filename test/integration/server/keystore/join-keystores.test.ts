@@ -1,4 +1,4 @@
-/** One keystore file of those of several shards: what becomes of times, numbers and sessions. */
+/** Merging the keystore files of several shards: expiry times, sequence numbers and sessions. */
 import { expect, test } from 'vitest'
 import { movesOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import { type Item, STALE } from '../../../../src/server/keystore/item-store.ts'
@@ -66,7 +66,7 @@ async function join(...shards: readonly Shard[]) {
   return { header, found, sessions }
 }
 
-test('it has all items, the highest index, and nothing of shards or sessions', async () => {
+test('the merged file has all items, the highest index, and no shard or session state', async () => {
   const first: KeyedItem[] = [
     ['a', item('1', { flags: 7, casUnique: 2n ** 60n, marks: STALE })],
     ['a key with\nall', item('2')],
@@ -90,7 +90,7 @@ function many(count: number): KeyedItem[] {
   return Array.from({ length: count }, (_, at) => [`key${at}`, item(`value ${at}`)])
 }
 
-test('each item expires when people expect it, whatever the log time of its shard', async () => {
+test('each item keeps its wall-clock expiry, whatever the log time of its shard', async () => {
   const late = { timeMs: NOW_MS + 5 * HOUR_MS, wallMs: NOW_MS }
   const { header, found } = await join(
     { items: [['a', item('1', { expiresAtMs: NOW_MS + HOUR_MS })]] },
@@ -100,7 +100,7 @@ test('each item expires when people expect it, whatever the log time of its shar
   expect(expiries).toEqual([NOW_MS + HOUR_MS, NOW_MS + HOUR_MS])
 })
 
-test('a flush is pending if it is in all shards; else it is over in the others', async () => {
+test('a flush stays pending only if it is pending in all shards', async () => {
   const flushAtMs = NOW_MS + 500
   const items: KeyedItem[] = [
     ['a', item('1')],
@@ -117,7 +117,7 @@ test('a flush is pending if it is in all shards; else it is over in the others',
   expect(expiries).toEqual([flushAtMs, NOW_MS + 100, flushAtMs, 0])
 })
 
-test('settings of which a shard has heard already, and another one not', async () => {
+test('settings that only some shards have applied', async () => {
   const { config } = headerOf(0)
   const { header } = await join(
     { items: [], header: { config: { ...config, itemSizeMax: 4 * MIB, reads: 'lease' } } },
@@ -127,7 +127,7 @@ test('settings of which a shard has heard already, and another one not', async (
   expect(header.config.reads).toBeUndefined()
 })
 
-test('its index is above the CAS uniques of a shard that has gone on from those of another one', async () => {
+test('the merged index exceeds the CAS uniques that a shard continued from another shard', async () => {
   const place = { index: 1, count: 2 }
   const shard = { ...place, moves: { ...movesOf(place), firstPlace: 256e10 } }
   const { header } = await join(

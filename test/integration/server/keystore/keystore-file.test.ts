@@ -82,7 +82,7 @@ const SMALL: Items = [
 
 const SMALLEST: Items = [['key', item('hello')]]
 
-test('no file is null', async () => {
+test('a missing file reads as null', async () => {
   expect(await read(await emptyDisk())).toBeNull()
   expect(await read(new MemoryDisk())).toBeNull()
 })
@@ -99,7 +99,7 @@ describe('round trip', () => {
     expect(await read(disk.crash(LOSE))).toEqual({ header: HEADER, items: SMALL })
   })
 
-  test('any keys and values, as binary as they come', async () => {
+  test('arbitrary binary keys and values', async () => {
     // With a blank or a newline they are written in base64, as the command that had them.
     const key = fc
       .oneof(
@@ -136,7 +136,7 @@ describe('round trip', () => {
   })
 
   test.each([1, 100, 262_100, 1_048_400])(
-    'items of about %d bytes across all borders',
+    'items of about %d bytes across all buffer boundaries',
     async (size) => {
       const casUniqueOf = (at: number) => (at % 2 === 0 ? at : 2n ** 64n - BigInt(at))
       const count = Math.min(20_000, Math.ceil(3_000_000 / size))
@@ -154,7 +154,7 @@ describe('round trip', () => {
     },
   )
 
-  test('a store, by way of the file', async () => {
+  test('a store survives a round trip through the file', async () => {
     const store = new ItemStore()
     for (let at = 0; at < 10_000; at++) {
       store.set(`key${at}`, { ...item(`value${at}`, { flags: at, marks: at % 4 }), ...UNUSED })
@@ -166,7 +166,7 @@ describe('round trip', () => {
     expect(new Map(loaded)).toEqual(new Map(store))
   })
 
-  test('what is written is what was there when it began', async () => {
+  test('the file holds the state from when writing began', async () => {
     const store = new ItemStore()
     const [a, b] = ['a', 'b'].map((text) => ({ ...item(text.repeat(200)), ...UNUSED })) as [
       StoredItem,
@@ -187,7 +187,7 @@ describe('round trip', () => {
     expect(new Set(values)).toEqual(new Set(['a'.repeat(200)]))
   })
 
-  test('values are as large as they like', async () => {
+  test('values of any size', async () => {
     const items: Items = [
       ['a', item(Buffer.alloc(1_000_000, 'a'))],
       ['b', item('b')],
@@ -198,7 +198,7 @@ describe('round trip', () => {
     expect(isSame).toEqual([true, true, true])
   })
 
-  test('pieces are bounded, whatever there is', async () => {
+  test('write buffers are bounded for any content', async () => {
     const disk = await emptyDisk()
     const lengths: number[] = []
     disk.onMutation = ({ bytes }) => lengths.push(bytes?.length ?? 0)
@@ -232,7 +232,7 @@ describe('formats', () => {
     'key 7 0 41 5\r\nhello\r\nb 0 1700000009000 1 0\r\n\r\n',
   )
 
-  test('2 has the pending flush, marks, and CAS uniques of 64 bits', async () => {
+  test('format 2 stores the pending flush, item state bits and 64-bit CAS uniques', async () => {
     const items: Items = [
       ['key', item('hello', { flags: 7, casUnique: 41, marks: STALE | WON })],
       ['b', item('', { expiresAtMs: 1_700_000_009_000, casUnique: 2n ** 64n - 1n })],
@@ -244,12 +244,12 @@ describe('formats', () => {
     expect((await written(items)).bytes(PATH).toString()).toBe(file.toString())
   })
 
-  test('1 is written as it always was', async () => {
+  test('format 1 is written unchanged', async () => {
     const disk = await written(OLD_ITEMS, OLD_HEADER)
     expect(disk.bytes(PATH).toString()).toBe(OLD_FILE.toString())
   })
 
-  test('1 is read: nothing is marked, no flush pending', async () => {
+  test('format 1 is read with no state bits and no pending flush', async () => {
     const disk = await emptyDisk()
     disk.put(PATH, OLD_FILE)
     expect(await read(disk)).toEqual({ header: OLD_HEADER, items: OLD_ITEMS })
@@ -291,7 +291,7 @@ describe('formats', () => {
       `keystore 2 c 0 42 3 5 0 1 ${configJson}`,
       `k 0 0 ${2n ** 64n} 0 0\r\n\r\n`,
     ],
-  ])('with %s a file counts as damaged', async (_, first, lines) => {
+  ])('a file with %s is corrupt', async (_, first, lines) => {
     const disk = await emptyDisk()
     disk.put(PATH, fileOf(first, lines))
     await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
@@ -312,11 +312,11 @@ describe('the first line alone', () => {
     expect(await readKeystoreHeader(disk, PATH)).toEqual(HEADER)
   })
 
-  test('is null where no file is', async () => {
+  test('is null for a missing file', async () => {
     expect(await readKeystoreHeader(await emptyDisk(), PATH)).toBeNull()
   })
 
-  test('damaged or cut, it is an error', async () => {
+  test('is an error if corrupt or truncated', async () => {
     const disk = await written(SMALL)
     const bytes = disk.bytes(PATH)
     disk.put(PATH, bytes.subarray(0, bytes.indexOf('\n')))
@@ -327,7 +327,7 @@ describe('the first line alone', () => {
   })
 })
 
-describe('damage', () => {
+describe('corruption', () => {
   test.each([
     [1, SMALLEST, { ...HEADER, format: 1, flushAtMs: 0 }],
     [2, SMALL, HEADER],
@@ -346,7 +346,7 @@ describe('damage', () => {
     },
   )
 
-  test('of any byte, to what could matter, is noticed', async () => {
+  test('of any significant byte is detected', async () => {
     const disk = await written(SMALL)
     const bytes = disk.bytes(PATH)
     for (let offset = 0; offset < bytes.length; offset++) {
@@ -360,7 +360,7 @@ describe('damage', () => {
     }
   })
 
-  test('cut off anywhere it is noticed, and the error names the file', async () => {
+  test('by truncation at any point is detected, and the error names the file', async () => {
     const disk = await written(SMALL)
     const bytes = disk.bytes(PATH)
     for (let length = 0; length < bytes.length; length++) {
@@ -370,7 +370,7 @@ describe('damage', () => {
     }
   })
 
-  test('more behind its end is noticed, and said', async () => {
+  test('by trailing bytes is detected and reported', async () => {
     const disk = await written(SMALL)
     const bytes = disk.bytes(PATH)
     const { length } = bytes
@@ -421,7 +421,7 @@ describe('damage', () => {
     expect((await read(disk))?.items).toHaveLength(3000)
   })
 
-  test('to the end of a line does not have all that follows taken for it', async () => {
+  test('of a line ending does not make the rest of the file one line', async () => {
     const bytes = (await written([])).bytes(PATH)
     const zeros = Buffer.alloc(4 * 1024 * 1024)
     for (const start of [0, bytes.indexOf('end ')]) {
@@ -442,7 +442,7 @@ describe('replacing', () => {
   const newHeader = { ...HEADER, index: 50 }
   const newItems: Items = [['key', item('x'.repeat(1500), { casUnique: 50 })]]
 
-  test('a crash at every change leaves the old file or the new, whole', async () => {
+  test('a crash at any step leaves the complete old or new file', async () => {
     const start = await written(SMALL)
     const found = new Set<number>()
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
@@ -467,7 +467,7 @@ describe('replacing', () => {
     expect(found).toEqual(new Set([42, 50]))
   })
 
-  test('a crash at every change of the first: none or whole', async () => {
+  test('a crash at any step of the first write leaves no file or a complete one', async () => {
     const start = await emptyDisk()
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
       const disk = start.crash(KEEP)

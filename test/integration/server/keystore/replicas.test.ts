@@ -1,7 +1,6 @@
 /**
- * Replicas that applied the same entries are the same, whatever the commands and the times,
- * also one that began with the keystore file of another in between: the same items, and the
- * same answers to everything after.
+ * Replicas that applied the same entries have the same items and give the same replies, for any
+ * commands and times. This includes a replica that started from another's keystore file.
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'

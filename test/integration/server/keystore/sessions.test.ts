@@ -1,4 +1,4 @@
-/** Runs of sessions: each takes effect once and in order, however often it is in the log. */
+/** Batches in a session take effect once and in order, however often they appear in the log. */
 import { describe, expect, test } from 'vitest'
 import {
   type Run,
@@ -91,7 +91,7 @@ class Replica {
 const run = (line: Partial<Run>, ...commands: string[]) =>
   runLine({ session: 0, run: 1, heard: 0, count: commands.length, ...line }) + commands.join('')
 
-test('a run is applied once, and has its outcomes again, also after a restart', async () => {
+test('a batch is applied once, and a retry gets the same outcomes, even after a restart', async () => {
   const replica = new Replica()
   const session = replica.open()
   replica.apply('set k 7 0 1\r\n5\r\n')
@@ -105,7 +105,7 @@ test('a run is applied once, and has its outcomes again, also after a restart', 
   ])
 })
 
-test('one behind a gap, or of no session, is not applied', () => {
+test('a batch after a gap, or without a session, is not applied', () => {
   const replica = new Replica()
   const session = replica.open()
   expect(replica.replies(run({ session, run: 2 }, 'set k 0 0 1\r\n1\r\n'))).toEqual(['GAP'])
@@ -115,7 +115,7 @@ test('one behind a gap, or of no session, is not applied', () => {
   expect(replica.replies(run({ session, run: 2 }, 'incr k 1\r\n'))).toEqual(['2'])
 })
 
-test('outcomes are kept until the sender has them', () => {
+test('outcomes are kept until the sender acknowledges them', () => {
   const replica = new Replica()
   const session = replica.open()
   const set = 'set k 0 0 1\r\n1\r\n'
@@ -128,7 +128,7 @@ test('outcomes are kept until the sender has them', () => {
   expect(replica.replies(run({ session, run: 2 }, set))).toEqual(['HEARD'])
 })
 
-test('a session that is not used for a minute of log time is over', () => {
+test('a session expires after a minute of log time without use', () => {
   const replica = new Replica()
   const [used, idle] = [replica.open(), replica.open()]
   for (const each of [1, 2]) {
@@ -139,7 +139,7 @@ test('a session that is not used for a minute of log time is over', () => {
   expect(replica.replies(run({ session: idle }, 'flush_all 0\r\n'))).toEqual(['NO_SESSION'])
 })
 
-test('runs that are proposed again, late and in any order count once each', async () => {
+test('batches that are proposed again, late and in any order, apply once each', async () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = seededRandom(seed)
     const below = (limit: number) => Math.floor(random() * limit)
@@ -172,7 +172,7 @@ test('runs that are proposed again, late and in any order count once each', asyn
   }
 })
 
-describe('numbered writes of clients', () => {
+describe('idempotent client writes', () => {
   const open = (replica: Replica) => {
     const [reply = ''] = replica.replies('open client\r\n')
     expect(reply).toMatch(/^SESSION \d+$/)
@@ -195,7 +195,7 @@ describe('numbered writes of clients', () => {
     expect(replica.machine.get('n')?.value.toString()).toBe('7')
   })
 
-  test('are not applied once the client has heard of them, or given them up', () => {
+  test('are not applied once the client has acknowledged or abandoned them', () => {
     const replica = new Replica()
     const session = open(replica)
     replica.apply(`set n 0 0 1\r\n0\r\n${once(session, 5, 4, 'incr n 1\r\n')}`)
@@ -205,7 +205,7 @@ describe('numbered writes of clients', () => {
     expect(replica.machine.get('n')?.value.toString()).toBe('1')
   })
 
-  test('need a session of a client that was used in the last minute', () => {
+  test('need a client session that was used in the last minute', () => {
     const replica = new Replica()
     const [session, ofServer] = [open(replica), replica.open()]
     const write = (id: number, number: number) => once(id, number, 0, 'incr n 1\r\n')
@@ -219,7 +219,7 @@ describe('numbered writes of clients', () => {
     }
   })
 
-  test('may be in a run of a server, which has their outcomes too', () => {
+  test('may be part of a forwarded batch, which also gets their outcomes', () => {
     const replica = new Replica()
     const [session, ofServer] = [open(replica), replica.open()]
     replica.apply('set n 0 0 1\r\n0\r\n')
@@ -230,7 +230,7 @@ describe('numbered writes of clients', () => {
     expect(replica.machine.get('n')?.value.toString()).toBe('1')
   })
 
-  test('have bounds: how far ahead they are, and how many sessions there are', () => {
+  test('are bounded in sequence window and in number of sessions', () => {
     const replica = new Replica()
     const session = open(replica)
     const write = (number: number) => once(session, number, 0, 'delete n\r\n')
@@ -241,7 +241,7 @@ describe('numbered writes of clients', () => {
     expect(replica.replies('open\r\n')).toEqual(['OPEN'])
   })
 
-  test('with too many outcomes the sessions end that were idle for longest', () => {
+  test('with too many outcomes, the longest-idle sessions are evicted', () => {
     const replica = new Replica()
     const sessions = Array.from({ length: 20 }, () => {
       const session = open(replica)
@@ -262,14 +262,14 @@ describe('numbered writes of clients', () => {
     expectWithin(performance.now() - startMs, 200)
   })
 
-  test('a silence of the log, in which nobody could write, ends no session', () => {
+  test('no session expires while the log is unavailable for writes', () => {
     const replica = new Replica()
     const session = open(replica)
     replica.timeMs += 10 * SESSION_MS
     expect(replica.replies(once(session, 1, 0, 'delete n\r\n'))).toEqual(['NOT_FOUND'])
   })
 
-  test('of a cluster that was set up anew have other sessions', () => {
+  test('get different session IDs in a re-created cluster', () => {
     const before = open(new Replica())
     const replica = new Replica()
     replica.timeMs += 1
@@ -279,7 +279,7 @@ describe('numbered writes of clients', () => {
     ])
   })
 
-  test('of a shard have its number at the end of their ids, so that no two shards have the same', () => {
+  test('have session IDs that end in the shard index, so they are unique across shards', () => {
     const [first, second] = [new Replica(), new Replica()]
     const openIn = (replica: Replica, shard: number) =>
       Number(replica.replies(`open client ${shard} 12\r\n`)[0]?.slice(8))
@@ -293,7 +293,7 @@ describe('numbered writes of clients', () => {
     ])
   })
 
-  test('a session can not be asked for under a number', () => {
+  test('opening a session cannot itself be an idempotent write', () => {
     const replica = new Replica()
     const [reply] = replica.replies(once(open(replica), 1, 0, 'open client\r\n'))
     expect(reply).toBe('SERVER_ERROR not stored: not a command')
@@ -310,7 +310,7 @@ test('the state can be written while a session has read more than its outcomes m
   await replica.restart()
 })
 
-test('a sender that claims to have heard of ever so many runs holds nobody up', () => {
+test('a sender that acknowledges a huge number of batches causes no delay', () => {
   const { sessions } = new StateMachine()
   sessions.open(1)
   sessions.begin({ session: 1, run: 1, heard: 0, count: 1 })

@@ -1,4 +1,4 @@
-/** Writes that followers forward, or that clients number, while disks are short of space. */
+/** Forwarded writes and idempotent client writes while disks are low on space. */
 import { expect, test } from 'vitest'
 import { takesEntries } from '../../../../src/server/limits/capacity-rules.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
@@ -10,7 +10,7 @@ const DATA_BYTES = KEYS * VALUE.length
 const RESERVE = DATA_BYTES / 4
 
 test.each(['', 'by 513 1 0 1\r\n', 'once 513 1 0\r\n', 'by 513 1 0 1\r\nonce 513 1 0\r\n'])(
-  'a follower without room for its next keystore file takes a delete after %j',
+  'a follower without space for its next keystore file accepts a delete after %j',
   (line) => {
     const space = { reserveBytes: 160, dataBytes: 40, freeBytes: 79 }
     const entries = [{ body: Buffer.from(`${line}delete k\r\n`) }]
@@ -47,7 +47,7 @@ function followerOf(world: ThreeNodes): string {
 }
 
 test.each([6, 10])(
-  'deletes of a follower make room on full disks, protocol %d',
+  'deletes through a follower free space on full disks, protocol %d',
   async (protocol) => {
     const world = await filled(1.5 * RESERVE, protocol)
     const kinds = new Set<string>()
@@ -58,26 +58,23 @@ test.each([6, 10])(
   },
 )
 
-test.each([6, 10])(
-  'what is refused for lack of space takes none, protocol %d',
-  async (protocol) => {
-    const world = await filled(1.5 * RESERVE, protocol)
-    await write(world, followerOf(world), 'delete key1\r\n')
-    await world.advance(2_000)
-    const lastIndex = world.leader?.raft.log.lastIndex
-    for (let at = 0; at < 10; at++) {
-      expect(await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')).toMatchObject({
-        lacks: 'disk',
-      })
-      await world.advance(20)
-    }
-    // the first one of a follower may take the place of its number
-    expect(world.leader?.raft.log.lastIndex).toBeLessThanOrEqual((lastIndex ?? 0) + 1)
-  },
-)
+test.each([6, 10])('writes refused for lack of space use none, protocol %d', async (protocol) => {
+  const world = await filled(1.5 * RESERVE, protocol)
+  await write(world, followerOf(world), 'delete key1\r\n')
+  await world.advance(2_000)
+  const lastIndex = world.leader?.raft.log.lastIndex
+  for (let at = 0; at < 10; at++) {
+    expect(await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')).toMatchObject({
+      lacks: 'disk',
+    })
+    await world.advance(20)
+  }
+  // the first one of a follower may take the place of its number
+  expect(world.leader?.raft.log.lastIndex).toBeLessThanOrEqual((lastIndex ?? 0) + 1)
+})
 
 test.each([6, 10])(
-  'what was refused does not keep deletes and reads away, protocol %d',
+  'refused writes do not block deletes and reads, protocol %d',
   async (protocol) => {
     const world = await filled(1.5 * RESERVE, protocol)
     for (let at = 0; at < 300; at++) {

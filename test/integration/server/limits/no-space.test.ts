@@ -1,6 +1,6 @@
 /**
- * Three servers whose disks say that there is room, and take nothing: by a quota, or because what
- * they say is in other units. In simulated time, on disks in memory.
+ * Three servers whose disks report free space but reject writes, because of a quota or misreported
+ * units. Runs in simulated time on in-memory disks.
  */
 import { expect, test } from 'vitest'
 import { DEFAULT_RETURNING } from '../../../../src/server/members/catching-up.ts'
@@ -47,12 +47,12 @@ async function read(world: ThreeNodes, id: string): Promise<string | null> {
   return failures[0] ?? null
 }
 
-test('each server keeps a file that it can give up', async () => {
+test('each server keeps a reserve file that it can release', async () => {
   const { disks } = await started()
   for (const disk of disks) expect(disk.bytes(RESERVE)).toHaveLength(64 * 1024)
 })
 
-test('all disks full at once: what was under way ends, writes are refused, reads go on, until there is room', async () => {
+test('all disks full: writes in flight complete, new ones are refused, and reads continue', async () => {
   const { world, client, disks } = await started()
   for (const disk of disks) fill(disk, 100)
   // What finds no space is stored nevertheless: the file that was given up has room for it.
@@ -78,7 +78,7 @@ test('all disks full at once: what was under way ends, writes are refused, reads
   await world.until(() => IDS.every((id) => itemsOf(world.node(id)) === itemsAfter(11)))
 })
 
-test('where that is not enough nothing that failed is acknowledged, and it is written once there is room', async () => {
+test('if the reserve is too small, failed writes are not acknowledged, and are retried later', async () => {
   const { world, disks } = await started()
   for (const disk of disks) disk.isFull = true // not even over what is there
   const outcome = write(world, 'a', SET)
@@ -90,7 +90,7 @@ test('where that is not enough nothing that failed is acknowledged, and it is wr
   expect(await outcome).toMatchObject({ kind: 'applied' })
 })
 
-test('one that can write nothing at all follows again when it can', async () => {
+test('a server that cannot write at all follows again once it can', async () => {
   const { world, client, disks } = await started()
   const [full] = disks
   if (full) full.isFull = true
@@ -101,7 +101,7 @@ test('one that can write nothing at all follows again when it can', async () => 
   await world.until(() => itemsOf(world.node('a')) === itemsOf(world.node('b')))
 })
 
-test('a server that stops while it waits for room ends, and has all when it is back', async () => {
+test('a server that waits for space can stop, and has all data after a restart', async () => {
   const { world, client } = await started()
   const disk = world.disks.get('c')
   if (disk) disk.isFull = true
@@ -113,7 +113,7 @@ test('a server that stops while it waits for room ends, and has all when it is b
   await world.until(() => itemsOf(world.node('c')) === itemsAfter(8))
 })
 
-test('the log is kept for a follower only as long as nobody is refused for that', async () => {
+test('the log is retained for a follower only while that causes no refusals', async () => {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: 20_000 })
   world.returning = { ...DEFAULT_RETURNING, nearBytes: 50_000 }
   // Of this 2 MiB are the reserve.

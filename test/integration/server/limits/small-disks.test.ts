@@ -1,6 +1,6 @@
 /**
- * Three servers on disks with little more room than two keystore files take, in simulated time. A
- * keystore file needs its room beside the last one and the log, or the log is never cut again.
+ * Three servers on disks that hold little more than two keystore files, in simulated time. A new
+ * keystore file must fit beside the previous one and the log, or compaction stops for good.
  */
 import { expect, test } from 'vitest'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
@@ -50,7 +50,7 @@ async function overwrite(world: ThreeNodes, count: number, first = 0): Promise<n
 const areSame = (world: ThreeNodes) =>
   IDS.every((id) => itemsOf(world.node(id)) === itemsOf(world.node('a')))
 
-test('disks of 2.7 times the data take any number of writes', async () => {
+test('disks of 2.7 times the data size accept any number of writes', async () => {
   const world = await started(2.7 * DATA_BYTES)
   expect(await overwrite(world, 250)).toBe(0)
   await world.until(() => areSame(world))
@@ -77,7 +77,7 @@ async function startedAgain(disks: ReadonlyMap<string, MemoryDisk>): Promise<Thr
   return world
 }
 
-test('one whose log has taken the room of the next keystore file gets out again', async () => {
+test('a server recovers after its log has used the space for the next keystore file', async () => {
   const world = await startedAgain(await stuck())
   const disk = world.disks.get('c') as MemoryDisk
   expect(disk.usedBytes).toBeGreaterThan(1.7 * DATA_BYTES)
@@ -86,7 +86,7 @@ test('one whose log has taken the room of the next keystore file gets out again'
   await world.until(() => areSame(world))
 })
 
-test('nothing goes that a majority of servers with room does not hold without it', async () => {
+test('a server discards only entries that a majority of servers with free space holds', async () => {
   const world = await startedAgain(await stuck())
   const [b, c] = ['b', 'c'].map((id) => world.disks.get(id) as MemoryDisk)
   if (!b || !c) throw new Error('no disks')
@@ -98,7 +98,7 @@ test('nothing goes that a majority of servers with room does not hold without it
   await world.until(() => c.usedBytes < 1.2 * DATA_BYTES)
 })
 
-test('a clean stop while it does so leaves nothing owed', async () => {
+test('a clean stop while discarding the log leaves nothing to repair', async () => {
   const disks = await stuck()
   for (let waitMs = 0; waitMs <= 300; waitMs += 100) {
     const world = await startedAgain(disks)
@@ -112,7 +112,7 @@ test('a clean stop while it does so leaves nothing owed', async () => {
   }
 })
 
-test('a crash while it does so loses nothing', async () => {
+test('a crash while discarding the log loses nothing', async () => {
   const disks = await stuck()
   const owedCounts = new Set<number>()
   for (let haltAt = 1; haltAt < 60; haltAt += 6) {
@@ -175,11 +175,11 @@ async function storm(seed: number): Promise<void> {
   for (const [key, values] of expected) expect(values).toContain(`${machine.get(key)?.value ?? ''}`)
 }
 
-test('whatever ends while disks are short of room, nothing that was stored is lost', async () => {
+test('no acknowledged write is lost when servers stop while disks are low on space', async () => {
   for (let seed = 1; seed <= 5; seed++) await storm(seed)
 })
 
-test('what has come of a snapshot does not take the room of the next one', async () => {
+test('a partial snapshot does not use up the space for the next one', async () => {
   const world = await started(100 * DATA_BYTES)
   await overwrite(world, KEY_COUNT)
   world.kill('c')
@@ -202,7 +202,7 @@ test('what has come of a snapshot does not take the room of the next one', async
   await world.until(() => areSame(world))
 })
 
-test('disks of 2.5 times the data refuse no writes for good', async () => {
+test('disks of 2.5 times the data size never refuse writes permanently', async () => {
   const world = await started(100 * DATA_BYTES, 7_500)
   await overwrite(world, KEY_COUNT)
   for (const disk of world.disks.values()) resize(disk, 2.5 * DATA_BYTES)

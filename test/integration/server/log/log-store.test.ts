@@ -137,7 +137,7 @@ describe('append', () => {
     expect(harness.reports).toEqual([])
   })
 
-  test('an entry that goes back replaces what came after, also after reopening', async () => {
+  test('an entry with an earlier index replaces the suffix, also after reopening', async () => {
     const harness = await opened()
     harness.append(10, 20, 30)
     await settle()
@@ -159,7 +159,7 @@ describe('append', () => {
   })
 })
 
-test('whoever waits for the log has its turn, however much is written', async () => {
+test('operations that wait for the log are not starved by writes', async () => {
   const harness = await opened()
   let isDone = false
   harness.append(10)
@@ -209,7 +209,7 @@ describe('seals', () => {
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', 'seal 1/0'])
   })
 
-  test('the batch behind an unsynced seal begins without one', async () => {
+  test('the batch after an unsynced seal begins without one', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -222,7 +222,7 @@ describe('seals', () => {
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', 'seal 1/0', '1/2', 'seal 2/0', '1/3'])
   })
 
-  test('a batch on its way puts off the idle seal', async () => {
+  test('a batch in flight postpones the idle seal', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -238,7 +238,7 @@ describe('seals', () => {
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', 'seal 1/0', '1/2', 'seal 2/0'])
   })
 
-  test('a batch since puts off the idle seal, and takes no timer of its own', async () => {
+  test('a newer batch postpones the idle seal without another timer', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -255,7 +255,7 @@ describe('seals', () => {
     expect(harness.timers.waitingCount).toBe(0)
   })
 
-  test('entries queued while an idle seal is written go out behind it', async () => {
+  test('entries queued during an idle seal are written after it', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -270,7 +270,7 @@ describe('seals', () => {
     expect(harness.reports.at(-1)).toEqual({ term: 1, index: 2 })
   })
 
-  test('the newest commit index that a seal names comes back', async () => {
+  test('the newest sealed commit index is recovered', async () => {
     const harness = await opened()
     harness.append(10, 10, 10)
     await settle()
@@ -298,7 +298,7 @@ describe('seals', () => {
   })
 
   // A seal written while entries wait that replace its own must not call those committed.
-  test('a commit index beyond what entries in the queue replace is not sealed', async () => {
+  test('a commit index beyond entries that queued ones replace is not sealed', async () => {
     const harness = await opened()
     const release = harness.disk.hold('datasync')
     harness.append(10, 10, 10)
@@ -339,7 +339,7 @@ describe('reading', () => {
     }
   })
 
-  test('as much as fits, and at least one', async () => {
+  test('returns as many entries as fit, and at least one', async () => {
     const harness = await opened()
     harness.append(100, 200, 300, 400)
     await settle()
@@ -368,7 +368,7 @@ describe('reading', () => {
     for (const [first, last] of ranges) await harness.checkRead(first, last)
   })
 
-  test('records larger than the pieces that are read', async () => {
+  test('records larger than the read buffer', async () => {
     const harness = await opened()
     harness.append(10, 700_000, 1_500_000, 10, 300_000, 10)
     await settle()
@@ -390,7 +390,7 @@ describe('reading', () => {
     for (let first = 1; first <= 8; first++) await harness.checkRead(first, 8)
   })
 
-  test('damage under a read is an error that says where, never another entry', async () => {
+  test('corruption is an error with its location, and never yields another entry', async () => {
     const harness = await opened()
     harness.append(10, 10, 10)
     await settle()
@@ -401,7 +401,7 @@ describe('reading', () => {
     await harness.checkRead(1, 1)
   })
 
-  test('so is a length that points behind the end, before entries of another segment too', async () => {
+  test('a length that points past the end is an error, even if another segment follows', async () => {
     const harness = await opened()
     harness.append(100, 100, 100)
     await settle()
@@ -426,7 +426,7 @@ describe('reading', () => {
 })
 
 describe('reopening', () => {
-  test('after a clean close a new segment is begun, and the old one left as it was', async () => {
+  test('after a clean close, a new segment starts and the old one is unchanged', async () => {
     const harness = await opened()
     harness.append(10, 10)
     await settle()
@@ -440,7 +440,7 @@ describe('reopening', () => {
     expect(contentsOf(harness.disk, 2)).toEqual(['seal 2/0', '1/3'])
   })
 
-  test('an empty log, again and again', async () => {
+  test('an empty log, repeatedly', async () => {
     const harness = await opened()
     for (let round = 0; round < 3; round++) {
       await harness.close()
@@ -503,7 +503,7 @@ describe('reopening', () => {
     }
   })
 
-  test('a power loss while close syncs its seal behind an idle one leaves a log that opens', async () => {
+  test('a power loss while close syncs its seal after an idle seal leaves a log that opens', async () => {
     for (let pad = 400; pad < 480; pad++) {
       const harness = new LogHarness(new MemoryDisk({ random: seededRandom(pad) }))
       await harness.open()
@@ -518,7 +518,7 @@ describe('reopening', () => {
     }
   })
 
-  test('after a crash what is past the last seal stands in a new segment, synced', async () => {
+  test('after a crash, entries past the last seal are rewritten to a new, synced segment', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -535,7 +535,7 @@ describe('reopening', () => {
     expect(contentsOf(again.disk, 3)).toEqual(['seal 3/0'])
   })
 
-  test('a segment that is superseded as a whole is removed, for good', async () => {
+  test('a fully superseded segment is durably removed', async () => {
     const harness = await opened()
     harness.append(10, 10)
     await settle()
@@ -550,7 +550,7 @@ describe('reopening', () => {
     expect(await segments(later.disk)).toEqual(['000000000002.log', '000000000004.log'])
   })
 
-  test('segments left half made are cleared away', async () => {
+  test('partially created segments are removed', async () => {
     const harness = await opened()
     harness.append(10)
     await settle()
@@ -581,7 +581,7 @@ describe('reopening', () => {
     )
   })
 
-  test('configurations and times come back, those replaced do not', async () => {
+  test('configurations and times are recovered, except replaced ones', async () => {
     const harness = await opened()
     const config = (floor: number) => ({ members: [], floor })
     harness.appendConfig(config(2))
@@ -603,7 +603,7 @@ describe('reopening', () => {
 // Every way to stop: at each write, sync and rename in turn, with each fate of
 // what was not synced.
 describe('many segments', () => {
-  test('are not open at once, whatever is done with them', async () => {
+  test('are never all open at once', async () => {
     const harness = new LogHarness(undefined, 1_000)
     let opened = counting(harness.disk)
     await harness.open()
@@ -624,7 +624,7 @@ describe('many segments', () => {
     expect(opened.most).toBeLessThanOrEqual(5)
   })
 
-  test('a log is cut at once, however long it is', async () => {
+  test('a log of any length is compacted at once', async () => {
     const harness = new LogHarness(undefined, 1_000)
     await harness.open()
     for (let count = 0; count < 50; count++) {
@@ -638,7 +638,7 @@ describe('many segments', () => {
     expect((await segments(harness.disk)).length).toBeLessThan(15)
   })
 
-  test('those that crashes leave become one, with all that they held', async () => {
+  test('segments left by crashes are merged without loss', async () => {
     const harness = await opened()
     const counts: number[] = []
     for (let round = 1; round <= 40; round++) {
@@ -657,7 +657,7 @@ describe('many segments', () => {
     expect(Math.max(...counts)).toBeLessThanOrEqual(10)
   })
 
-  test('a crash at any moment while they become one loses nothing', async () => {
+  test('a crash at any point of the merge loses nothing', async () => {
     const harness = await opened()
     for (let round = 1; round <= 8; round++) {
       harness.append(10, 40)
@@ -772,7 +772,7 @@ describe('crash', () => {
   }
 
   test.each(STORIES)(
-    'at every change, %s: all that was reported stable is there, and nothing by halves',
+    'at every step, %s: all stable entries survive, and none is partial',
     async (_, steps, segmentBytes, count) => {
       let outcomeCount = 0
       for await (const harness of runToEachChange(steps, segmentBytes)) {
@@ -796,7 +796,7 @@ describe('crash', () => {
   ] as const
 
   test.each(SHORT_STORIES)(
-    'at every change, %s, and at every change of the opening that follows',
+    'at every step, %s, and at every step of the following open',
     async (_, steps, segmentBytes) => {
       let outcomeCount = 0
       for await (const harness of runToEachChange(steps, segmentBytes)) {
@@ -834,7 +834,7 @@ describe('crash', () => {
   }
 
   test.each(STORIES)(
-    'kill at every change, %s, then a power loss: what was read stays',
+    'kill at every step, %s, then a power loss: entries that were read survive',
     async (_, steps, segmentBytes) => {
       const first = new LogHarness()
       await first.openOnly()
@@ -867,7 +867,7 @@ describe('crash', () => {
     }
   })
 
-  test('entries that go back before the first of their segment survive the next crash', async () => {
+  test('entries that replace ones before their segment survive the next crash', async () => {
     const harness = await opened()
     harness.append(10, 10, 10, 10, 10)
     await settle()
@@ -891,7 +891,7 @@ describe('crash', () => {
     expect(harness.summary.lastIndex).toBe(5)
   })
 
-  test('a segment with nothing left in it stays while a later one begins behind it', async () => {
+  test('an emptied segment is kept while a later one begins after it', async () => {
     const harness = await opened()
     const next: Step[] = [reopen, (log) => log.check()]
     harness.append(10, 10, 10)
@@ -916,7 +916,7 @@ describe('crash', () => {
     ])
   })
 
-  test('of several superseded segments the removal may end anywhere', async () => {
+  test('the removal of several superseded segments can be interrupted anywhere', async () => {
     const before = await opened()
     before.append(10, 10, 10)
     await run(before, [reopen, (log) => log.check()])
@@ -944,7 +944,7 @@ describe('crash', () => {
   })
 })
 
-describe('damage', () => {
+describe('corruption', () => {
   /** Two sealed batches and one that is not. */
   async function sealedLog(): Promise<LogHarness> {
     const harness = await opened()
@@ -972,7 +972,7 @@ describe('damage', () => {
     return LogStore.open({ ...log, ...options })
   }
 
-  test('before the last seal the log ends there, says where, and what it owes', async () => {
+  test('before the last seal ends the log there, and reports the location and repair target', async () => {
     const harness = await sealedLog()
     const bytes = harness.disk.bytes(segmentPath(1))
     const headerEnd = bytes.indexOf('\n') + 1
@@ -1002,7 +1002,7 @@ describe('damage', () => {
     }
   })
 
-  test('after the last seal it is cut, and what is before it stays', async () => {
+  test('after the last seal is truncated, and earlier entries are kept', async () => {
     const harness = await sealedLog()
     const bytes = harness.disk.bytes(segmentPath(1))
     const fifth = bytes.lastIndexOf('5 1 17')
@@ -1020,7 +1020,7 @@ describe('damage', () => {
     }
   })
 
-  test('a log cut off anywhere opens with what is whole', async () => {
+  test('a log truncated anywhere opens with its complete entries', async () => {
     const harness = await sealedLog()
     const bytes = harness.disk.bytes(segmentPath(1))
     const headerEnd = bytes.indexOf('\n') + 1
@@ -1036,7 +1036,7 @@ describe('damage', () => {
     expect(longest).toBe(5)
   })
 
-  test('in the first line of a segment nothing of it counts, and all of it is owed', async () => {
+  test('in the first line of a segment discards the segment, and all of it needs repair', async () => {
     const harness = await sealedLog()
     const headerBytes = harness.disk.bytes(segmentPath(1)).indexOf('\n') + 1
     for (let offset = 0; offset < headerBytes; offset++) {
@@ -1094,7 +1094,7 @@ describe('damage', () => {
 
   // Three segments of two entries each; what came after the damage stands behind segments that
   // do not go on from there.
-  test('what was brought back is found again behind segments that do not count any more', async () => {
+  test('repaired entries are found again after discarded segments', async () => {
     const harness = new LogHarness(undefined, 160)
     await harness.open()
     for (let batch = 0; batch < 6; batch++) {
@@ -1123,7 +1123,7 @@ describe('damage', () => {
     expect((await segments(harness.disk)).length).toBeLessThan(3)
   })
 
-  test('brought back in parts, the rest is owed until all of it is there, whatever happens meanwhile', async () => {
+  test('after a partial repair, the repair target persists until it is reached', async () => {
     const harness = new LogHarness(undefined, 160)
     await harness.open()
     for (let batch = 0; batch < 6; batch++) {
@@ -1149,7 +1149,7 @@ describe('damage', () => {
     expect(found.map(({ record }) => `${record}`)).toEqual(entries.map(({ record }) => `${record}`))
   })
 
-  test('in the first line of an empty segment it costs nothing, now or later', async () => {
+  test('in the first line of an empty segment loses nothing, now or later', async () => {
     const harness = await sealedLog()
     await harness.close()
     await harness.open()
@@ -1165,7 +1165,7 @@ describe('damage', () => {
   })
 
   // The start behind a snapshot is a segment with nothing in it but its first line.
-  test('a log that began behind a snapshot owes that when the keystore is lost', async () => {
+  test('a log that began after a snapshot needs repair when the keystore is lost', async () => {
     for (const isCut of [false, true]) {
       const harness = await sealedLog()
       const base = { term: 3, index: 20 }
@@ -1178,7 +1178,7 @@ describe('damage', () => {
     }
   })
 
-  test('what the keystore covers is not owed', async () => {
+  test('entries covered by the keystore need no repair', async () => {
     const harness = await sealedLog()
     const covered = { term: 1, index: 5 }
     const { length } = harness.disk.bytes(segmentPath(1))
@@ -1193,7 +1193,7 @@ describe('damage', () => {
     }
   })
 
-  test('in what a later segment supersedes it is no harm', async () => {
+  test('in entries that a later segment supersedes is harmless', async () => {
     const harness = await sealedLog()
     const fifth = harness.disk.bytes(segmentPath(1)).indexOf('set key5')
     harness.restartOn(harness.disk.crash(LOSE))
@@ -1205,7 +1205,7 @@ describe('damage', () => {
   })
 
   // The entries replaced must not come back in the place of damaged ones.
-  test('in an earlier segment, in entries that had replaced others: those are owed', async () => {
+  test('in an earlier segment, in entries that had replaced others: they need repair', async () => {
     const harness = await opened()
     harness.append(10, 10, 10, 10, 10)
     await settle()
@@ -1249,14 +1249,14 @@ describe('damage', () => {
   test.each([
     ['of another cluster', new RecordWriter('cluster-2')],
     ['without a checksum', null],
-  ])('a torn batch with a seal %s in a value is cut', async (_, writer) => {
+  ])('a torn batch with a seal %s in a value is truncated', async (_, writer) => {
     const seal =
       writer?.seal({ index: 1, term: 1, commitIndex: 0, offset: 0 }) ??
       Buffer.from('seal 1 0 00000000\n')
     expect(await openTornBefore(seal)).toBe(1)
   })
 
-  test('a torn batch with a seal of this cluster in a value is cut', async () => {
+  test('a torn batch with a seal of this cluster in a value is truncated', async () => {
     const seal = new RecordWriter(CLUSTER).seal({ index: 1, term: 1, commitIndex: 0, offset: 0 })
     expect(await openTornBefore(seal)).toBe(1)
   })
@@ -1297,7 +1297,7 @@ describe('scrub', () => {
     return harness
   }
 
-  test('finds what a start would, in any byte of what is not written any more', async () => {
+  test('finds the same corruption as startup, in any byte of a closed segment', async () => {
     const { disk } = await endedSegments()
     let damagedCount = 0
     for (const path of [segmentPath(1), segmentPath(2)]) {
@@ -1314,7 +1314,7 @@ describe('scrub', () => {
     expect(damagedCount).toBeGreaterThan(200)
   })
 
-  test('does not keep what is cut meanwhile', async () => {
+  test('does not retain segments that are compacted meanwhile', async () => {
     const harness = new LogHarness(undefined, 2_000)
     const opened = counting(harness.disk)
     await harness.open()
@@ -1382,7 +1382,7 @@ describe('a disk that fails', () => {
     },
   )
 
-  test('entries queued behind a failed sync are never reported', async () => {
+  test('entries queued after a failed sync are never reported stable', async () => {
     const harness = await opened()
     harness.disk.fail('datasync')
     const release = harness.disk.hold('datasync')
@@ -1396,7 +1396,7 @@ describe('a disk that fails', () => {
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1'])
   })
 
-  test('what a failed sync left readable is written again and synced at the next open', async () => {
+  test('data left readable by a failed sync is rewritten and synced at the next open', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const harness = new LogHarness(new MemoryDisk({ random: seededRandom(seed) }))
       await harness.open()
@@ -1466,7 +1466,7 @@ describe('a disk that fails', () => {
     expect(harness.reports).toEqual([{ term: 1, index: 1 }])
   })
 
-  test('a failed start behind a snapshot is reported, and nothing is written after it', async () => {
+  test('a failed restart after a snapshot is reported, and nothing more is written', async () => {
     for (const kind of ['create', 'write', 'datasync', 'rename', 'syncDirectory'] as const) {
       const harness = await opened()
       harness.append(10)
@@ -1513,7 +1513,7 @@ describe('a device that loses sectors', () => {
   test.each([
     ['found at the start', reopen],
     ['begun since', (harness: LogHarness) => harness.log.endSegment()],
-  ])('has damaged a segment that was %s, not failed', async (_, goOn) => {
+  ])('corrupts a segment that was %s, and is not a disk failure', async (_, goOn) => {
     const lost = new Set<string>()
     const harness = new LogHarness(losing(new MemoryDisk(), lost))
     await harness.open()
@@ -1697,7 +1697,7 @@ describe('against a model', () => {
     }
   }
 
-  test('any appends, cuts, snapshots, crashes, damage and reopenings, with entries replaced anywhere', async () => {
+  test('random appends, compactions, snapshots, crashes, corruption, reopens and replaced entries', async () => {
     const property = fc.asyncProperty(
       fc.array(action, { minLength: 1, maxLength: 40 }),
       fc.constantFrom(undefined, 300, 1000, 4000),

@@ -1,6 +1,6 @@
 /**
- * A log on a disk that now and then has no space for a write, of which it may have taken a part.
- * Whoever has the log waits for room, and lets it write again.
+ * A log on a disk that sometimes runs out of space, possibly after a partial write. The owner of
+ * the log waits for free space and then lets it retry.
  */
 import { expect, test } from 'vitest'
 import { isOutOfSpace } from '../../../../src/io/io.ts'
@@ -61,7 +61,7 @@ async function run(
 
 const forEver = () => new Promise<void>(() => {})
 
-test('once there is room all is written, in its order, and nothing twice', async () => {
+test('once space is free, all entries are written in order and exactly once', async () => {
   let count = 0
   for (const kind of KINDS) {
     for (let nth = 1; ; nth++) {
@@ -82,7 +82,7 @@ test('once there is room all is written, in its order, and nothing twice', async
   expect(count).toBeGreaterThan(15)
 })
 
-test('a crash while it waits leaves all that was stable, and of the rest nothing by halves', async () => {
+test('a crash during the wait keeps all stable entries and leaves no partial one', async () => {
   for (const kind of KINDS) {
     for (let nth = 1; nth <= 20; nth++) {
       const { harness } = await run(kind, nth, forEver)
@@ -98,7 +98,7 @@ test('a crash while it waits leaves all that was stable, and of the rest nothing
   }
 })
 
-test('a log that is closed while it waits ends like one that crashed', async () => {
+test('closing the log during the wait is equivalent to a crash', async () => {
   const { harness } = await run('write', 100, settle)
   harness.disk.isFull = true
   harness.log.withRoom = (write) => write()

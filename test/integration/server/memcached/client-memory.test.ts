@@ -1,11 +1,11 @@
-/** Many clients of one server, which together may take little memory. */
+/** Many clients of one server with a low client memory limit. */
 
 import { describe, expect, test } from 'vitest'
 import { usersOf } from '../../../support/auth/users.ts'
 import type { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 import { Crowd, HALF, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
 
-describe('sets that stop before their last byte', () => {
+describe('sets that stall before their last byte', () => {
   function stopped(count: number): Crowd {
     const crowd = new Crowd()
     const whole = setOf('k', MIB)
@@ -18,13 +18,13 @@ describe('sets that stop before their last byte', () => {
     return crowd
   }
 
-  test('take no more than their part of the memory, however many there are', () => {
+  test('use no more than their share of memory, however many there are', () => {
     const crowd = stopped(200)
     expect(crowd.shared.requests.bytes).toBeGreaterThan(HALF / 2)
     expect(crowd.shared.requests.bytes).toBeLessThan(HALF + MIB)
   })
 
-  test('leave something for others', () => {
+  test('leave memory for other clients', () => {
     const crowd = stopped(20)
     const other = crowd.add()
     other.receive(setOf('small', 10 * KIB))
@@ -35,7 +35,7 @@ describe('sets that stop before their last byte', () => {
     expect(other.replies()).toBe('STORED\r\nSTORED\r\n')
   })
 
-  test('are ended after a while if others wait for their memory, and those go on', () => {
+  test('are disconnected after a while if others wait for memory, and the others continue', () => {
     const crowd = stopped(6)
     const other = crowd.add()
     const whole = setOf('long', MIB)
@@ -48,7 +48,7 @@ describe('sets that stop before their last byte', () => {
     expect(other.replies()).toBe('STORED\r\n')
   })
 
-  test('are ended also where others are refused, and nobody waits', () => {
+  test('are also disconnected if others are refused instead of waiting', () => {
     const crowd = stopped(200)
     crowd.pass(40)
     const other = crowd.add()
@@ -58,13 +58,13 @@ describe('sets that stop before their last byte', () => {
     expect(other.replies()).toBe('STORED\r\n')
   })
 
-  test('may stand still for long if nobody else needs their memory', () => {
+  test('may stall for a long time if no other client needs the memory', () => {
     const crowd = stopped(2)
     crowd.pass(100)
     expect(crowd.clients.some(({ isDestroyed }) => isDestroyed)).toBe(false)
   })
 
-  test('give it back when they leave', () => {
+  test('release their memory on disconnect', () => {
     const crowd = stopped(50)
     for (const { connection } of crowd.clients) connection.onClose()
     crowd.settle()
@@ -72,7 +72,7 @@ describe('sets that stop before their last byte', () => {
     expect(crowd.shared.requests.isAnyoneWaiting).toBe(false)
   })
 
-  test('are refused where nothing is left, and the connection goes on', () => {
+  test('are refused if no memory is left, and the connection stays open', () => {
     const crowd = stopped(200)
     const refused = crowd.add()
     const whole = setOf('long', MIB)
@@ -93,7 +93,7 @@ describe('sets that stop before their last byte', () => {
     }
   })
 
-  test('a value that waits for a read before it counts as well', () => {
+  test('a value that waits for an earlier read also counts', () => {
     const crowd = new Crowd()
     for (let at = 0; at < 10; at++) {
       const client = crowd.add()
@@ -111,7 +111,7 @@ describe('sets that stop before their last byte', () => {
     expect(crowd.shared.requests.bytes).toBe(0)
   })
 
-  test('and so are lines that do not end', () => {
+  test('unterminated lines are bounded too', () => {
     const crowd = stopped(200)
     const refused = crowd.add()
     refused.receive(`get ${'key '.repeat(10_000)}`)
@@ -122,7 +122,7 @@ describe('sets that stop before their last byte', () => {
   })
 })
 
-describe('replies that are not taken', () => {
+describe('unread replies', () => {
   const requests = {
     get: 'get long\r\n',
     'get of many': `get${' long'.repeat(100)}\r\n`,
@@ -154,23 +154,26 @@ describe('replies that are not taken', () => {
     expect(other.replies().match(/x\r\n/g)).toHaveLength(5)
   })
 
-  test.each(Object.entries(requests))('%s: who takes its reply gets all of it', (_, text) => {
-    const crowd = stalled(text, 60)
-    const [first, ...others] = crowd.clients as [ConnectionHarness, ...ConnectionHarness[]]
-    const expected = stalled(text, 1).clients[0] as ConnectionHarness
-    for (let round = 0; round < 200; round++) {
-      for (const client of [first, expected]) client.drain()
-      crowd.settle()
-    }
-    for (const other of others) other.connection.onClose()
-    for (let round = 0; round < 200; round++) {
-      first.drain()
-      crowd.settle()
-    }
-    expect(first.replies().length).toBeGreaterThan(500 * KIB * (text.match(/long/g)?.length ?? 0))
-  })
+  test.each(Object.entries(requests))(
+    '%s: a client that reads its reply gets all of it',
+    (_, text) => {
+      const crowd = stalled(text, 60)
+      const [first, ...others] = crowd.clients as [ConnectionHarness, ...ConnectionHarness[]]
+      const expected = stalled(text, 1).clients[0] as ConnectionHarness
+      for (let round = 0; round < 200; round++) {
+        for (const client of [first, expected]) client.drain()
+        crowd.settle()
+      }
+      for (const other of others) other.connection.onClose()
+      for (let round = 0; round < 200; round++) {
+        first.drain()
+        crowd.settle()
+      }
+      expect(first.replies().length).toBeGreaterThan(500 * KIB * (text.match(/long/g)?.length ?? 0))
+    },
+  )
 
-  test('those that take nothing are ended after a while if others wait', () => {
+  test('clients that do not read are disconnected after a while if others wait', () => {
     const crowd = stalled(requests.get, 20)
     const other = crowd.add()
     other.receive('get long\r\n')
@@ -181,7 +184,7 @@ describe('replies that are not taken', () => {
   })
 })
 
-describe('who leaves holds nothing, and waits for nothing', () => {
+describe('a disconnected client holds no memory and waits for none', () => {
   test.each(['get long', 'gat 100 long', 'mg long v'])('before its %s is answered', (line) => {
     const crowd = new Crowd()
     const { shared } = crowd
@@ -209,8 +212,8 @@ describe('who leaves holds nothing, and waits for nothing', () => {
   })
 })
 
-describe('while others hold much', () => {
-  test('a get alone, with a request behind it, holds up none of the next ones', () => {
+describe('while other clients hold much memory', () => {
+  test('a single get followed by another request does not delay later ones', () => {
     const crowd = new Crowd()
     crowd.store.apply('set k 0 0 1\r\nx\r\n')
     crowd.shared.replies.add(5 * MIB)
@@ -226,7 +229,7 @@ describe('while others hold much', () => {
     }
   })
 
-  test('who has waited for 5 s for a long request takes what is left', () => {
+  test('a long request that has waited for 5 s gets the remaining memory', () => {
     const crowd = new Crowd()
     const whole = setOf('k', 900 * KIB)
     const slow = Array.from({ length: 5 }, () => crowd.add())
@@ -241,7 +244,7 @@ describe('while others hold much', () => {
     expect(other.isPaused).toBe(false)
   })
 
-  test('who has waited once does not go before others later', () => {
+  test('a client that has waited once gets no priority later', () => {
     const crowd = new Crowd()
     crowd.store.apply(setOf('long', MIB))
     const { replies } = crowd.shared
@@ -261,7 +264,7 @@ describe('while others hold much', () => {
     expect([get(once), get(never)]).toEqual([0, 0])
   })
 
-  test('and has 10 s to go on from then', () => {
+  test('a client that has waited gets 10 s to make progress', () => {
     const crowd = new Crowd()
     const { requests } = crowd.shared
     const begun = setOf('k', 900 * KIB).slice(0, 20_000)
@@ -281,7 +284,7 @@ describe('while others hold much', () => {
     expect(client.isDestroyed).toBe(false)
   })
 
-  test('who wants little does not wait behind many who want much', () => {
+  test('a small request does not wait behind many large ones', () => {
     const crowd = new Crowd()
     crowd.shared.requests.add(7 * MIB)
     for (let at = 0; at < 20; at++) crowd.add().receive(setOf('k', 900 * KIB).slice(0, 17_000))
@@ -293,7 +296,7 @@ describe('while others hold much', () => {
     expect(client.isPaused).toBe(false)
   })
 
-  test('a login that comes in two pieces is taken', () => {
+  test('a login split into two chunks is accepted', () => {
     const crowd = new Crowd()
     const password = 'p'.repeat(16_381)
     crowd.store.users = usersOf(`me:${password}`)
@@ -307,11 +310,11 @@ describe('while others hold much', () => {
   })
 })
 
-describe('what is not taken is bounded', () => {
+describe('unread output is bounded', () => {
   const unsentBytes = ({ clients }: Crowd) =>
     clients.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0)
 
-  test('of values that are read under a lease', () => {
+  test('for values that are read under a lease', () => {
     const crowd = new Crowd()
     crowd.store.isLeased = true
     crowd.store.apply(setOf('long', 500 * KIB))
@@ -320,7 +323,7 @@ describe('what is not taken is bounded', () => {
     expect(unsentBytes(crowd)).toBeLessThan(HALF + MIB)
   })
 
-  test('of short answers', () => {
+  test('for short replies', () => {
     const crowd = new Crowd()
     for (let at = 0; at < 20; at++) {
       const client = crowd.add(false)

@@ -1,7 +1,7 @@
 /**
- * Clients of one server with little memory for all of them, driven by dice: they send requests cut
- * anywhere, and take replies when they like. In the end everybody sends and takes everything. Each
- * has to be answered in order, with what the store had at that time, and then no memory is held.
+ * Randomized clients of one server with a low client memory limit. They send requests split
+ * anywhere and read replies at random times; finally all send and read everything. Each must be
+ * answered in order, with the store's state at that time, and no memory may remain in use.
  */
 import { expect, test } from 'vitest'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
@@ -237,7 +237,9 @@ class Greed {
   }
 }
 
-test('each is answered in order, and no memory is held in the end', { timeout: 300_000 }, () => {
+test('every client is answered in order, and no memory remains in use', {
+  timeout: 300_000,
+}, () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const greed = new Greed(seed)
     try {

@@ -11,7 +11,7 @@ test('values at indexes far from 0', () => {
   expect([ring.count, ring.first]).toEqual([2, index])
 })
 
-test('what is deleted is let go of, and the first moves on past it', () => {
+test('deleted values are released, and the first index advances past them', () => {
   const ring = new IndexRing<string>()
   for (const index of [5, 6, 7, 8]) ring.set(index, `v${index}`)
   ring.delete(6)
@@ -22,7 +22,7 @@ test('what is deleted is let go of, and the first moves on past it', () => {
   expect(ring.count).toBe(2)
 })
 
-test('all in order, with what is set behind them meanwhile', () => {
+test('iterates in order, including values added meanwhile', () => {
   const ring = new IndexRing<number>()
   for (const index of [7, 5, 8]) ring.set(index, index)
   const seen: number[] = []
@@ -33,14 +33,14 @@ test('all in order, with what is set behind them meanwhile', () => {
   expect(seen).toEqual([5, 7, 8, 105, 107, 108, 205, 207, 208])
 })
 
-test('an index below all others, when the ring is as good as full', () => {
+test('an index below all others, when the ring is nearly full', () => {
   const ring = new IndexRing<number>()
   for (let index = 100; index < 164; index++) ring.set(index, index)
   ring.set(90, 90)
   expect([ring.first, ring.count, ring.get(90), ring.get(163)]).toEqual([90, 65, 90, 163])
 })
 
-test('as a map does, wherever the window moves', () => {
+test('behaves like a Map, wherever the window moves', () => {
   const action = fc.record({ step: fc.integer({ min: -40, max: 90 }), isDelete: fc.boolean() })
   fc.assert(
     fc.property(fc.array(action, { maxLength: 300 }), (actions) => {
@@ -67,7 +67,7 @@ test('as a map does, wherever the window moves', () => {
   )
 })
 
-test('one by one from the first, as a queue', () => {
+test('works as a queue', () => {
   const ring = new IndexRing<number>()
   let next = 0
   for (let turn = 0; turn < 200; turn++) {

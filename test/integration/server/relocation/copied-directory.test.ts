@@ -1,4 +1,4 @@
-/** Whole servers, simulated: a data directory is copied, or a server comes back elsewhere. */
+/** Simulated servers whose data directory is copied, or that restart at another location. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { confirmMoved } from '../../../../src/server/relocation/moved.ts'
@@ -108,7 +108,7 @@ class RelocationCluster {
 const NEVER_MS = 1e9
 
 test.each([false, true])(
-  'a copy beside its original ends and says where that is (a clone: %s)',
+  'a copy exits while its original runs, and reports where that is (a clone: %s)',
   async (isClone) => {
     const cluster = await RelocationCluster.start(3)
     const { follower } = cluster
@@ -123,7 +123,7 @@ test.each([false, true])(
   },
 )
 
-test('a directory that was moved is a voter again soon, and its original has to end then', async () => {
+test('a moved directory soon votes again, and its original must then exit', async () => {
   const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   follower.kill(NEVER_MS)
@@ -141,7 +141,7 @@ test('a directory that was moved is a voter again soon, and its original has to 
   await cluster.until(() => cluster.follows(moved))
 })
 
-test('where a voter is gone a moved one waits, says so, and a person lets it go on', async () => {
+test('if a voter is down, a moved server waits, reports it, and an operator can confirm it', async () => {
   const cluster = await RelocationCluster.start(3)
   const [gone, server] = cluster.servers.filter((each) => each !== cluster.leader)
   if (!gone || !server) throw new Error('three expected')
@@ -173,7 +173,7 @@ test.each([2, 3])('%i servers that were all moved at once confirm each other', a
   expect(cluster.ends).toEqual([])
 })
 
-test('a server that comes back elsewhere tells the others, where no load balancer lives', async () => {
+test('a server at a new address announces it to its peers when no load balancer is up', async () => {
   const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   cluster.balancer.kill(NEVER_MS)
@@ -185,7 +185,7 @@ test('a server that comes back elsewhere tells the others, where no load balance
   await cluster.until(() => sip() === moved.host.name)
 })
 
-test('of two that can not tell that they are copies the later one is stopped', async () => {
+test('of two servers that cannot detect that they are copies, the later one is stopped', async () => {
   const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   cluster.balancer.kill(NEVER_MS)
@@ -205,7 +205,7 @@ test('of two that can not tell that they are copies the later one is stopped', a
   await cluster.until(() => cluster.follows(copy))
 })
 
-test('a person confirms an older copy after the clocks were ahead: at its second start it is a voter', async () => {
+test('an older copy confirmed by an operator after clock skew votes from its second start', async () => {
   const cluster = await RelocationCluster.start(3)
   const { follower } = cluster
   const older = cluster.copy(follower)
@@ -225,7 +225,7 @@ test('a person confirms an older copy after the clocks were ahead: at its second
   await cluster.until(() => cluster.follows(older))
 })
 
-test('one that is stopped before it has read its data ends, though nobody could confirm it', async () => {
+test('an unconfirmed server that is stopped before loading its data exits', async () => {
   const cluster = await RelocationCluster.start(3)
   const [server] = cluster.servers
   if (!server) throw new Error('three expected')
@@ -241,7 +241,7 @@ test.each([
   ['had to end', true],
   ['was off', false],
 ])(
-  'an original that %s is not that server after a power cut, before the others say so',
+  'an original that %s does not resume its identity after a power cut until peers confirm it',
   async (_, isBack) => {
     const cluster = await RelocationCluster.start(3)
     const { follower: original, leader } = cluster

@@ -1,4 +1,4 @@
-/** What a server keeps of writes that it has forwarded and that nobody waits for any more. */
+/** Memory that a server retains for forwarded writes that no client waits for any more. */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
@@ -50,6 +50,6 @@ async function heldAfter(protocol: number): Promise<number> {
   return (await heldBytes()) - before
 }
 
-test.each([6, 10])('writes whose time is over take no memory, protocol %d', async (protocol) => {
+test.each([6, 10])('timed-out writes use no memory, protocol %d', async (protocol) => {
   expect(await heldAfter(protocol)).toBeLessThan(10 * BYTES)
 })

@@ -6,7 +6,7 @@ import { keyOf, TwoShards } from '../../../simulation/two-shards.ts'
 test.each([
   ['in its second part', 250, ''],
   ['among keys that were not strings yet', 100, 'o'.repeat(170)],
-])('a long get asks the leader for keys of the own shard: %s', async (_, count, long) => {
+])('a long get asks the leader for keys of the local shard: %s', async (_, count, long) => {
   const cluster = new TwoShards()
   await cluster.settle()
   const [leader, follower, other] = cluster.shard(0) as [
@@ -26,7 +26,7 @@ test.each([
   expect(client.replies).toMatch(/^SERVER_ERROR /)
 })
 
-test('an unconfirmed get of the own shard fails, also behind a large value of another shard', async () => {
+test('an unconfirmed get of the local shard fails, even after a large value from another shard', async () => {
   const cluster = new TwoShards()
   await cluster.settle()
   const [leader, follower, other] = cluster.shard(0) as [
@@ -75,7 +75,7 @@ for (const dead of ['leader', 'followers'] as const) {
   })
 }
 
-test('how long an item will live does not depend on how long the read took', async () => {
+test('the remaining TTL of an item does not depend on how long the read took', async () => {
   const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
@@ -99,7 +99,7 @@ test('how long an item will live does not depend on how long the read took', asy
   expect(Math.abs(leftS - (100 - passedS))).toBeLessThanOrEqual(1.1)
 })
 
-test('a value that takes seconds on a thin link is read', async () => {
+test('a value that takes seconds on a slow link is read', async () => {
   const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
@@ -137,7 +137,7 @@ test('a long reply does not wait for requests behind it', async () => {
   expect(client.replies.length).toBeGreaterThan(5 * value.length)
 })
 
-test('streams to servers of another shard are not replaced while all is well', async () => {
+test('streams to servers of another shard are not replaced while they are healthy', async () => {
   const cluster = new TwoShards()
   await cluster.settle()
   const { network } = cluster
@@ -173,7 +173,7 @@ async function withoutRoom(): Promise<{ cluster: TwoShards; set: string }> {
   return { cluster, set: setOf('d') }
 }
 
-test('a write that was sent again hears that there is no room for it', async () => {
+test('a retried write gets the out-of-space error', async () => {
   const { cluster, set } = await withoutRoom()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const [leader] = cluster.shard(1) as [ServerProcess]
@@ -186,7 +186,7 @@ test('a write that was sent again hears that there is no room for it', async () 
   expect(client.replies).toMatch(/^SERVER_ERROR (out of memory|not stored)/)
 })
 
-test('the outcomes of writes that had no room are forgotten, while others go on', async () => {
+test('outcomes of writes refused for lack of space are discarded while other writes continue', async () => {
   const { cluster, set } = await withoutRoom()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const [leader] = cluster.shard(1) as [ServerProcess]
@@ -205,7 +205,7 @@ test('the outcomes of writes that had no room are forgotten, while others go on'
   expect(Math.max(...kept)).toBeLessThan(5)
 })
 
-test('what one get has read is not the answer to another one that came later', async () => {
+test('the result of one get is not reused for a later get', async () => {
   const cluster = new TwoShards()
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
@@ -229,7 +229,7 @@ test('what one get has read is not the answer to another one that came later', a
   expect(client.replies).toMatch(/END\r\nVALUE k\+* 0 3\r\nnew\r\nEND\r\n$/)
 })
 
-test('reads go on while the servers of another shard are stopped one after the other', async () => {
+test('reads continue while the servers of another shard are stopped in turn', async () => {
   const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
@@ -278,7 +278,7 @@ test('every kind of request for another shard while its servers are stopped', as
   expect(got.length).toBe(wanted.length)
 })
 
-test('requests for another shard go on as soon as it has a new leader', async () => {
+test('requests for another shard resume as soon as it has a new leader', async () => {
   for (const seed of [1, 2, 3]) {
     const cluster = new TwoShards({ requestTimeoutMs: 10_000 }, seed)
     await cluster.settle()
@@ -302,7 +302,7 @@ test('requests for another shard go on as soon as it has a new leader', async ()
   }
 })
 
-test('a list goes on while the servers of another shard are stopped', async () => {
+test('a key listing continues while the servers of another shard are stopped', async () => {
   const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]

@@ -1,7 +1,9 @@
-// Goal: whatever single bit of a server's directory rots, a start finds the same state;
-// or less, and then says how far it had come, so that neither its vote nor its leadership
-// forgets what it acknowledged; or is refused in one line that names the file.
-// Method: each byte of each file in turn (LONG=1: each bit), then two starts and a power loss.
+/**
+ * After any single bit flip in a data directory, startup does one of three things. It finds the
+ * same state; or it finds less and records a repair target, so that its vote and leadership respect
+ * what it acknowledged; or it fails with one line that names the file. Each byte of each file is
+ * changed in turn (LONG=1: each bit), followed by two starts and a power loss.
+ */
 import { describe, expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
@@ -200,7 +202,7 @@ const SCENES = [
 ] as const
 
 describe.each(SCENES)('%s', (_, options) => {
-  test('a start finds all', async () => {
+  test('startup recovers all data', async () => {
     const scene = await createScene(options)
     const names = await scene.disk.list(`${GROUP}/log`)
     expect(names.length).toBeGreaterThanOrEqual(options.isCut ? 1 : 4)
@@ -283,12 +285,12 @@ function losing(whole: MemoryDisk, end: string): MemoryDisk {
   return disk
 }
 
-test('a keystore file that the disk can not read is a damaged one', async () => {
+test('an unreadable keystore file is treated as corrupt', async () => {
   const scene = await createScene(SCENES[2][1])
   expect(await checkStart(scene, losing(scene.disk, 'keystore'))).toBe('owing')
 })
 
-test('a log that the disk can not read is refused: nobody knows what it had', async () => {
+test('an unreadable log is refused, because its contents are unknown', async () => {
   const scene = await createScene(SCENES[2][1])
   await expect(checkStart(scene, losing(scene.disk, '.log'))).rejects.toThrow(
     /^data\/groups\/0\/log\/\d+\.log: the disk can't read it at byte \d+/,

@@ -1,4 +1,4 @@
-/** A snapshot on its way, over a link that may be cut, from and to disks in memory. */
+/** Snapshot transfer between in-memory disks, over a link that may be interrupted. */
 import { describe, expect, test } from 'vitest'
 import type { Io, Timer } from '../../../../src/io/io.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
@@ -120,7 +120,7 @@ class Transfer {
 }
 
 test.each([HEADER, { ...HEADER, format: 1 } as const])(
-  'the whole file arrives, in pieces, each sent once, in format $format',
+  'the whole file arrives in chunks, each sent once, in format $format',
   async (header) => {
     const transfer = new Transfer()
     const bytes = await transfer.prepare(100, header)
@@ -135,7 +135,7 @@ test.each([HEADER, { ...HEADER, format: 1 } as const])(
   },
 )
 
-test('after a cut it goes on where it was', async () => {
+test('the transfer resumes after an interruption', async () => {
   const transfer = new Transfer()
   const bytes = await transfer.prepare(2_000)
   transfer.sender.start('b')
@@ -153,7 +153,7 @@ test('after a cut it goes on where it was', async () => {
   expect(transfer.to.bytes(`${GROUP}/snapshot`)).toEqual(transfer.from.bytes(PATH))
 })
 
-test('a cut that lasts ends it', async () => {
+test('a long interruption aborts the transfer', async () => {
   const transfer = new Transfer()
   await transfer.prepare(2_000)
   transfer.sender.start('b')
@@ -164,7 +164,7 @@ test('a cut that lasts ends it', async () => {
   expect(await transfer.to.list(GROUP)).not.toContain('snapshot')
 })
 
-test('a newer file under its name does not mix with it', async () => {
+test('a newer file with the same name is not mixed into the transfer', async () => {
   const transfer = new Transfer()
   await transfer.prepare(2_000)
   const before = transfer.from.bytes(PATH)
@@ -176,7 +176,7 @@ test('a newer file under its name does not mix with it', async () => {
   expect(transfer.to.bytes(`${GROUP}/snapshot`)).toEqual(before)
 })
 
-test.each([false, true])('it arrives over a thin link (urgent: %s)', async (isUrgent) => {
+test.each([false, true])('the snapshot arrives over a slow link (urgent: %s)', async (isUrgent) => {
   const transfer = new Transfer()
   const bytes = await transfer.prepare()
   transfer.isUrgent = isUrgent
@@ -187,7 +187,7 @@ test.each([false, true])('it arrives over a thin link (urgent: %s)', async (isUr
   expect(new Set(transfer.pieces).size).toBeGreaterThanOrEqual(transfer.pieces.length - 1)
 })
 
-test('a damaged file is refused, and its leader hears of it', async () => {
+test('a corrupt file is refused, and the leader is notified', async () => {
   const transfer = new Transfer()
   const bytes = await transfer.prepare()
   transfer.from.flipBit(PATH, Math.floor(bytes / 2))
@@ -215,7 +215,7 @@ test.each([
   expect(transfer.events).toEqual(['damaged', 'ended'])
 })
 
-test('a disk that fails under it is reported', async () => {
+test('a disk failure during the transfer is reported', async () => {
   const transfer = new Transfer()
   await transfer.prepare()
   transfer.to.fail('datasync')
@@ -224,7 +224,7 @@ test('a disk that fails under it is reported', async () => {
   expect(transfer.events[0]).toMatch(/^failed: Error: EIO/)
 })
 
-test('something else fills the disk under it: it begins again once there is room', async () => {
+test('if the disk fills up, the transfer restarts once space is free', async () => {
   const transfer = new Transfer()
   await transfer.prepare()
   const { to } = transfer
@@ -239,7 +239,7 @@ test('something else fills the disk under it: it begins again once there is room
   expect(to.bytes(`${GROUP}/snapshot`)).toEqual(transfer.from.bytes(PATH))
 })
 
-test('who leads no more sends no more', async () => {
+test('a deposed leader stops sending', async () => {
   const transfer = new Transfer()
   await transfer.prepare(2_000)
   transfer.sender.start('b')
@@ -304,7 +304,7 @@ class HeldFile {
   }
 }
 
-describe('a file that is sent is closed once, and nobody reads it then', () => {
+describe('a sent file is closed once, and is not read afterwards', () => {
   const CASES = STEPS.flatMap((step) =>
     [true, false].flatMap((isStopped) =>
       ['and goes on', 'and fails'].map((outcome) => ({ step, isStopped, outcome })),

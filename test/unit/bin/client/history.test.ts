@@ -29,13 +29,13 @@ afterEach(() => rmSync(directory, { recursive: true }))
 const open = (at: string | null = path) => new History(at, (text) => warnings.push(text))
 const modeOf = (file: string) => statSync(file).mode & 0o777
 
-test('where it is', () => {
+test('location of the history file', () => {
   expect(historyPath({})).toBe(join(homedir(), '.raftcached_history'))
   expect(historyPath({ RAFTCACHED_HISTORY: '/x/y' })).toBe('/x/y')
   expect(historyPath({ RAFTCACHED_HISTORY: '' })).toBeNull()
 })
 
-test('there is none for a user without a home, unless a file is named', () => {
+test('a user without a home directory has no history unless a file is given', () => {
   const homeless = () => {
     throw new Error('uv_os_homedir returned ENOENT')
   }
@@ -43,7 +43,7 @@ test('there is none for a user without a home, unless a file is named', () => {
   expect(historyPath({ RAFTCACHED_HISTORY: '/x/y' }, homeless)).toBe('/x/y')
 })
 
-test('keeps lines for the next time, the newest first, for its owner alone', () => {
+test('saves lines newest first, readable only by the owner', () => {
   const history = open()
   expect(history.load()).toEqual([])
   for (const line of ['a', ' b  c ', '', '  ', 'a', 'a']) history.add(line)
@@ -61,7 +61,7 @@ test('a file that exists keeps its mode, also when it is shortened', () => {
   expect(modeOf(path)).toBe(0o640)
 })
 
-test('leaves what is no file, such as /dev/null, to those who use it', () => {
+test('does not modify special files such as /dev/null', () => {
   execFileSync('mkfifo', ['-m', '644', path])
   const reader = openSync(path, constants.O_RDWR) // or to append would wait for one
   open().add('a')
@@ -81,7 +81,7 @@ test('is bounded, in lines and in their length', () => {
   expect(history.load()).toEqual(lines.slice(500).reverse())
 })
 
-test('that can not be kept is said once, and no history is none', () => {
+test('a failure to save is reported once, and history can be disabled', () => {
   const history = open(join(directory, 'no', 'such', 'place'))
   expect(history.load()).toEqual([])
   history.add('a')

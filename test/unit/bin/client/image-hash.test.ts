@@ -16,7 +16,7 @@ test.each(Object.entries(hashes))('%s has the hash that Pillow gives it', async 
   expect(await hashImage(io.disk, join(IMAGES, name))).toBe(hash)
 })
 
-test('a bit a pixel, row by row, 1 above the mean', () => {
+test('one bit per pixel, row by row, 1 if above the mean', () => {
   const pixels = new Uint8Array(64)
   pixels[0] = 255
   pixels[9] = 255
@@ -28,7 +28,7 @@ test('a bit a pixel, row by row, 1 above the mean', () => {
   )
 })
 
-describe('what is no image is refused in one line', () => {
+describe('an invalid image is refused in one line', () => {
   const refused = async (path: string): Promise<string> => {
     const error = await hashImage(io.disk, path).catch((error) => error)
     expect(error).toBeInstanceOf(FileError)
@@ -36,7 +36,7 @@ describe('what is no image is refused in one line', () => {
     return error.message
   }
 
-  test('missing', async () => {
+  test('a missing file', async () => {
     expect(await refused('no.png')).toBe('image no.png does not exist')
   })
 
@@ -44,7 +44,7 @@ describe('what is no image is refused in one line', () => {
     expect(await refused(directory)).toBe(`image ${directory} can't be read (EISDIR)`)
   })
 
-  test('cut short', async () => {
+  test('a truncated file', async () => {
     for (const name of ['photo.jpg', 'photo.png', 'photo.gif', 'photo.webp']) {
       const path = join(directory, name)
       writeFileSync(path, readFileSync(join(IMAGES, name)))

@@ -1,4 +1,4 @@
-/** What an import stores, where it stops, and from where it goes on. */
+/** What an import stores, where it stops, and where it resumes. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -68,7 +68,7 @@ const files = () => io.disk.list(directory)
 const storedValue = (key: string) => client.items.get(key)?.value.toString()
 
 describe('a line', () => {
-  test('is the same item again, whatever its bytes', () => {
+  test('round-trips an item with any bytes', () => {
     fc.assert(
       fc.property(
         fc.string({ minLength: 1 }),
@@ -90,7 +90,7 @@ describe('a line', () => {
     ['\xff', '/w=='],
     ['a\tb', 'YQli'],
     ['\x7f', 'fw=='],
-  ])('of a key that is not text says so: %j', (key, keyBase64) => {
+  ])('marks a key that is not text: %j', (key, keyBase64) => {
     const line = itemLine({ key, value: Buffer.from('v'), flags: 0, expiresAtMs: 0 })
     expect(line).toBe(JSON.stringify({ keyBase64, value: 'v' }))
     expect(() => parseItemLine(line)).toThrow('its key is not text')
@@ -183,7 +183,7 @@ test('pretty-printed objects are imported, and the import resumes after an error
   expect(storedValue('last')).toBe('}\n{')
 })
 
-test('stores what the lines say, and leaves out what has expired', async () => {
+test('stores the items and skips expired ones', async () => {
   const soon = new Date(io.clock.wallMs() + 100_000).toISOString()
   writeItems(
     { key: 'a', value: 'ä' },
@@ -200,7 +200,7 @@ test('stores what the lines say, and leaves out what has expired', async () => {
 })
 
 test.each([200, 2_000])(
-  'of %i keys many are set at once, each by one line after the other',
+  'with %i keys, sets run concurrently but stay in order for each key',
   async (keys) => {
     writeItems(
       ...Array.from({ length: 2_000 }, (_, at) => ({ key: `k${at % keys}`, value: `${at}` })),
@@ -221,7 +221,7 @@ test.each([200, 2_000])(
   },
 )
 
-test('interrupted within a long line, it reads no more of it', async () => {
+test('an interrupt within a long line stops reading it', async () => {
   const interrupt = new AbortController()
   let readBytes = 0
   const endless = {
@@ -271,7 +271,7 @@ test('a file that Windows wrote in UTF-16 is imported', async () => {
   expect([storedValue('k0'), storedValue('k1')]).toEqual(['ä', '🙂'])
 })
 
-test('interrupted while nobody answers, it waits for a moment only', async () => {
+test('an interrupt waits only briefly if no server answers', async () => {
   writeItems(...numbered(2))
   const interrupt = new AbortController()
   client.onWrite = (_key, { signal }) =>
@@ -283,7 +283,7 @@ test('interrupted while nobody answers, it waits for a moment only', async () =>
   expect(progress().lines).toBe(0)
 })
 
-test('interrupted, it waits for what is on its way, and the next goes on from there', async () => {
+test('an interrupt waits for writes in flight, and the next import resumes from there', async () => {
   writeItems(...numbered(1_000))
   const interrupt = new AbortController()
   client.onWrite = async (key) => {
@@ -305,7 +305,7 @@ test('interrupted, it waits for what is on its way, and the next goes on from th
   expect(await files()).toEqual(['items.jsonl'])
 })
 
-test('a line that fails is named; no line behind a gap counts as stored', async () => {
+test('a failed line is named, and no line after a gap counts as stored', async () => {
   writeItems(...numbered(1_000))
   client.onWrite = (key) => {
     if (key === 'k500') throw new StoreError('tooLarge', 'too large')
@@ -350,7 +350,7 @@ function withoutWaiting(): Io {
   }
 }
 
-test('a line that is not UTF-8 becomes no other item', async () => {
+test('a line with invalid UTF-8 is not stored as a different item', async () => {
   writeItems(...numbered(3))
   writeFileSync(
     path,
@@ -360,7 +360,7 @@ test('a line that is not UTF-8 becomes no other item', async () => {
   expect([...client.items.keys()]).toEqual(['k1'])
 })
 
-test('what may pass is tried again, for a bounded time', async () => {
+test('transient failures are retried for a bounded time', async () => {
   writeItems(...numbered(10))
   const waiting = withoutWaiting()
   let failures = 0
@@ -376,7 +376,7 @@ test('what may pass is tried again, for a bounded time', async () => {
   expect(waiting.clock.monotonicMs()).toBeGreaterThan(30_000)
 })
 
-describe('a line that was sent again though the first may have happened', () => {
+describe('a line that was retried after an unknown outcome', () => {
   test('keeps the same command from setting a later line of its key', async () => {
     writeItems(...numbered(3), { key: 'k2', value: 'later' }, { key: 'k5', value: 'v5' })
     let failures = 0
@@ -394,7 +394,7 @@ describe('a line that was sent again though the first may have happened', () => 
     expect(storedValue('k2')).toBe('later')
   })
 
-  test('fails as one that may have happened, whatever it failed with at last', async () => {
+  test('fails with an unknown outcome, whatever the last error was', async () => {
     writeItems(...numbered(3))
     let failures = 0
     client.onWrite = (key) => {
@@ -409,7 +409,7 @@ describe('a line that was sent again though the first may have happened', () => 
     })
   })
 
-  test('does not count where it certainly had not', async () => {
+  test('is not affected if the first attempt definitely failed', async () => {
     writeItems(...numbered(3), { key: 'k2', value: 'later' })
     let failures = 0
     client.onWrite = (key) => {
@@ -442,24 +442,24 @@ describe('a checkpoint is refused', () => {
     await expect(importIt()).rejects.toThrow('has changed since')
   })
 
-  test('where it is damaged', async () => {
+  test('if it is corrupt', async () => {
     writeFileSync(`${path}.progress`, '{"lines":')
     await expect(importIt()).rejects.toThrow('is corrupt: remove it')
   })
 })
 
-test('a file that is not there', async () => {
+test('a missing file', async () => {
   await expect(importIt()).rejects.toThrow(`${path} does not exist`)
 })
 
-test('an expiry in thousands of years stays one', async () => {
+test('an expiry thousands of years ahead is preserved', async () => {
   const expiresAt = '+200000-01-01T00:00:00.000Z'
   writeItems({ key: 'k', value: 'v', expiresAt })
   await importIt()
   expect(client.items.get('k')?.expiresAt?.toISOString()).toBe(expiresAt)
 })
 
-test('a directory is refused as what it is, and nothing is written beside it', async () => {
+test('a directory is refused as such, and nothing is written beside it', async () => {
   path = join(directory, 'folder')
   await io.disk.makeDirectory(path)
   await expect(importIt()).rejects.toThrow(FileError)

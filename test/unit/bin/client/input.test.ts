@@ -6,7 +6,7 @@ import { FileError } from '../../../../bin/client/outcome.ts'
 import { ITEM_SIZE_BOUNDS } from '../../../../src/protocol/bounds.ts'
 import { makeDirectory } from '../../../support/processes.ts'
 
-test('a directory is no empty value', () => {
+test('a directory is not read as an empty value', () => {
   const directory = makeDirectory()
   const fd = openSync(directory, 'r')
   expect(() => assertNoDirectory(fd)).toThrow(FileError)
@@ -14,7 +14,7 @@ test('a directory is no empty value', () => {
   rmSync(directory, { recursive: true })
 })
 
-test('a value is all there is', async () => {
+test('the whole input is the value', async () => {
   const input = new PassThrough()
   const value = readValue(input)
   input.write('a\n')
@@ -22,7 +22,7 @@ test('a value is all there is', async () => {
   expect(await value).toEqual(Buffer.from([0x61, 0x0a, 0xff]))
 })
 
-test('what no cluster accepts is not read to its end', async () => {
+test('input above the largest value size is not read to its end', async () => {
   const input = new PassThrough()
   const value = readValue(input)
   const piece = Buffer.alloc(ITEM_SIZE_BOUNDS.max / 16)

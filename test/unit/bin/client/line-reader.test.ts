@@ -23,7 +23,7 @@ function fileOf(text: string | Buffer, pieceBytes: number): DiskFile {
   }
 }
 
-test('lines are the same however the file comes, from the start of any of them', async () => {
+test('lines are the same for any chunking, starting from any line', async () => {
   const text = fc.array(fc.constantFrom('a', 'bc', '\n', 'ä', '\r'), { maxLength: 40 })
   await fc.assert(
     fc.asyncProperty(
@@ -60,7 +60,7 @@ async function all(lines: AsyncGenerator<FileLine>): Promise<FileLine[]> {
 const START = { offset: 0, lines: 0 }
 const readArray = (file: DiskFile, place: Place) => readObjects(file, place, 'array')
 
-test('a line that comes in many pieces is joined once', async () => {
+test('a line that arrives in many chunks is concatenated once', async () => {
   const pieces = 2_000
   const line = Buffer.alloc(pieces * 1024, 'x')
   const concat = vi.spyOn(Buffer, 'concat')
@@ -70,7 +70,7 @@ test('a line that comes in many pieces is joined once', async () => {
   concat.mockRestore()
 })
 
-test('a line that no item can have is refused with its number', async () => {
+test('a line too long for any item is refused with its number', async () => {
   const piece = Buffer.alloc(256 * 1024, 'x')
   let readBytes = 0
   const endless = {
@@ -116,14 +116,14 @@ test.each([
   ['[{},]', 1, 'there should be an object here'],
   ['[{}]\n{}', 2, 'there should be nothing here'],
   ['[{},\n{"key":"', 2, 'the file ends before its array does'],
-])('%j is no array of objects', async (text, number, why) => {
+])('%j is not an array of objects', async (text, number, why) => {
   const file = fileOf(text, 100)
   expect(await layoutOf(file)).toBe('array')
   const read = all(readArray(file, START))
   await expect(read).rejects.toMatchObject({ number, message: expect.stringContaining(why) })
 })
 
-test('an array that was cut after a comma stays cut when its reading goes on', async () => {
+test('an array truncated after a comma is still reported as truncated on resume', async () => {
   const file = fileOf('[{},', 100)
   await expect(all(readArray(file, { offset: 4, lines: 0 }))).rejects.toThrow('the file ends')
   expect(await all(readArray(fileOf('[]', 100), START))).toEqual([])

@@ -1,4 +1,4 @@
-/** `client --put` and `client --get`: their words, and which server they name. */
+/** `client --put` and `client --get`: their output, and which server they name. */
 import { expect, test } from 'vitest'
 import type { Context } from '../../../../bin/client/commands.ts'
 import { UsageError } from '../../../../bin/client/outcome.ts'
@@ -42,7 +42,7 @@ test('a value is stored and read, and the server that leads is named', async () 
   })
 })
 
-test('a key that has no value is named, and that is not done', async () => {
+test('a missing key is named, and the command fails', async () => {
   expect(await run({ get: 'none' })).toMatchObject({ isDone: false, text: 'no such key: none' })
 })
 
@@ -56,14 +56,14 @@ test('a value of any bytes is read as it is, and shown without control character
   expect(await run({ get: 'bytes' })).toMatchObject({ text: 'bytes, \\xff\\x1b, server2', bytes })
 })
 
-test('what has succeeded is said to, where nobody can tell who leads', async () => {
+test('success is reported even if the leader is unknown', async () => {
   const unknown = Promise.reject(new Error('nobody answers'))
   expect(await run({ put: 'key1', val: '' }, unknown)).toMatchObject({ isDone: true, text: 'OK' })
   const leaderless = Promise.resolve({ ...status, leader: null })
   expect(await run({ get: 'key1' }, leaderless)).toMatchObject({ isDone: true, text: 'key1, ' })
 })
 
-test('of several shards, the one that has the key counts', () => {
+test('with several shards, the shard that owns the key is used', () => {
   const shards = [{ leader: 'y' }, { leader: 'z' }] as unknown as ClusterStatus['shards']
   const names = Array.from({ length: 100 }, (_, at) =>
     serverNameOf({ ...status, shards } as ClusterStatus, `key-${at}`),
@@ -71,7 +71,7 @@ test('of several shards, the one that has the key counts', () => {
   expect(new Set(names)).toEqual(new Set(['server1', 'server3']))
 })
 
-test('flags that do not fit together are refused', async () => {
+test('conflicting flags are refused', async () => {
   expect(await run({})).toBeNull()
   for (const [flags, why] of [
     [{ put: 'a' }, '--put a has no value: give it with --val'],

@@ -1,4 +1,4 @@
-/** What a typed line does, says, and may become; the script around it. */
+/** Interactive commands, their output, and scripts of them. */
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -45,7 +45,7 @@ async function conversation(...lines: [line: string, answer: string][]): Promise
   for (const [line, answer] of lines) expect([line, await say(line)]).toEqual([line, answer])
 }
 
-test('words of other systems: read, write, and a cas that says what there was', async () => {
+test('aliases from other systems: read, write, and a cas with an expected value', async () => {
   await conversation(
     ['read k', 'no such key: k'],
     ['write k "two words"', 'STORED'],
@@ -58,7 +58,7 @@ test('words of other systems: read, write, and a cas that says what there was', 
   )
 })
 
-test("memcached's words", async () => {
+test('memcached commands', async () => {
   await conversation(
     ['set a 1 --flags 7 --expires 60', 'STORED'],
     ['add a 2', 'not stored: a: it has a value'],
@@ -88,7 +88,7 @@ test("memcached's words", async () => {
   )
 })
 
-test('flags and expiry go with what they are given for', async () => {
+test('flags and expiry apply to the command they are given with', async () => {
   await say('set a 1 --flags 7 --expires 60')
   expect(client.items.get('a')).toMatchObject({ flags: 7, expiresInS: 60 })
   await say('touch a 90')
@@ -143,7 +143,7 @@ test('an option may have its value after =', async () => {
   expect(await say('set k v "--expires=60"')).toContain('too many words')
 })
 
-test('what would harm a terminal, or look like two lines, is shown escaped', async () => {
+test('control characters and line breaks are shown escaped', async () => {
   await conversation(
     ['set k "a\\nb\\x1b[2J\\xff"', 'STORED'],
     ['read k', 'a\\nb\\x1b[2J\\xff'],
@@ -151,7 +151,7 @@ test('what would harm a terminal, or look like two lines, is shown escaped', asy
   )
 })
 
-test('what cannot be parsed says why', async () => {
+test('a parse error gives its reason', async () => {
   await conversation(
     ['', ''],
     ['  # a comment', ''],
@@ -195,7 +195,7 @@ describe('images', () => {
     }
   })
 
-  test('without an image, or metadata, or with nothing stored, it says so', async () => {
+  test('a missing image, missing metadata or missing item is reported', async () => {
     await conversation(
       ['iset', 'error: too few words: iset <image> <metadata...>'],
       [`iset ${IMAGE}  `, 'error: too few words: iset <image> <metadata...>'],
@@ -229,7 +229,7 @@ describe('completion', () => {
     expect(session.complete('zz ')).toEqual([[], ''])
   })
 
-  test('keys of this session, where a key is due', async () => {
+  test('keys of this session, where a key is expected', async () => {
     for (const line of ['write user:1 a', 'get user:2 users', 'set other user:9']) await say(line)
     expect(session.complete('read us')).toEqual([['user:1 ', 'user:2 ', 'users '], 'us'])
     expect(session.complete('get other user:')).toEqual([['user:1 ', 'user:2 '], 'user:'])
@@ -239,7 +239,7 @@ describe('completion', () => {
     expect(session.complete('set k v --f')).toEqual([['--flags '], '--f'])
   })
 
-  test('no more than so many keys are remembered, the latest', async () => {
+  test('only a bounded number of recent keys is remembered', async () => {
     for (let at = 0; at < 1_500; at++) await say(`get key-${at}`)
     await say('get key-7')
     const [hits] = session.complete('get ')
@@ -263,7 +263,7 @@ describe('a script', () => {
     return { status, stdout, stderr }
   }
 
-  test('a reply a line, and 0 where all succeeded', async () => {
+  test('prints one reply per line, and exits 0 if all succeeded', async () => {
     expect(await script('# begins\n\nwrite k "a b"\r\nread k\n')).toEqual({
       status: EXIT.done,
       stdout: 'STORED\na b\n',
@@ -271,12 +271,12 @@ describe('a script', () => {
     })
   })
 
-  test('the last line needs no end; quit ends it', async () => {
+  test('needs no final newline, and stops at quit', async () => {
     expect((await script('write k v\nread k')).stdout).toBe('STORED\nv\n')
     expect(await script('read k\nquit\nread none\n')).toMatchObject({ status: 0, stdout: 'v\n' })
   })
 
-  test.each(['quit', 'write k x'])('%s ends it while its writer lives', async (last) => {
+  test.each(['quit', 'write k x'])('stops at %s while its input is still open', async (last) => {
     client.onWrite = () => {
       throw new StoreError('unreachable', 'nobody is there')
     }
@@ -288,7 +288,7 @@ describe('a script', () => {
     expect(input.destroyed).toBe(true)
   })
 
-  test('bytes that are not UTF-8 become no other key or value: the line is refused', async () => {
+  test('a line with invalid UTF-8 is refused, not stored as another key or value', async () => {
     const line = (key: number, value: number) =>
       Buffer.from([...Buffer.from('set k'), key, 32, value, 10])
     const wrong = 'the line is not UTF-8: keys must be text; in a value, write a byte as \\xHH'
@@ -353,7 +353,7 @@ describe('a script', () => {
     expect(String(errors.read())).toContain('what follows was not run')
   })
 
-  test('errors name their line, the others are run, the gravest counts', async () => {
+  test('errors name their line, other lines run, and the worst error sets the status', async () => {
     expect(await script('write k v\nwrite k\n\nread none\nread k\n')).toEqual({
       status: EXIT.usage,
       stdout:
@@ -375,7 +375,7 @@ describe('a script', () => {
     [new StoreError('timeout', 'in time'), EXIT.unknown],
     [new StoreError('invalid', 'a key'), EXIT.usage],
     [new StoreError('tooLarge', 'too large'), EXIT.notDone],
-  ])('%s: status %i, and it goes on', async (error, status) => {
+  ])('%s: status %i, and the script continues', async (error, status) => {
     client.onWrite = (key) => {
       if (key === 'bad') throw error
     }
@@ -384,7 +384,7 @@ describe('a script', () => {
     expect(ended.stdout).toBe(`error: line 1: ${error.message}\nSTORED\nno such key: none\n`)
   })
 
-  test('where no server can be reached it stops', async () => {
+  test('stops if no server is reachable', async () => {
     client.onWrite = () => {
       throw new StoreError('unreachable', 'nobody is there')
     }
@@ -395,7 +395,7 @@ describe('a script', () => {
     })
   })
 
-  test('as JSON, an object a reply', async () => {
+  test('prints one JSON object per reply', async () => {
     const { stdout, stderr } = await script(
       'write k "\\xff"\nget k none\nfrobnicate\ncas k v w\nwrite k v\ncas k v w\ngets k\n',
       true,

@@ -1,4 +1,4 @@
-/** One command of the command line: what it takes from there. */
+/** Parsing of a single command given on the command line. */
 import { expect, test } from 'vitest'
 import { COMMANDS, type Command } from '../../../../bin/client/commands.ts'
 import { UsageError } from '../../../../bin/client/outcome.ts'
@@ -14,7 +14,7 @@ function run(name: string, ...words: string[]): Promise<number> {
   return runSingle(command, words, {}, { client, disk: io.disk, status })
 }
 
-test('bytes that are not UTF-8, which node has replaced, become no other key or value', async () => {
+test('invalid UTF-8 that Node has replaced is not stored as another key or value', async () => {
   for (const words of [
     ['k\ufffd', 'v'],
     ['k', 'v\ufffd'],
