@@ -1,7 +1,7 @@
 /**
- * Imports point one way: bin -> http -> admin | lb | server -> client | auth -> protocol, io; raft
- * imports only itself; and only src/io reaches the outside. What decides can
- * then run under a simulator, and a reader knows where to look.
+ * Imports point one way: bin -> http -> admin | lb | server -> client | auth -> protocol, io. Raft
+ * imports only itself, and only src/io touches the outside world, so that all decision logic can
+ * run in the simulator.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize, relative } from 'node:path'
@@ -143,7 +143,7 @@ const SERVER_PARTS = [
   ...['relocation', 'peers', 'limits', 'keystore', 'log', 'raft'],
 ]
 
-test('parts of a server import only from those behind them', () => {
+test('parts of a server import only from lower layers', () => {
   const partOf = (file: string) => SERVER_PARTS.indexOf(file.split('/')[2] ?? '')
   const own = files.filter((file) => file.startsWith('src/server/'))
   expect(own.filter((file) => partOf(file) === -1)).toEqual([])
@@ -155,7 +155,7 @@ test('parts of a server import only from those behind them', () => {
   expect(wrong).toEqual([])
 })
 
-test('only src/io reaches clock, dice, timers and process', () => {
+test('only src/io accesses the clock, randomness, timers and process', () => {
   // The web page runs in a browser, which has no `Io`.
   const inner = files.filter((file) => /^src\/(?!io\/|page\/)/.test(file))
   const wrong = inner.filter((file) => {
@@ -184,7 +184,7 @@ test('no file imports itself through other files', () => {
   expect(cycles).toEqual([])
 })
 
-test('the rules see what they should', () => {
+test('the rules detect violations', () => {
   expect(folderOf('src/server/raft/raft.ts')).toBe('src/server/raft')
   expect(importsOf('src/server/replica/replica.ts')).toContain('src/server/raft/raft.ts')
   expect(FORBIDDEN_GLOBALS.test('const now = Date.now()')).toBe(true)

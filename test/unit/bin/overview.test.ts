@@ -15,7 +15,7 @@ import {
 const shown = (at: number, given = observation()) => overviewOf(given).members[at - 1]
 
 describe('lag', () => {
-  test('is what the leader knows, because reports are older than that', () => {
+  test('comes from the leader, because reports are older', () => {
     const members = [
       member(1, { lastIndex: 5_000 }),
       member(2, { lastIndex: 4_990, commitIndex: null }),
@@ -27,26 +27,26 @@ describe('lag', () => {
     expect(shown(3, given)).toMatchObject({ lastIndex: 4_000, lag: 1_000 })
   })
 
-  test('without the leader it is taken from what whoever was asked knows', () => {
+  test('comes from the queried process if the leader does not answer', () => {
     const members = [member(1), member(2, { lastIndex: 900 }), member(3, { lastIndex: null })]
     const given = observation({ status: status({ members }) })
     expect(shown(2, given)?.lag).toBe(100)
     expect(shown(3, given)?.lag).toBe(null)
   })
 
-  test('of a silent server that a new leader knows nothing of is what it had committed', () => {
+  test('of an unreachable server unknown to a new leader uses its last commit index', () => {
     const members = [member(1, { lastIndex: 5_000 }), member(2, { lastIndex: 0 }), member(3)]
     const given = observation({ told: toldBy(1, status({ members })) })
     expect(shown(2, given)).toMatchObject({ lastIndex: 1_000, lag: 4_000 })
   })
 
-  test('a leader that was deposed meanwhile is not listened to', () => {
+  test('ignores a leader that was deposed meanwhile', () => {
     const members = [member(1, { lastIndex: 9_000 }), member(2), member(3)]
     const given = observation({ told: toldBy(1, status({ leader: '00000002', members })) })
     expect(shown(2, given)?.lag).toBe(0)
   })
 
-  test('without a leader, and of a server that is no member, there is none', () => {
+  test('is absent without a leader, and for a non-member', () => {
     const leaderless = observation({ status: status({ leader: null, whyNoLeader: 'why' }) })
     expect(shown(2, leaderless)?.lag).toBe(null)
     const members = [member(1), member(2), member(3, { note: 'no member' })]
@@ -54,7 +54,7 @@ describe('lag', () => {
   })
 })
 
-test('what a server that was asked does not know of the others its leader tells', () => {
+test('is completed by the leader if the queried server lacks data about its peers', () => {
   const unknown = { role: null, lastHeardMsAgo: null, alive: null, note: null } as const
   const told = status({ membership: null, members: [member(1), member(2, unknown)] })
   const leaderStatus = status({
@@ -69,7 +69,7 @@ test('what a server that was asked does not know of the others its leader tells'
   expect(overview.problems.map(({ kind }) => kind)).toEqual(['condition', 'silent']) // no majority
 })
 
-test('who has a vote the leader tells: a server that was asked may lack the newest entries', () => {
+test('uses the voters known to the leader, since the queried server may lack recent entries', () => {
   const stale = status({ members: [1, 2, 3, 4, 5].map((at) => member(at)) })
   const members = [member(1), member(2), member(3, { voter: false }), member(6)]
   const told = toldBy(1, status({ members }))
@@ -78,7 +78,7 @@ test('who has a vote the leader tells: a server that was asked may lack the newe
   expect(voters).toEqual([1, 2, 6])
 })
 
-test('a server alone, as after a restore, takes no write: that is a problem, with what to do', () => {
+test('a sole server, as after a restore, refuses writes: this is reported with advice', () => {
   const given = observation({ status: status({ members: [member(1)] }) })
   expect(overviewOf(given).problems).toMatchObject([
     {
@@ -89,13 +89,13 @@ test('a server alone, as after a restore, takes no write: that is a problem, wit
   ])
 })
 
-describe('requests a second', () => {
+describe('requests per second', () => {
   const between = (first: ReturnType<typeof sample>, second: ReturnType<typeof sample>) => {
     const [id] = ['00000001']
     return observation({ before: new Map([[id, first]]), samples: new Map([[id, second]]) })
   }
 
-  test('are the difference of two samples: keys read, and everything that goes through the log', () => {
+  test('are the difference of two samples: keys read plus all logged commands', () => {
     const writes = { cmd_set: 10, cmd_touch: 1, cmd_flush: 1, delete_hits: 1, delete_misses: 1 }
     const counters = { incr_hits: 1, incr_misses: 1, decr_hits: 1, decr_misses: 1 }
     const given = between(
@@ -117,13 +117,13 @@ describe('requests a second', () => {
   })
 })
 
-test('a load balancer of an older version tells less', () => {
+test('an older load balancer reports fewer fields', () => {
   const { reads: _, ...older } = status()
   const given = observation({ status: older as ReturnType<typeof status> })
   expect(overviewOf(given).reads).toBe(null)
 })
 
-test('a server of an older version tells less', () => {
+test('an older server reports fewer fields', () => {
   const samples = new Map([['00000001', sample(1, { curr_items: 5, bytes: 320 })]])
   expect(shown(1, observation({ samples }))).toMatchObject({
     ...{ items: 5, itemBytes: 320, memoryLimitBytes: 0 },
@@ -138,14 +138,14 @@ describe('problems', () => {
   const one = (differs: Parameters<typeof member>[1]) =>
     observation({ status: status({ members: [member(1), member(2, differs), member(3)] }) })
 
-  test('there are none where all is well', () => {
+  test('a healthy cluster has none', () => {
     expect(kinds()).toEqual([])
     expect(kinds(one({ voter: false, note: 'learner, 12,345 entries behind' }))).toEqual([])
     expect(kinds(one({ voter: true, note: 'learner, stands by' }))).toEqual([])
     expect(kinds(one({ alive: false, note: 'no member' }))).toEqual([])
   })
 
-  test('a server with data of another cluster is one, where this one has a leader', () => {
+  test('a server with data of another cluster is a problem if this cluster has a leader', () => {
     const stranger = { cluster: 'c2', note: 'no member' }
     expect(overviewOf(one(stranger)).problems).toMatchObject([
       {
@@ -156,14 +156,14 @@ describe('problems', () => {
     expect(kinds(one({ ...stranger, alive: false }))).toEqual([])
   })
 
-  test('a server that runs twice is one', () => {
+  test('a duplicate server is a problem', () => {
     const note = 'runs twice: also at 10.0.0.7:8002, /data, on a copy of its data'
     expect(overviewOf(one({ note })).problems).toMatchObject([
       { kind: 'condition', text: `server 00000002, 10.0.0.1:7002, ${note}` },
     ])
   })
 
-  test('the worst first', () => {
+  test('the most severe comes first', () => {
     const members = [
       member(1, { note: 'slow disk: writes late for 2.0 s' }),
       member(2, { alive: false, lastHeardMsAgo: 12_345 }),
@@ -199,7 +199,7 @@ describe('problems', () => {
     ])
   })
 
-  test('a learner that is slow, and a member never heard of', () => {
+  test('a slow learner, and a member that has never reported', () => {
     expect(kinds(one({ voter: false, note: 'learner, stands by; slow disk' }))).toEqual([
       ['condition', '00000002'],
     ])
@@ -207,14 +207,14 @@ describe('problems', () => {
     expect(unheard.problems[0]?.text).toMatch(/does not answer: last heard never$/)
   })
 
-  test('a disk that is as good as full is told once', () => {
+  test('a nearly full disk is reported once', () => {
     const samples = new Map([['00000002', sample(1, { disk_free: 1, disk_kept_free: 300 })]])
     const note = 'out of disk space: 0 KiB free, 0 KiB kept'
     expect(kinds({ ...one({ note }), samples })).toEqual([['condition', '00000002']])
     expect(kinds({ ...one({}), samples })).toEqual([['disk', '00000002']])
   })
 
-  test('servers that keep their figures for the same reason are one line', () => {
+  test('servers that withhold their metrics for the same reason share one line', () => {
     const why = 'wants a login: add --auth-file <path>, in a program a login'
     const silences = new Map(
       ['00000001', '00000002', '00000003'].map((id) => [id, { ...LOGIN, text: why }]),
@@ -243,7 +243,7 @@ describe('without a leader', () => {
   ]
   const leaderless = status({ leader: null, whyNoLeader: 'none for 9 ms', members })
 
-  test('the newest log says who votes, and with that how many are missing, and which', () => {
+  test('the newest log determines the voters, and which of them are missing', () => {
     const told = new Map([
       own(1, 900, [1, 2, 3, 4, 6]), // 6 was removed, and 5 came for it, after this
       own(2, 1_000, [1, 2, 3, 4, 5]),
@@ -265,7 +265,7 @@ describe('without a leader', () => {
     ])
   })
 
-  test('a voter that load balancers never heard counts too', () => {
+  test('a voter that never reported to a load balancer counts too', () => {
     const told = new Map([own(1, 1_000, [1, 2, 3])])
     const given = status({ ...leaderless, members: [member(1)] })
     const { whyNoLeader, members } = overviewOf(observation({ status: given, told }))
@@ -273,7 +273,7 @@ describe('without a leader', () => {
     expect(members).toHaveLength(3)
   })
 
-  test('where enough voters answer, or nobody tells, the reason is that of whom was asked', () => {
+  test('if enough voters answer, or none reports, the reason comes from the queried process', () => {
     const enough = new Map([own(1, 1_000, [1, 2, 3])])
     for (const told of [enough, new Map()]) {
       const { whyNoLeader } = overviewOf(observation({ status: leaderless, told }))
@@ -281,7 +281,7 @@ describe('without a leader', () => {
     }
   })
 
-  test('that a load balancer hears, servers know who leads', () => {
+  test('known to the load balancer, the servers supply the leader', () => {
     const told = new Map([1, 2, 3].map((at) => [`0000000${at}`, status()]))
     const given = status({
       ...{ leader: null, whyNoLeader: 'none for 9 ms' },
@@ -300,7 +300,7 @@ describe('without a leader', () => {
     expect(overviewOf(observation({ status: given, told })).whyNoLeader).toBe('none for 9 ms')
   })
 
-  test('a server that was asked knows of nobody else: who answers lives, and who does not is dead', () => {
+  test('the queried server has no liveness data: servers that answer are alive, others dead', () => {
     const [id, told] = own(1, 1_000, [1, 2, 3])
     const given = observation({
       ...{ status: told, told: new Map([[id, told]]), answering: new Set([id, '00000002']) },
@@ -312,12 +312,12 @@ describe('without a leader', () => {
   })
 })
 
-describe('a server that is not like the others', () => {
+describe('a server that differs from the others', () => {
   const text = (given = observation()) => overviewOf(given).differences.map(({ text }) => text)
   const samplesOf = (...stats: Record<string, number | string>[]) =>
     new Map(stats.map((one, at) => [`0000000${at + 1}`, sample(1, { uptime: 60, ...one })]))
 
-  test('has a lower memory limit; half of a like machine is no less', () => {
+  test('has a lower memory limit; half the memory of a similar machine is not lower', () => {
     const limits = [2 ** 30, 2 ** 30 - 2 ** 20, 2 ** 26].map((limit_maxbytes) => ({
       limit_maxbytes,
     }))
@@ -332,7 +332,7 @@ describe('a server that is not like the others', () => {
     ])
   })
 
-  test('is of another version, or does not say', () => {
+  test('has another version, or reports none', () => {
     const samples = samplesOf({ store_version: '0.2.0' }, {}, { store_version: '0.2.0' })
     const given = observation({ samples })
     expect(text(given)).toEqual([
@@ -343,7 +343,7 @@ describe('a server that is not like the others', () => {
     expect(shown(2, given)).toMatchObject({ version: null, uptimeS: 60 })
   })
 
-  test('registers elsewhere: it serves, and one load balancer takes it for dead', () => {
+  test('registers elsewhere: it serves, but one load balancer considers it dead', () => {
     const heard = status({ members: [member(1), member(2, { alive: false }), member(3)] })
     const address = { host: 'lb', port: 5002, failure: null }
     const given = observation({
@@ -374,13 +374,13 @@ describe('the next server may be stopped', () => {
     return whyNoneMayStop(observation({ status: status({ members }), told, ...differs }))
   }
 
-  test('where all voters follow the leader closely', () => {
+  test('if all voters are close to the leader', () => {
     expect(why()).toBe(null)
     const disk = new Map([['00000001', sample(1, { disk_free: 5, disk_kept_free: 3 })]])
     expect(why({ samples: disk })).toBe(null)
   })
 
-  test('not where one is missing, alone or far behind', () => {
+  test('not if a voter is missing, alone or far behind', () => {
     const dead = member(2, { alive: false, note: 'silent 4 s' })
     expect(why({}, [member(1), dead, member(3)])).toMatch(
       /00000002, .* does not answer: silent 4 s/,
@@ -393,7 +393,7 @@ describe('the next server may be stopped', () => {
     expect(why({ status: leaderless, told: new Map() })).toBe('no leader: why')
   })
 
-  test('not on the word of others: one that has just ended, or reads its data, says nothing yet', () => {
+  test('not on second-hand reports: a server that just exited or is loading has not reported yet', () => {
     const told = (own?: ReturnType<typeof status>) =>
       new Map([
         ...ids.slice(0, 2).map((at) => [`0000000${at}`, status()] as const),
@@ -407,14 +407,14 @@ describe('the next server may be stopped', () => {
     expect(why({ told: told(damaged) })).toMatch(/00000003, .* log damaged: gets entries$/)
   })
 
-  test('not while the third voter is about to come; of two for good each one is needed anyway', () => {
+  test('not while a third voter is joining; in a permanent pair, both are needed anyway', () => {
     const coming = member(3, { voter: false, note: 'learner, 8 entries behind' })
     expect(why({}, [member(1), member(2), coming])).toMatch(/00000003 is about to become/)
     expect(why({}, [member(1), member(2)])).toBe(null)
   })
 })
 
-test('sizes are rounded down and short, counts as well', () => {
+test('sizes and counts are rounded down and abbreviated', () => {
   const sizes = [0, 1_023, 1_024, 10_239, 10_240, 2 ** 20 - 1, 1.99 * 2 ** 30, 1_000 * 2 ** 40]
   expect(sizes.map(sizeText)).toEqual([
     '0B',

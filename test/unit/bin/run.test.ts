@@ -5,7 +5,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import { printable } from '../../../src/protocol/printable.ts'
 import { store } from '../../support/bin/programs.ts'
 
-test('store up takes no cluster that would wait for a second server for ever', () => {
+test('store up refuses a cluster that would wait forever for a second server', () => {
   const up = store.commands.find((command) => command.name() === 'up')
   const servers = up?.options.find(({ long }) => long === '--servers')
   expect(servers?.parseArg?.('2', 3)).toBe(2)
@@ -29,7 +29,7 @@ test.each([
   if (flag !== '--client-memory') expect(['0', '64b', '1k'].map(parse)).toEqual([0, 64, 1024])
 })
 
-test('an error is one line, with what is in it of others escaped, and only once', () => {
+test('an error is one line, with untrusted text escaped exactly once', () => {
   const path = 'a\nb\x1b[2J\u202e'
   expect(explain(new Error(`${path} is not there`))).toBe(
     'a\\nb\\x1b[2J\\xe2\\x80\\xae is not there',
@@ -41,7 +41,7 @@ test('an error is one line, with what is in it of others escaped, and only once'
   expect(explain(error)).toBe('no module')
 })
 
-test('what was mistyped stays on its line', async () => {
+test('mistyped input stays on one line', async () => {
   const written: string[] = []
   const program = createProgram('store').exitOverride()
   program.configureOutput({ writeErr: (text) => written.push(text) })

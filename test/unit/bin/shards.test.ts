@@ -1,4 +1,4 @@
-/** What `store status` and `store shards` make of a cluster of several shards. */
+/** Output of `store status` and `store shards` for a sharded cluster. */
 import { describe, expect, test } from 'vitest'
 import { drawScreen } from '../../../bin/lib/status-screen.ts'
 import { describePlan, planOf } from '../../../bin/store/shards/table.ts'
@@ -60,7 +60,7 @@ describe('an overview', () => {
     expect(problems).toEqual([])
   })
 
-  test('says which shard has no leader, and never the id of a group', () => {
+  test('names the shard without a leader, and never a group ID', () => {
     const members = ours({ 4: { ...dead, role: 'follower' }, 5: dead })
     const overview = overviewOf(seen(divided(members, [{}, leaderless])))
     expect(overview).toMatchObject({
@@ -76,7 +76,7 @@ describe('an overview', () => {
     expect(JSON.stringify(overview)).not.toContain('c1-1')
   })
 
-  test('asks the newest log of a shard without a leader, and not another shard', () => {
+  test('uses the newest log of a leaderless shard, not that of another shard', () => {
     const members = ours({ 4: dead, 5: dead, 6: { role: 'candidate' } })
     const given = divided(members, [{}, leaderless])
     const told = new Map([1, 6].map((at) => [idOf(at), given] as const))
@@ -84,7 +84,7 @@ describe('an overview', () => {
     expect(whyNoLeader).toMatch(/^shard 1: 1 of 3 voters answer, a majority is 2: start 1 of /)
   })
 
-  test('before there is a cluster no server has a shard, and the reason is that of all', () => {
+  test('before bootstrap, no server has a shard, and the reason is cluster-wide', () => {
     const none = { group: null, leader: null, whyNoLeader: 'x', membership: null }
     const waiting = [member(1, { cluster: null, lastIndex: 0, voter: false, role: 'follower' })]
     const why = '3 servers have registered, a new cluster of 2 shards needs 4'
@@ -109,7 +109,7 @@ load balancer: 10.0.0.9:5002
     )
   })
 
-  test('of one copy by choice, one voter is no problem', () => {
+  test('with a chosen replication factor of 1, a single voter is not a problem', () => {
     const members = ours().filter(({ id }) => [idOf(1), idOf(4)].includes(id))
     expect(overviewOf(seen(divided(members))).problems).toHaveLength(2)
     const single = seen(divided(members, [], { isSingle: true }))
@@ -141,7 +141,7 @@ describe('a server may be stopped', () => {
   })
 })
 
-test('the screen has a column for the shard, and a line for each', () => {
+test('the screen has a shard column and one line per shard', () => {
   const given = divided(ours({ 5: dead }), [{}, { membership: '00000005 does not answer' }])
   expect(drawScreen(overviewOf(seen(given)))).toBe(`\
 cluster c1: 2 shards, each has a leader
@@ -172,7 +172,7 @@ load balancer: 10.0.0.9:5002
 })
 
 describe('store shards', () => {
-  test('has ranges, members with their zones, and where the next server goes', () => {
+  test('shows ranges, members with their zones, and the shard for the next server', () => {
     const zones = { 1: { zone: 'a' }, 2: { zone: 'b' }, 3: { zone: 'c' }, 4: { zone: 'a' } }
     const members = ours(zones).filter(({ id }) => id !== idOf(6))
     const plan = planOf(seen(divided(members)))
@@ -195,7 +195,7 @@ shard 1: hashes 80000000 to ffffffff (50.0 %), server 00000004 leads
 `)
   })
 
-  test('one shard has all keys', () => {
+  test('a single shard owns all keys', () => {
     const plan = planOf(observation())
     expect(plan.shards).toHaveLength(1)
     expect(describePlan(plan)).toMatch(

@@ -19,7 +19,7 @@ const samples = new Map(
   ids.map((id) => [id, sample(1_000, { ...figures, cmd_get: 23_456, cmd_set: 1_234 })]),
 )
 
-test('three servers that are well', () => {
+test('three healthy servers', () => {
   expect(screen({ before, samples })).toBe(`\
 cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
 
@@ -41,7 +41,7 @@ load balancer: 10.0.0.9:5002
 `)
 })
 
-test('one dead, one catching up, one that has left; no figures', () => {
+test('one server dead, one catching up, one removed; no metrics', () => {
   const members = [
     member(1),
     member(2, { alive: false, lastHeardMsAgo: 12_000, note: 'silent 12 s, dead after 30 s' }),
@@ -67,7 +67,7 @@ load balancer: 10.0.0.9:5002
 `)
 })
 
-test('versions and since when they run; what tells a server from the others stands below the problems', () => {
+test('versions and uptimes are shown, and differences between servers follow the problems', () => {
   const told = { ...figures, store_version: '0.2.0', uptime: 59 }
   const older = { ...figures, limit_maxbytes: 2 ** 28, uptime: 400_000 }
   const mixed = new Map(ids.map((id, at) => [id, sample(1, at === 1 ? older : told)]))
@@ -80,7 +80,7 @@ test('versions and since when they run; what tells a server from the others stan
   expect(drawn).toContain('\nan older version: 00000002 up 4d\n')
 })
 
-test('what others say neither makes lines nor changes a terminal', () => {
+test('untrusted text cannot add lines or control the terminal', () => {
   const forged = 'well\n! all is lost\x1b[2J'
   const members = [member(1, { note: forged }), member(2, { role: forged as never }), member(3)]
   const version = sample(1, { store_version: forged, uptime: 1 })
@@ -94,7 +94,7 @@ test('what others say neither makes lines nor changes a terminal', () => {
   expect(drawn).toContain('membership: well\\n! all is lost\\x1b[2J\n')
 })
 
-test('no leader, and nobody known', () => {
+test('no leader and no known servers', () => {
   const nothing = { cluster: null, leader: null, membership: null, reads: null, members: [] }
   const whyNoLeader = 'no server has registered'
   expect(screen({ status: { ...nothing, whyNoLeader }, balancers: [] })).toBe(`\
@@ -109,7 +109,7 @@ describe('colours', () => {
       paint: (style, text) => `<${style}>${text}</${style}>`,
     })
 
-  test('say what is wrong and who leads, and move nothing', () => {
+  test('mark problems and the leader without changing the layout', () => {
     const members = [member(1), member(2, { alive: false }), member(3, { lastIndex: -1 })]
     const differs = { status: status({ members }), before, samples }
     const drawn = marked(differs)
@@ -121,7 +121,7 @@ describe('colours', () => {
   })
 })
 
-test('no line is longer than the columns, whatever there is to show', () => {
+test('no line exceeds the terminal width, for any content', () => {
   const text = fc.string({ minLength: 1, maxLength: 120 })
   const most = 1e12 - 1 // entries, bytes, requests: more than a server will ever see
   const index = fc.option(fc.nat(most))
@@ -160,19 +160,19 @@ test('no line is longer than the columns, whatever there is to show', () => {
   )
 })
 
-test.each([-1, 0, 1, 2, 3, 19])('%i columns are none: a screen as for 20 is drawn', (columns) => {
+test.each([-1, 0, 1, 2, 3, 19])('a width of %i columns is invalid, and 20 is used', (columns) => {
   const given = overviewOf(observation({ status: status({ leader: null, whyNoLeader: 'nobody' }) }))
   const drawn = (many: number) => drawScreen(given, { ...PLAIN, columns: many })
   expect(drawn(columns)).toBe(drawn(20))
 })
 
-test('texts go on in the next line', () => {
+test('long texts wrap', () => {
   expect(wrapped('one two three', 80, '! ')).toEqual(['! one two three'])
   expect(wrapped('one two three', 9, '! ')).toEqual(['! one two', '  three'])
   expect(wrapped('one-two-three four', 9)).toEqual(['one-two-t', '  hree', '  four'])
 })
 
-test('in place nothing scrolls: what has no room is left out', () => {
+test('redrawing in place never scrolls: lines that do not fit are omitted', () => {
   expect(inPlace('a\nb\nc\n', 3)).toBe('\x1b[Ha\x1b[K\r\nb\x1b[K\r\n\x1b[J')
   expect(inPlace('a\n\nb\n', 3)).toBe('\x1b[Ha\x1b[K\r\nb\x1b[K\r\n\x1b[J')
   expect(inPlace('a\n\nb\n', 4)).toBe('\x1b[Ha\x1b[K\r\n\x1b[K\r\nb\x1b[K\r\n\x1b[J')

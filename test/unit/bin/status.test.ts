@@ -32,7 +32,7 @@ test.each([
     reads: undefined as never,
     members: [member(1, { role: null, alive: null, term: null })],
   }),
-])('a status is one', async (told) => {
+])('a valid status is accepted', async (told) => {
   answer = JSON.stringify(told)
   expect(JSON.stringify(await fetchStatus(io, [address()]))).toBe(answer)
 })
@@ -49,7 +49,7 @@ test.each([
   ['a leader that is none', JSON.stringify({ ...status(), leader: 7 })],
   ['a text for a number', withMember({ lastIndex: '7' })],
   ['a member that lacks something', withMember({ note: undefined })],
-])('whoever answers %s does not speak this protocol', async (_, line) => {
+])('a peer that answers %s does not speak this protocol', async (_, line) => {
   answer = line
   const who = `load balancer 127.0.0.1:${address().port}`
   await expect(fetchStatus(io, [address()])).rejects.toThrow(
@@ -60,7 +60,7 @@ test.each([
   )
 })
 
-test('a server at every address of its machine is where whoever told so was asked', async () => {
+test('a wildcard server address resolves to the host that was queried', async () => {
   answer = JSON.stringify(status({ members: [member(1, { cip: '0.0.0.0' }), member(2)] }))
   const { members } = await fetchStatus(io, [address()])
   expect(members.map(({ cip }) => cip)).toEqual(['127.0.0.1', member(2).cip])

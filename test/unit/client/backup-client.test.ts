@@ -1,4 +1,4 @@
-/** How long who fetches a backup waits for what. */
+/** Timeouts while fetching a backup. */
 import { expect, test } from 'vitest'
 import { fetchBackup } from '../../../src/client/backup-client.ts'
 import { withLogin } from '../../../src/client/login.ts'
@@ -23,7 +23,7 @@ function fetchOne(prepare: (node: FakeNode) => void = () => {}) {
 test.each<[string, (node: FakeNode) => void]>([
   ['that is not reached', (node) => Object.assign(node, { door: 'silent' })],
   ['that lets nobody in', (node) => Object.assign(node, { greeting: '' })],
-])('a server %s is waited for like by other commands', async (_, prepare) => {
+])('a server %s gets the same timeout as in other commands', async (_, prepare) => {
   const { cluster, fetched } = fetchOne(prepare)
   await cluster.advance(2_999)
   expect(fetched.isOver).toBe(false)
@@ -32,7 +32,7 @@ test.each<[string, (node: FakeNode) => void]>([
   expect([cluster.openCount, cluster.timerCount]).toEqual([0, 0])
 })
 
-test('one that has let it in may take its time to write the file', async () => {
+test('a server that accepted the client may take long to write the file', async () => {
   const { cluster, node, pieces, fetched } = fetchOne()
   await cluster.advance(599_000)
   expect(fetched.isOver).toBe(false)
@@ -43,7 +43,7 @@ test('one that has let it in may take its time to write the file', async () => {
   expect([cluster.openCount, cluster.timerCount]).toEqual([0, 0])
 })
 
-test('but not for ever, and once it sends, no stall is long', async () => {
+test('the wait for the file is bounded, and a stall during the transfer times out quickly', async () => {
   const never = fetchOne()
   await never.cluster.advance(600_000)
   expect(String(never.fetched.error)).toContain('no data received for 600 s')

@@ -15,7 +15,7 @@ function asked(answer: string): Promise<string[]> {
   return ask(io, ADDRESS, 'status', 'load balancer', 1_000)
 }
 
-test('who is refused hears why', async () => {
+test('a refused client gets the reason', async () => {
   expect(await asked('{}\r\nend\r\n')).toEqual(['{}'])
   await expect(asked('ERROR Too many open connections\r\nend\r\n')).rejects.toThrow(
     'load balancer lb:5002 answered ERROR Too many open connections',

@@ -1,4 +1,4 @@
-/** The codes, what of a server's words they stand for, and their table in the docs. */
+/** Error codes, the server replies that map to them, and their table in the docs. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -9,20 +9,20 @@ import { ROOT } from '../../support/root.ts'
 
 const DOCS = join(ROOT, 'docs', 'reference', 'errors.md')
 
-test('docs/reference/errors.md has these codes, no others, in this order, and what is definite', () => {
+test('docs/reference/errors.md lists exactly these codes, in order, with their definiteness', () => {
   const rows = [...readFileSync(DOCS, 'utf8').matchAll(/^\| `(\w+)` \|[^|]+\| (\w+)[^|]*\|/gm)]
   const documented = rows.map(([, code, definite]) => [code, definite === 'yes'])
   expect(documented).toEqual(Object.entries(ERROR_CODES))
 })
 
-test('an error is as definite as its code, unless it says otherwise', () => {
+test('an error is definite according to its code, unless overridden', () => {
   for (const [code, definite] of Object.entries(ERROR_CODES)) {
     expect(new StoreError(code as ErrorCode, 'x').definite).toBe(definite)
   }
   expect(new StoreError('timeout', 'x', true).definite).toBe(true)
 })
 
-describe('what a line of a server means', () => {
+describe('the meaning of a server reply', () => {
   const write = storeRequest('set', 'k', 'v', {}, () => 0)
   const read = getRequest('get', 'k', false)
   test.each<[string, ErrorCode, boolean, boolean]>([
@@ -37,7 +37,7 @@ describe('what a line of a server means', () => {
     ['CLIENT_ERROR unauthenticated', 'login', true, false],
     ['SERVER_ERROR some day', 'protocol', false, false],
     ['ERROR', 'protocol', false, false],
-  ])('of a write: %s', (line, code, definite, isTransient) => {
+  ])('to a write: %s', (line, code, definite, isTransient) => {
     const refusal = refusalOf(line, write, 'host:1')
     expect(refusal.isTransient).toBe(isTransient)
     const error = errorOf(write, refusal)
@@ -51,7 +51,7 @@ describe('what a line of a server means', () => {
     ['SERVER_ERROR out of memory writing get response', 'tooLarge', false],
     ['CLIENT_ERROR line too long', 'invalid', false],
     ['ERROR', 'protocol', false],
-  ])('of a read: %s', (line, code, isTransient) => {
+  ])('to a read: %s', (line, code, isTransient) => {
     const refusal = refusalOf(line, read, 'host:1')
     expect(refusal.isTransient).toBe(isTransient)
     expect(errorOf(read, refusal)).toMatchObject({ code, definite: true })

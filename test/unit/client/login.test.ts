@@ -48,7 +48,7 @@ function open(login: Login | null) {
   }
 }
 
-describe('a login comes before all else, and its reply is swallowed', () => {
+describe('the login is sent first, and its reply is consumed', () => {
   test.each([
     ['with a login', LOGIN, GREETING, 'STORED\r\n'],
     ['where none is wanted', LOGIN, GREETING, 'CLIENT_ERROR bad command line format\r\n'],
@@ -71,7 +71,7 @@ test('a password is counted in bytes', () => {
   expect(open({ user: 'anna', password: 'ä' }).sent()).toBe('set auth - - 7\r\nanna ä\r\n')
 })
 
-describe('a server that does not let the client in closes the stream', () => {
+describe('a server that refuses the login closes the stream', () => {
   test.each([
     [
       LOGIN,
@@ -95,7 +95,7 @@ describe('a server that does not let the client in closes the stream', () => {
     expect(connection.received()).toBe('')
   })
 
-  test('a line without end', async () => {
+  test('an unterminated line', async () => {
     const connection = open(null)
     connection.answer('x'.repeat(1_024))
     expect(await connection.closed()).toBeUndefined()
@@ -104,7 +104,7 @@ describe('a server that does not let the client in closes the stream', () => {
   })
 })
 
-test('what the network says of a stream that is lost is handed on', async () => {
+test('the network error of a lost stream is passed on', async () => {
   const connection = open(null)
   const lost = new Error('lost')
   connection.lose(lost)

@@ -1,4 +1,4 @@
-/** What the library does when the cluster is divided anew while a program runs. */
+/** Behaviour of the library when the cluster is resharded while a program runs. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { MOVED_NUMBER } from '../../../src/protocol/commands/migration-lines.ts'
@@ -36,7 +36,7 @@ test('a program that knows one shard follows its key to a second one', async () 
   expect(call.value).toBe(2n)
 })
 
-test('a write whose key stays on its way has certainly not happened, and is sent less and less often', async () => {
+test('a write whose key keeps migrating is retried with backoff, and fails as definite', async () => {
   const { cluster, client, second } = await play(2)
   second.answer = () => `${MOVED_NUMBER}\r\n`
   const call = watch(client.incr(KEY, 1, { timeoutMs: 2_000 }))
@@ -45,7 +45,7 @@ test('a write whose key stays on its way has certainly not happened, and is sent
   expect(second.requests.length).toBeLessThan(10)
 })
 
-test('shards that name each other are not asked without a pause', async () => {
+test('shards that redirect to each other are retried with a pause', async () => {
   const { cluster, client, first, second } = await play(2)
   first.answer = () => (first.requests.length < 5 ? `${MOVED_NUMBER} 1\r\n` : '1\r\n')
   second.answer = () => `${MOVED_NUMBER} 0\r\n`
@@ -56,7 +56,7 @@ test('shards that name each other are not asked without a pause', async () => {
   expect(call.value).toBe(1n)
 })
 
-test.each(['', ' 0'])('close waits for a write that is told%j moved', async (named) => {
+test.each(['', ' 0'])('close waits for a write that is answered%j moved', async (named) => {
   const { cluster, client, first, second } = await play(2)
   first.answer = () => null
   second.answer = () => `${MOVED_NUMBER}${named}\r\n`
@@ -69,7 +69,7 @@ test.each(['', ' 0'])('close waits for a write that is told%j moved', async (nam
   expect([wasOver, cluster.openCount, cluster.timerCount]).toEqual([true, 0, 0])
 })
 
-test('writes have numbers again soon after their shard has ended', async () => {
+test('writes get sequence numbers again soon after their shard is retired', async () => {
   const { cluster, client, now, first, second } = await play(2)
   await cluster.run(client.incr(KEY))
   await cluster.advance(200)
@@ -93,7 +93,7 @@ test.each([
   expect((await cluster.run(client.stats())).get('curr_items')).toBe(items)
 })
 
-test('a write that waited while its shard ended is made anew once the slow server has said so', async () => {
+test('a write that waited while its shard was retired is reissued once the slow server says so', async () => {
   const { cluster, client, now, first, second } = await play(2)
   await cluster.run(client.incr(KEY))
   second.answer = () => null

@@ -1,4 +1,6 @@
-/** Writes with numbers: what is sent again, under which number, and what is certain in the end. */
+/**
+ * Idempotent writes: what is retried, under which sequence number, and which errors are definite.
+ */
 import { expect, test } from 'vitest'
 import { FakeCluster, watch } from '../../support/client/fake-cluster.ts'
 
@@ -14,7 +16,7 @@ async function play() {
   return { cluster, leader, follower, client }
 }
 
-test('each write has the next one, and says up to where all have ended', async () => {
+test('each write has the next sequence number, and acknowledges the completed ones', async () => {
   const { cluster, leader, client } = await play()
   await cluster.run(Promise.all([client.incr('a'), client.incr('b')]))
   await cluster.run(client.incr('c'))
@@ -24,7 +26,7 @@ test('each write has the next one, and says up to where all have ended', async (
   ])
 })
 
-test('what is on its way when the connection is lost goes to another server, in order', async () => {
+test('writes in flight on a lost connection go to another server, in order', async () => {
   const { cluster, leader, follower, client } = await play()
   leader.answer = () => null
   const calls = ['a', 'b'].map((key) => watch(client.incr(key)))
@@ -36,7 +38,7 @@ test('what is on its way when the connection is lost goes to another server, in 
   expect(follower.requests).toEqual(['once 513 1 0 incr a 1', 'once 513 2 0 incr b 1'])
 })
 
-test('a server that is silent for a second does not hold them up', async () => {
+test('a server that is unresponsive for a second does not delay writes', async () => {
   const { cluster, leader, follower, client } = await play()
   leader.answer = () => null
   const call = watch(client.incr('a'))
@@ -45,7 +47,7 @@ test('a server that is silent for a second does not hold them up', async () => {
   expect(follower.requests).toEqual(['once 513 1 0 incr a 1'])
 })
 
-test('one whose outcome its server does not know is sent again', async () => {
+test('a write with an unknown outcome is retried', async () => {
   const { cluster, leader, client } = await play()
   leader.answer = () => {
     leader.answer = () => '1\r\n'
@@ -71,7 +73,7 @@ test.each([NO_LEADER, 'SERVER_ERROR out of memory storing object\r\n'])(
   },
 )
 
-test('one that was refused each time is certain', async () => {
+test('a write that was refused every time fails as definite', async () => {
   const { cluster, leader, client } = await play()
   leader.answer = () => NO_LEADER
   const call = watch(client.incr('a'))
@@ -79,7 +81,7 @@ test('one that was refused each time is certain', async () => {
   expect(call.error).toMatchObject({ code: 'notStored', definite: true })
 })
 
-test('where the session is over another one is opened, but not for what was sent before', async () => {
+test('an expired session is replaced, but not for writes that were already sent', async () => {
   const { cluster, leader, client } = await play()
   await cluster.run(client.incr('a'))
   leader.answer = () => {
@@ -96,7 +98,7 @@ test('where the session is over another one is opened, but not for what was sent
   expect(call.error).toMatchObject({ code: 'unknown', definite: false })
 })
 
-test('a client that paused opens another session, as its own may be over', async () => {
+test('a client that paused opens a new session, since the old one may have expired', async () => {
   const { cluster, leader, client } = await play()
   await cluster.run(client.incr('a'))
   await cluster.advance(21_000)
@@ -106,7 +108,7 @@ test('a client that paused opens another session, as its own may be over', async
 })
 
 test.each(['SERVER_ERROR too many sessions\r\n', NO_LEADER])(
-  'without a session they have none for a while: %s',
+  'without a session, writes have no sequence numbers for a while: %s',
   async (refusal) => {
     const { cluster, leader, client } = await play()
     leader.session = refusal
@@ -121,7 +123,7 @@ test.each(['SERVER_ERROR too many sessions\r\n', NO_LEADER])(
 
 const NOT_A_NUMBER = 'CLIENT_ERROR cannot increment or decrement non-numeric value\r\n'
 
-test('a write that is sent again has the error that it would have had', async () => {
+test('a retried write fails with the error that it would have had anyway', async () => {
   const { cluster, leader, client } = await play()
   const answers = [UNKNOWN, NOT_A_NUMBER]
   leader.answer = () => answers.shift() ?? NOT_A_NUMBER
@@ -133,7 +135,7 @@ test('a write that is sent again has the error that it would have had', async ()
 test.each([
   ['without numbers', 'ERROR\r\n'],
   ['with numbers', 'SESSION 513\r\n'],
-])('a write that takes 1.5 s on every server has its reply, %s', async (_, greeting) => {
+])('a write that takes 1.5 s on every server gets its reply, %s', async (_, greeting) => {
   const { cluster, leader, follower, client } = await play()
   leader.session = follower.session = greeting
   for (const node of [leader, follower]) {
@@ -148,7 +150,7 @@ test.each([
   expect(call).toEqual({ isOver: true, value: 1n })
 })
 
-test('a write is made where a session takes 1.5 s to open on every server', async () => {
+test('a write succeeds if a session takes 1.5 s to open on every server', async () => {
   const { cluster, leader, follower, client } = await play()
   let askCount = 0
   for (const node of [leader, follower]) {

@@ -1,4 +1,4 @@
-/** Replies come cut anywhere, and mean the same. */
+/** Replies parse the same, wherever they are split. */
 import { expect, test } from 'vitest'
 import { ProtocolError, type RawItem, ReplyParser } from '../../../src/client/reply-parser.ts'
 
@@ -43,7 +43,7 @@ test('all at once', () => {
   expect(parse([Buffer.from(TEXT)])).toEqual(REPLIES)
 })
 
-test('cut at every byte', () => {
+test('split at every byte', () => {
   const bytes = Buffer.from(TEXT)
   for (let cut = 0; cut <= bytes.length; cut++) {
     expect(parse([bytes.subarray(0, cut), bytes.subarray(cut)])).toEqual(REPLIES)
@@ -54,7 +54,7 @@ test('byte by byte', () => {
   expect(parse([...Buffer.from(TEXT)].map((byte) => Buffer.from([byte])))).toEqual(REPLIES)
 })
 
-test('a long value in many pieces', () => {
+test('a long value in many chunks', () => {
   const value = Buffer.alloc(1_000_000, 'abcdefg')
   const bytes = Buffer.concat([
     Buffer.from('VALUE k 0 1000000\r\n'),
@@ -68,7 +68,7 @@ test('a long value in many pieces', () => {
   expect(stored?.[0]).toBe('STORED')
 })
 
-test('a value that is kept keeps no more than a small buffer of its own would', () => {
+test('a retained value pins no more memory than a small buffer of its own', () => {
   const reply = `VALUE k 0 20\r\n${'x'.repeat(20)}\r\nEND\r\n`
   for (const count of [1, 2, 1_000]) {
     const chunk = Buffer.alloc(count * reply.length, reply)
@@ -90,7 +90,7 @@ test.each([
   ['a value longer than any', 'VALUE k 0 16777217\r\n'],
   ['a CAS unique that is none', 'VALUE k 0 1 x\r\n'],
   ['a value that does not end where it should', 'VALUE k 0 1\r\nxyz\r\n'],
-])('what no server says: %s', (_, text) => {
+])('an invalid reply: %s', (_, text) => {
   expect(() => parse([Buffer.from(text)])).toThrow(ProtocolError)
   expect(() => parse([...text].map((letter) => Buffer.from(letter)))).toThrow(ProtocolError)
 })

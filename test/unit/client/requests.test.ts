@@ -1,4 +1,4 @@
-/** What is sent for each call, what its replies mean, and what is refused before it is sent. */
+/** The request for each call, the meaning of its replies, and validation before sending. */
 import { describe, expect, test } from 'vitest'
 import type { StoreError } from '../../../src/client/errors.ts'
 import {
@@ -25,7 +25,7 @@ const item = (key: string, value: string, casUnique: string | null = null) => ({
 })
 const a = item('a', '1', '18446744073709551615')
 
-describe('what is sent', () => {
+describe('request encoding', () => {
   test.each<[string, Request, string]>([
     ['set', storeRequest('set', 'k', 'value', {}, wallMs), 'set k 0 0 5\r\nvalue\r\n'],
     [
@@ -90,13 +90,13 @@ describe('what is sent', () => {
   test.each([
     ['text', 'ü'.repeat(1_025)],
     ['bytes', Buffer.alloc(2_050, 'x')],
-  ])('a long value stands apart: %s', (_, value) => {
+  ])('a long value is a separate buffer: %s', (_, value) => {
     const request = storeRequest('set', 'k', value, {}, wallMs)
     expect(request.text).toBe('set k 0 0 2050\r\n')
     expect(request.body).toEqual(Buffer.from(value as string))
   })
 
-  test('only reads are reads, and only those of one server local', () => {
+  test('only reads are marked as reads, and only single-server reads as local', () => {
     expect(getRequest('get', 'k', true)).toMatchObject({ isRead: true, isLocal: true })
     expect(getRequest('gets', 'k', false)).toMatchObject({ isRead: true, isLocal: false })
     expect(statsRequest('')).toMatchObject({ isRead: true, isLocal: false })
@@ -110,7 +110,7 @@ describe('what is sent', () => {
   })
 })
 
-describe('what replies mean', () => {
+describe('reply decoding', () => {
   const store = (verb: 'set' | 'add' | 'cas') => storeRequest(verb, 'k', 'v', {}, wallMs, 1n)
   const itemA = { value: Buffer.from('1'), flags: 7, casUnique: 2n ** 64n - 1n }
   test.each<[string, Request, string, unknown]>([
@@ -168,7 +168,7 @@ describe('what replies mean', () => {
   })
 })
 
-describe('what is refused at once', () => {
+describe('validation before sending', () => {
   const set = (key: unknown, value: unknown = '', options = {}) =>
     storeRequest('set', key as string, value as string, options, wallMs)
   test.each<[string, () => unknown, string]>([
@@ -210,12 +210,12 @@ describe('what is refused at once', () => {
     expect(error.message).not.toMatch(/[\r\n]/)
   })
 
-  test('a value that no cluster takes', () => {
+  test('a value that no cluster accepts', () => {
     const error = thrown(() => set('k', Buffer.alloc(16 * 1024 * 1024 + 1)))
     expect(error).toMatchObject({ code: 'tooLarge', definite: true })
   })
 
-  test('not what is just allowed', () => {
+  test('arguments at the limits are accepted', () => {
     expect(set('x'.repeat(250)).key).toHaveLength(250)
     expect(set('ä'.repeat(125)).key).toHaveLength(125)
     expect(set('k', Buffer.alloc(16 * 1024 * 1024)).body).toHaveLength(16 * 1024 * 1024)

@@ -1,4 +1,4 @@
-/** A cluster of two shards: which server gets each call, and what becomes of calls about several keys. */
+/** A cluster of two shards: routing of calls, including calls with several keys. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { type Answer, FakeCluster, statusAnswer, watch } from '../../support/client/fake-cluster.ts'
@@ -66,7 +66,7 @@ test('each call goes to the leader of its shard, and writes are numbered in a se
   ])
 })
 
-test('sessions are asked for by shard', async () => {
+test('sessions are opened per shard', async () => {
   const { cluster, servers, client } = await play()
   await cluster.run(Promise.all([client.incr(A), client.incr(B)]))
   const asked = servers.map(([leader]) =>
@@ -77,7 +77,7 @@ test('sessions are asked for by shard', async () => {
   expect(asked).toEqual([['session 0 2\r\n'], ['session 1 2\r\n']])
 })
 
-test('a key with other characters belongs to the shard of its bytes', async () => {
+test('a non-ASCII key is routed by its bytes', async () => {
   const key = Array.from({ length: 100 }, (_, at) => `é${at}`).find((text) => {
     const bytes = Buffer.from(text).toString('latin1')
     return shardOfKey(bytes, 2) === 1 && shardOfKey(text, 2) === 0
@@ -87,7 +87,7 @@ test('a key with other characters belongs to the shard of its bytes', async () =
   expect(requests().map(({ length }) => length)).toEqual([0, 0, 1, 0])
 })
 
-test('many keys are asked of each shard at the same time, and come in the order of the call', async () => {
+test('many keys are fetched from all shards concurrently, and returned in call order', async () => {
   const { cluster, client, requests } = await play()
   const values = await cluster.run(client.get([B, A, B2, A2, B]))
   expect([...values].map(([key, value]) => [key, String(value)])).toEqual(
@@ -102,13 +102,13 @@ test('many keys of one shard are one request', async () => {
   expect(requests()).toEqual([[], [], [`get-local ${B} ${B2}`], []])
 })
 
-test('flushAll goes to the first shard, whose servers bring it to the others', async () => {
+test('flushAll goes to shard 0, whose servers propagate it', async () => {
   const { cluster, client, requests } = await play()
   await cluster.run(client.flushAll())
   expect(requests()).toEqual([['once 500 1 0 flush_all'], [], [], []])
 })
 
-test('stats are sums of what the leaders count', async () => {
+test('stats are summed over the leaders', async () => {
   const { cluster, servers, client } = await play()
   for (const [shard, [leader]] of servers.entries()) {
     const lines = [`pid 7${shard}`, 'version 1.6.45', `shard ${shard}`, `curr_items ${shard + 3}`]
@@ -124,7 +124,7 @@ test('stats are sums of what the leaders count', async () => {
   )
 })
 
-test('stats of a server of another shard are not taken for those of a shard that is gone', async () => {
+test('stats of another shard are not mistaken for those of a shard that is gone', async () => {
   const { cluster, servers, client } = await play()
   for (const server of servers[0] ?? []) server.answer = () => 'STAT shard 0\r\nEND\r\n'
   for (const server of servers[1] ?? []) server.door = 'refuses'
@@ -133,7 +133,7 @@ test('stats of a server of another shard are not taken for those of a shard that
   expect(String(call.error)).toContain('stats: no server of shard 1 can be reached')
 })
 
-test('a shard without a leader holds up no calls for the others', async () => {
+test('a shard without a leader does not delay calls to other shards', async () => {
   const { cluster, servers, client } = await play([11, null])
   for (const server of servers.flat()) {
     server.answer = (request, ...more) => (request.includes(B) ? null : answer(request, ...more))
@@ -150,7 +150,7 @@ test('a shard without a leader holds up no calls for the others', async () => {
   expect((await failures).every(({ status }) => status === 'rejected')).toBe(true)
 })
 
-test('where no server of a shard can be reached, those of others pass its calls on', async () => {
+test('if no server of a shard is reachable, servers of other shards forward its calls', async () => {
   const { cluster, servers, client, requests } = await play()
   for (const server of servers[1] ?? []) server.door = 'refuses'
   const call = watch(client.incr(B))
@@ -159,7 +159,7 @@ test('where no server of a shard can be reached, those of others pass its calls 
   expect(requests().slice(0, 2).flat()).toEqual([expect.stringMatching(`incr ${B} 1$`)])
 })
 
-test('servers of other shards are left alone while any of the own ones can be reached', async () => {
+test('servers of other shards are not used while one of the right shard is reachable', async () => {
   const { cluster, servers, client, requests } = await play([11, null])
   for (const server of servers[1] ?? []) server.answer = () => null
   const [dead] = servers[1] ?? []
@@ -171,7 +171,7 @@ test('servers of other shards are left alone while any of the own ones can be re
   expect(servers[0]?.map(({ connectCount }) => connectCount)).toEqual([0, 0])
 })
 
-test('they are left again once an own one is back', async () => {
+test('calls return to the right shard once one of its servers is back', async () => {
   const { cluster, servers, client, requests } = await play()
   for (const server of servers[1] ?? []) server.door = 'refuses'
   const call = watch(client.incr(B))
@@ -195,7 +195,7 @@ test('the servers of a shard are known when it is first needed, though the load 
   expect(await cluster.run(client.incr(B))).toBe(1n)
 })
 
-test('a cluster that is founded anew may have another number of shards', async () => {
+test('a re-created cluster may have a different number of shards', async () => {
   const { cluster, balancer, client, requests } = await play()
   const leaders = async () => {
     // Each answer of the load balancer counts from the next call on.

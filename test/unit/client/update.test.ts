@@ -1,4 +1,4 @@
-/** `update`: what it writes back, when it tries again, and when it gives up. */
+/** `update`: what it writes back, when it retries, and when it gives up. */
 import { describe, expect, test } from 'vitest'
 import { UPDATE_ATTEMPTS_MAX, type WriteOptions } from '../../../src/client/client.ts'
 import { WHY_OLDER } from '../../../src/server/peers/refusals.ts'
@@ -57,7 +57,7 @@ async function play(
 const next = (value: Buffer | null) => String(Number(value ?? 0) + 1)
 const alone = () => undefined
 
-test('what there is, changed', async () => {
+test('an existing item is changed', async () => {
   const { cluster, client, item, server } = await play('41', alone)
   const options = { flags: 3, expiresInS: 9 }
   expect(String(await cluster.run(client.update('k', next, options)))).toBe('42')
@@ -71,13 +71,13 @@ test.each<[string, WriteOptions | undefined, string]>([
   ['keeps its flags and has another expiry', { expiresInS: 9 }, 'cas k 7 9 2 1'],
   ['keeps its flags and stays', { expiresInS: 0 }, 'cas k 7 0 2 1'],
   ['goes at a time', { expiresAt: new Date(1_800_000_000_000) }, 'cas k 7 1800000000 2 1'],
-])('an item that is there %s', async (_, options, line) => {
+])('an existing item %s', async (_, options, line) => {
   const { cluster, client, server } = await play('41', alone)
   await cluster.run(client.update('k', next, options))
   expect(server.requests).toEqual(['gets k', `${line}\r\n42`])
 })
 
-describe('where a server is too old to keep an expiry', () => {
+describe('with a server too old to keep an expiry', () => {
   const OLD = [
     'CLIENT_ERROR invalid flag',
     'SERVER_ERROR not stored: not a command',
@@ -95,7 +95,7 @@ describe('where a server is too old to keep an expiry', () => {
     return played
   }
 
-  test.each(OLD)('it gives the item the seconds that are left: %s', async (refusal) => {
+  test.each(OLD)('the item gets its remaining TTL: %s', async (refusal) => {
     const { cluster, client, item, server } = await playOld(refusal, 'ME k exp=29 la=1 cas=1')
     expect(String(await cluster.run(client.update('k', next)))).toBe('42')
     expect(item.value).toBe('42')
@@ -113,7 +113,7 @@ describe('where a server is too old to keep an expiry', () => {
     expect(server.requests.at(-1)).toBe(`cas k 7 ${exptime} 2 1\r\n42`)
   })
 
-  test('one that has gone meanwhile is read again', async () => {
+  test('an item that disappeared meanwhile is read again', async () => {
     const { cluster, client, item, server, verbs } = await playOld(OLD[0] ?? '', 'EN')
     const { answer } = server
     server.answer = (request, connection) => {
@@ -125,14 +125,14 @@ describe('where a server is too old to keep an expiry', () => {
   })
 })
 
-test('what there is not, added', async () => {
+test('a missing item is added', async () => {
   const { cluster, client, item, server } = await play(null, alone)
   expect(String(await cluster.run(client.update('k', next)))).toBe('1')
   expect(item.value).toBe('1')
   expect(server.requests).toEqual(['gets k', 'add k 0 0 1\r\n1'])
 })
 
-test('null deletes, where it is still the same', async () => {
+test('null deletes the item if it is unchanged', async () => {
   const { cluster, client, item, verbs } = await play('1', (count) =>
     count === 0 ? '2' : undefined,
   )
@@ -141,7 +141,7 @@ test('null deletes, where it is still the same', async () => {
   expect(verbs()).toEqual(['gets', 'md', 'gets', 'md'])
 })
 
-test('null where there is nothing, and undefined, write nothing', async () => {
+test('undefined, and null for a missing item, write nothing', async () => {
   const { cluster, client, item, verbs } = await play(null, alone)
   expect(await cluster.run(client.update('k', () => null))).toBeNull()
   item.value = 'kept'
@@ -153,7 +153,7 @@ test.each<[string, string | null, string | null]>([
   ['changed it', '1', '5'],
   ['deleted it', '1', null],
   ['added it', null, '5'],
-])('somebody who %s in between is not overwritten', async (_, before, between) => {
+])('a client that %s in between is not overwritten', async (_, before, between) => {
   const seen: (string | null)[] = []
   const { cluster, client, item } = await play(before, (count) =>
     count === 0 ? between : undefined,
@@ -167,7 +167,7 @@ test.each<[string, string | null, string | null]>([
   expect(item.value).toBe(String(Number(between) + 1))
 })
 
-test('it pauses from the second conflict on, and gives up in the end', async () => {
+test('update backs off from the second conflict, and finally gives up', async () => {
   const { cluster, client, verbs } = await play('0', (count) => String(count))
   const call = watch(client.update('k', next))
   await cluster.settle()
@@ -181,7 +181,7 @@ test('it pauses from the second conflict on, and gives up in the end', async () 
   expect(cluster.timerCount + cluster.openCount).toBe(0)
 })
 
-test('its time bounds all attempts together', async () => {
+test('the timeout covers all attempts together', async () => {
   const { cluster, client, verbs } = await play('0', (count) => String(count))
   const call = watch(client.update('k', next, { timeoutMs: 100 }))
   await cluster.advance(130)
@@ -189,7 +189,7 @@ test('its time bounds all attempts together', async () => {
   expect(verbs().length).toBeLessThan(30)
 })
 
-test('an unknown outcome ends it: it might have been written', async () => {
+test('an unknown outcome ends the update, since the write may have been applied', async () => {
   const { cluster, client, server, verbs } = await play('0', alone)
   const { answer } = server
   server.answer = (request, connection) =>
@@ -201,7 +201,7 @@ test('an unknown outcome ends it: it might have been written', async () => {
   expect(verbs()).toEqual(['gets', 'ms'])
 })
 
-test('what the change throws is thrown, and nothing is written', async () => {
+test('an error thrown by the callback propagates, and nothing is written', async () => {
   const { cluster, client, verbs } = await play('0', alone)
   const change = () => {
     throw new RangeError('no')
@@ -211,7 +211,7 @@ test('what the change throws is thrown, and nothing is written', async () => {
   await cluster.run(client.close())
 })
 
-test('a signal ends it in a pause as well', async () => {
+test('a signal aborts the update during a backoff too', async () => {
   const { cluster, client, verbs } = await play('0', (count) => String(count))
   const abort = new AbortController()
   const call = watch(client.update('k', next, { signal: abort.signal }))
@@ -223,7 +223,7 @@ test('a signal ends it in a pause as well', async () => {
   expect(cluster.timerCount).toBeLessThanOrEqual(1)
 })
 
-test('close waits for it', async () => {
+test('close waits for an update', async () => {
   const { cluster, client, item } = await play('0', (count) =>
     count < 3 ? String(count) : undefined,
   )

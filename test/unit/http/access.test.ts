@@ -1,4 +1,4 @@
-/** Who may ask over HTTP: by which name, from which page, and with which login. */
+/** HTTP access control: host names, origins and logins. */
 import type { OutgoingHttpHeaders } from 'node:http'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { cheapHash, usersOf } from '../../support/auth/users.ts'
@@ -44,14 +44,14 @@ describe('names and origins', () => {
     expect([status, JSON.parse(body).error]).toEqual([421, 'host'])
   })
 
-  test('HTTP/1.0 has no name', async () => {
+  test('HTTP/1.0 needs no host name', async () => {
     const wire = await served.connect()
     wire.send('GET /livez HTTP/1.0\r\n\r\n')
     await wire.hear(/^HTTP\/1\.1 200 .*ok\n$/s)
     await expectSoon(() => wire.isEnded).toBe(true)
   })
 
-  test('a page that this server sent, and those of the cluster', async () => {
+  test('pages served by this server or its cluster are allowed', async () => {
     const Host = 'db1.example:8001'
     expect(await statusWith({ Host, Origin: 'http://db1.example:8001' })).toBe(200)
     for (const Origin of ['http://db2.example:8001', 'http://10.0.0.2:8001']) {
@@ -62,7 +62,7 @@ describe('names and origins', () => {
   })
 
   test.each(['http://evil.example', 'null', 'http://db2.example', 'http://localhost:3000'])(
-    'no page of %s',
+    'a page from %s is refused',
     async (Origin) => {
       const body = 'evil'
       const answer = await served.ask('PUT', KEY, { headers: { Origin }, body })
@@ -121,7 +121,7 @@ describe('a login', () => {
     headers: { Authorization: `Basic ${Buffer.from(text).toString('base64')}` },
   })
 
-  test('is asked for', async () => {
+  test('is required', async () => {
     for (const path of [KEY, '/v1/status', '/v1/events']) {
       const { status, headers, body } = await served.ask('GET', path)
       expect([status, JSON.parse(body).error]).toEqual([401, 'login'])
@@ -132,19 +132,19 @@ describe('a login', () => {
     expect(refused).toEqual([])
   })
 
-  test('lets in, whatever letters it has', async () => {
+  test('may contain any characters', async () => {
     const login = withLogin('anna:käse: 2 kg')
     expect((await served.ask('PUT', KEY, { ...login, body: 'x' })).status).toBe(204)
     expect((await served.ask('GET', KEY, login)).body).toBe('x')
   })
 
-  test('health needs none', async () => {
+  test('is not required for health', async () => {
     expect((await served.ask('GET', '/livez')).status).toBe(200)
     expect((await served.ask('GET', '/readyz')).status).toBe(200)
   })
 
   test.each(['anna:wrong', 'nobody:käse: 2 kg', 'anna', ''])(
-    '%j is refused, late',
+    '%j is refused after a delay',
     async (text) => {
       refused.length = 0
       const startMs = performance.now()
@@ -155,7 +155,7 @@ describe('a login', () => {
     },
   )
 
-  test('who guesses on one connection waits each time', async () => {
+  test('is delayed for each wrong guess on a connection', async () => {
     const wire = await served.connect()
     const startMs = performance.now()
     const { Authorization } = withLogin('anna:wrong').headers
@@ -164,7 +164,7 @@ describe('a login', () => {
     expect(performance.now() - startMs).toBeGreaterThan(890)
   })
 
-  test('who leaves meanwhile does no harm', async () => {
+  test('is safe against a client that disconnects meanwhile', async () => {
     const wire = await served.connect()
     const { Authorization } = withLogin('anna:wrong').headers
     wire.ask('GET', KEY, null, `Authorization: ${Authorization}`)
@@ -174,7 +174,7 @@ describe('a login', () => {
   })
 })
 
-test('users have their rights, and see no key of others', async () => {
+test('limits users to their role and their own keys', async () => {
   const users = usersOf(
     'users 2',
     'all write * x',

@@ -46,7 +46,7 @@ test('by prefix', async () => {
   expect(await listAll('prefix=none')).toEqual([])
 })
 
-test('whoever is there all the time is listed once, whatever others write', async () => {
+test('a key that exists throughout is listed once, despite concurrent writes', async () => {
   let count = 0
   const found = await listAll('prefix=a/&limit=5', () => {
     for (let more = 0; more < 50; more++) served.store.apply(`set c/${count++} 0 0 1\r\nx\r\n`)
@@ -57,7 +57,7 @@ test('whoever is there all the time is listed once, whatever others write', asyn
   for (const key of ALL) served.store.apply(`set ${key} 7 0 5\r\nhello\r\n`)
 })
 
-test('what it says of a key, and keys that are no text', async () => {
+test('the fields of a listed key, and keys that are not text', async () => {
   const path = '/v1/keys/odd%FF%20key'
   const { headers } = await served.ask('PUT', `${path}?ttl=60`, { body: 'abc' })
   const { body } = await served.ask('GET', '/v1/keys?prefix=odd%FF')

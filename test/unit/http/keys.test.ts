@@ -1,4 +1,4 @@
-/** What clients do with a key over HTTP. */
+/** Operations on a key over HTTP. */
 import fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { encodePath } from '../../../src/http/routes.ts'
@@ -44,7 +44,7 @@ describe('PUT and GET', () => {
     expect(got.headers).not.toHaveProperty('expires')
   })
 
-  test('a key that leaves for another shard while it is read is asked for again', async () => {
+  test('a key that migrates while it is read is read again', async () => {
     await ask('PUT', path, { body: 'hello' })
     served.store.leaves(key, 3)
     expect(await ask('GET', path)).toMatchObject({ status: 200, body: 'hello' })
@@ -58,7 +58,7 @@ describe('PUT and GET', () => {
     expect([wrong.status, codeOf(wrong.body)]).toEqual([400, 'invalid'])
   })
 
-  test('a key that is not there', async () => {
+  test('a missing key', async () => {
     const { status, body } = await ask('GET', path)
     expect([status, codeOf(body)]).toEqual([404, 'notFound'])
   })
@@ -84,17 +84,14 @@ describe('PUT and GET', () => {
     },
   )
 
-  test.each(['?tll=60', '?ttl=60&x', '?read=local'])(
-    'a parameter that there is not: %s',
-    async (query) => {
-      const { status, body } = await ask('PUT', path + query, { body: 'x' })
-      expect([status, codeOf(body)]).toEqual([400, 'invalid'])
-      expect((await ask('GET', `${path}?read=remote`)).status).toBe(400)
-      expect((await ask('GET', path)).status).toBe(404)
-    },
-  )
+  test.each(['?tll=60', '?ttl=60&x', '?read=local'])('an unknown parameter: %s', async (query) => {
+    const { status, body } = await ask('PUT', path + query, { body: 'x' })
+    expect([status, codeOf(body)]).toEqual([400, 'invalid'])
+    expect((await ask('GET', `${path}?read=remote`)).status).toBe(400)
+    expect((await ask('GET', path)).status).toBe(404)
+  })
 
-  test('several things wrong at once are one error', async () => {
+  test('several faults in a request produce one error', async () => {
     const headers = { 'If-None-Match': '"1"', 'Raftcached-Flags': 'blue' }
     const { status, body } = await ask('PUT', `${path}?ttl=0`, { headers, body: 'x' })
     expect([status, codeOf(body)]).toEqual([400, 'invalid'])
@@ -107,7 +104,7 @@ describe('PUT and GET', () => {
     expect((await ask('HEAD', `${path}-none`)).status).toBe(404)
   })
 
-  test('a local read asks nobody', async () => {
+  test('a local read contacts no other server', async () => {
     await ask('PUT', path, { body: 'hello' })
     served.store.isHeld = true
     try {
@@ -121,7 +118,7 @@ describe('PUT and GET', () => {
     }
   })
 
-  test('a local read of a key of another shard asks that one', async () => {
+  test('a local read of a key in another shard queries that shard', async () => {
     const itemsFor = vi.spyOn(served.store.localView, 'itemsFor').mockReturnValue(null)
     const barrier = vi.spyOn(served.store, 'barrier')
     barrier.mockImplementation((reader) => reader.done('shard 1 has no leader'))
@@ -145,7 +142,7 @@ describe('PUT and GET', () => {
 })
 
 describe('conditions', () => {
-  test('only if it is not there', async () => {
+  test('only if the key is absent', async () => {
     const headers = { 'If-None-Match': '*' }
     expect((await ask('PUT', path, { headers, body: 'first' })).status).toBe(204)
     const { status, body } = await ask('PUT', path, { headers, body: 'second' })
@@ -153,7 +150,7 @@ describe('conditions', () => {
     expect((await ask('GET', path)).body).toBe('first')
   })
 
-  test('only if it is there', async () => {
+  test('only if the key exists', async () => {
     const headers = { 'If-Match': '*' }
     expect((await ask('PUT', path, { headers, body: 'x' })).status).toBe(412)
     expect((await ask('DELETE', path, { headers })).status).toBe(412)
@@ -185,7 +182,7 @@ describe('conditions', () => {
     expect((await ask('PUT', path, { ...old, body: '3' })).status).toBe(412)
   })
 
-  test('a GET of what the client has already', async () => {
+  test('a GET of a version that the client already has', async () => {
     const tag = (await ask('PUT', path, { body: 'hello' })).headers.etag ?? ''
     const get = (known: string) => ask('GET', path, { headers: { 'If-None-Match': known } })
     for (const known of [tag, '*', `W/${tag}`, `"1", ${tag}`]) {
@@ -323,7 +320,7 @@ describe('DELETE and POST', () => {
     expect((await ask('GET', path)).body).toBe('abc')
   })
 
-  test('nothing that is known, or two things', async () => {
+  test('no known operation, or two operations', async () => {
     expect((await ask('POST', `${path}?incr=1&append`, { body: 'x' })).status).toBe(400)
     const { status, body } = await ask('POST', path, { body: 'x' })
     expect([status, codeOf(body)]).toEqual([400, 'invalid'])
@@ -348,7 +345,7 @@ describe('writes that fail', () => {
 })
 
 describe('keys', () => {
-  test('of every byte, and what the memcached port sees is the same', async () => {
+  test('may contain any byte, and match those on the memcached port', async () => {
     const byte = fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code))
     const keys = fc.string({ unit: byte, minLength: 1, maxLength: 186 })
     // Node's client takes a path as it is; others take these two as steps to another folder.
@@ -367,7 +364,7 @@ describe('keys', () => {
     )
   })
 
-  test('too long, badly written, or none', async () => {
+  test('that are too long, badly encoded or empty', async () => {
     expect((await ask('PUT', `/v1/keys/${'a'.repeat(250)}`, { body: 'x' })).status).toBe(204)
     expect((await ask('PUT', `/v1/keys/${'%20'.repeat(186)}`, { body: 'x' })).status).toBe(204)
     // In base64, as the log has it, it would be longer than a key may be.

@@ -116,7 +116,7 @@ test('a leader shows its followers, and how long writes took', async () => {
   await node.stop()
 })
 
-test('what was refused is counted by its reason', async () => {
+test('refusals are counted by reason', async () => {
   const member = await Member.start()
   member.write(new ClientState(), 'x')
   member.node.barrier(readerOf(() => {}))

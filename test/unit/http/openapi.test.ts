@@ -1,6 +1,6 @@
 /**
- * The description of the HTTP port has all that there is, and no more. Every reply that these tests get
- * is held against it too (served.ts).
+ * The OpenAPI description matches the HTTP port exactly. served.ts also validates every reply in
+ * these tests against it.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -89,7 +89,7 @@ test('docs/reference/http.md has the same errors', () => {
   expect(Object.fromEntries(rows)).toEqual(FAILURES)
 })
 
-test('whatever it refers to is there, and whatever is there is referred to', () => {
+test('every reference resolves, and every component is referenced', () => {
   const text = JSON.stringify(document)
   const used = new Set([...text.matchAll(/"#\/components\/([^"]+)"/g)].map(([, name]) => name))
   const { securitySchemes: _, ...parts } = document.components
@@ -100,7 +100,7 @@ test('whatever it refers to is there, and whatever is there is referred to', () 
   expect([...used, 'responses/Method'].sort()).toEqual(there.sort())
 })
 
-test('it is served', async () => {
+test('the description is served', async () => {
   const { status, headers, body } = await served.ask('GET', '/v1/openapi.json')
   expect([status, headers['content-type']]).toEqual([200, 'application/json; charset=utf-8'])
   expect(JSON.parse(body)).toEqual(document)

@@ -1,4 +1,4 @@
-/** The words and the statuses of what `store node` answers, over a store of one replica and a made-up cluster. */
+/** Messages and status codes of `store node`, over a single-replica store and a mock cluster. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { HttpFront } from '../../../src/http/front.ts'
 import { shardedKeyRoutes } from '../../../src/http/node-api/keys.ts'
@@ -129,7 +129,7 @@ test('a key may have 250 bytes', async () => {
   expect(await reply('PUT', `${path}k`, { value: 'v' })).toMatchObject([400, { error }])
 })
 
-test('what memcached clients store is shown if it is text', async () => {
+test('values stored by memcached clients are shown if they are text', async () => {
   const line = Buffer.from('set k 0 0 1\r\n')
   store.apply(Buffer.concat([line, Buffer.from([0xff]), Buffer.from('\r\n')]))
   expect(await reply('GET', KEY)).toMatchObject([406, { doesExist: true }])
@@ -178,7 +178,7 @@ test('shards', async () => {
   }
 })
 
-test('shards are made anew only where each gets two live nodes', async () => {
+test('resharding requires two live nodes for each shard', async () => {
   const path = `${SHARD}/reshard`
   expect(await reply('PUT', path, { 'shard-count': 2 })).toEqual([
     200,
@@ -240,7 +240,7 @@ test('the view', async () => {
   expect(await reply('GET', VIEW)).toEqual([503, { error: trouble, message: 'Error in GET' }])
 })
 
-test('a key that leaves for another shard while it is read is asked for again', async () => {
+test('a key that migrates while it is read is read again', async () => {
   await reply('PUT', KEY, { value: 'here' })
   store.leaves('k', 3)
   expect(await reply('GET', KEY)).toMatchObject([200, { value: 'here' }])

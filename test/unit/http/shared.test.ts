@@ -14,7 +14,7 @@ function counted() {
   return { ask: shared({ clock, forMs: 500, rememberedMs: 15_000, make }), made, time }
 }
 
-test('who asks while an answer is made, or soon after, gets that one', async () => {
+test('callers during a computation, or soon after it, share its result', async () => {
   const { ask, made, time } = counted()
   const all = [ask(), ask()]
   time.nowMs = 2_000 // it takes long
@@ -35,7 +35,7 @@ test('who asks while an answer is made, or soon after, gets that one', async () 
   expect(made[2]?.before).toBeNull()
 })
 
-test('a failure is told to all, and is not kept', async () => {
+test('a failure reaches all callers, and is not cached', async () => {
   const { ask, made } = counted()
   const all = Promise.allSettled([ask(), ask()])
   made[0]?.reject(new Error('nobody answers'))

@@ -1,4 +1,4 @@
-/** Where hosts are, with name servers that answer when told. */
+/** Host name resolution, with name servers that the test controls. */
 import { expect, test } from 'vitest'
 import { type HostAddress, HostAddresses, type OnFound } from '../../../src/io/host-addresses.ts'
 import { ManualTimers } from '../../support/io/manual-timers.ts'
@@ -33,7 +33,7 @@ function names() {
   return { asked: () => asked.map(({ host }) => host), answer, advance, find, timers }
 }
 
-test('a name that was found once is never waited for', () => {
+test('a name that was resolved once is never waited for', () => {
   const { asked, answer, advance, find } = names()
   const first = find('a')
   expect([first, find('a'), asked()]).toEqual([[], [], ['a']])
@@ -48,7 +48,7 @@ test('a name that was found once is never waited for', () => {
   expect(asked()).toEqual(['a'])
 })
 
-test('a host that moved is found some seconds later; one that is found no more stays where it was', () => {
+test('a new address is picked up within seconds, and a failed lookup keeps the old one', () => {
   const { asked, answer, advance, find } = names()
   find('a')
   answer('a', '10.0.0.1')
@@ -65,7 +65,7 @@ test('a host that moved is found some seconds later; one that is found no more s
   expect(find('a')).toEqual(['10.0.0.2'])
 })
 
-test('no more than two look-ups at a time, each name in its turn', () => {
+test('at most two lookups run at a time, in turn', () => {
   const { asked, answer, find } = names()
   const found = ['a', 'b', 'c', 'd'].map(find)
   expect(asked()).toEqual(['a', 'b'])
@@ -76,7 +76,7 @@ test('no more than two look-ups at a time, each name in its turn', () => {
   expect(found).toEqual([[], ['10.0.0.2'], ['ENOTFOUND'], []])
 })
 
-test('who asks for a name that was never found waits for half a minute at the most', () => {
+test('a lookup of an unresolved name waits for at most half a minute', () => {
   const { asked, answer, advance, find, timers } = names()
   const found = find('a')
   advance(29_999)
@@ -90,7 +90,7 @@ test('who asks for a name that was never found waits for half a minute at the mo
   expect(timers.waitingCount).toBe(0)
 })
 
-test('a thousand names are remembered, and a thousand askers wait', () => {
+test('the cache holds a thousand names, and a thousand callers may wait', () => {
   const { asked, answer, find } = names()
   for (let count = 0; count <= 1_000; count++) {
     find(`h${count}`)

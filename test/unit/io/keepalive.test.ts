@@ -1,4 +1,4 @@
-/** Clients that vanish without a word: the system asks for them, as it does for memcached's. */
+/** TCP keepalive detects clients that vanish, as it does in memcached. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import net from 'node:net'
@@ -28,7 +28,7 @@ function timerOf(port: number, remotePort: number): { kind: string; seconds: num
 }
 
 test.runIf(process.platform === 'linux')(
-  'the system asks for a silent client after its own time, whoever reads from it',
+  'the system probes an idle client after its default interval, in any read mode',
   async () => {
     const afterS = Number(readFileSync('/proc/sys/net/ipv4/tcp_keepalive_time', 'latin1'))
     for (const hasSharedReads of [false, true]) {

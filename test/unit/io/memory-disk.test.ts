@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../support/io/memory-disk.ts'
 
-test('what was written and not synced does not come back over what was durably written since', async () => {
+test('an unsynced write does not reappear over a later durable write', async () => {
   const disk = new MemoryDisk()
   await disk.makeDirectory('d')
   const file = await disk.open('d/f', { create: true })

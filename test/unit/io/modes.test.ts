@@ -9,7 +9,7 @@ afterEach(() => rmSync(directory, { recursive: true }))
 
 const modeOf = (path: string) => statSync(path).mode & 0o777
 
-test('new files and directories are for their owner alone; what is replaced keeps its mode', async () => {
+test('new files and directories are owner-only, and a replaced file keeps its mode', async () => {
   const made = join(directory, 'data', 'srv-1')
   await io.disk.makeDirectory(made)
   expect([modeOf(join(directory, 'data')), modeOf(made)]).toEqual([0o700, 0o700])

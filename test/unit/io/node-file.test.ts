@@ -1,4 +1,4 @@
-/** Files as Node has them: what is written durably, through a name that changes meanwhile. */
+/** Durable writes to real files, including a file that is renamed meanwhile. */
 import fs from 'node:fs'
 import os from 'node:os'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ function openFlagsOf(path: string): number[] {
 
 const bytes = (text: string) => Buffer.from(text)
 
-test('what is written durably stands where it belongs, beside what others write', async () => {
+test('a durable write lands at its offset, alongside other writes', async () => {
   const path = join(directory, 'a')
   const file = await disk.open(path, { create: true })
   const durable = await disk.open(path, { create: false, isDurable: true })
@@ -41,7 +41,7 @@ test('what is written durably stands where it belongs, beside what others write'
   for (const one of [file, durable]) await one.close()
 })
 
-test.runIf(process.platform === 'linux')('each such write waits for the disk', async () => {
+test.runIf(process.platform === 'linux')('each durable write waits for the disk', async () => {
   const path = join(directory, 'a')
   const file = await disk.open(path, { create: true })
   const durable = await disk.open(path, { create: false, isDurable: true })
@@ -51,7 +51,7 @@ test.runIf(process.platform === 'linux')('each such write waits for the disk', a
   expect(openFlagsOf(path)).toEqual([])
 })
 
-test('more pieces than the system takes at once', async () => {
+test('more buffers than the system accepts in one call', async () => {
   const path = join(directory, 'a')
   const file = await disk.open(path, { create: true, isDurable: true })
   const pieces = Array.from({ length: 3_000 }, (_, at) => bytes(`${at} `))
@@ -60,7 +60,7 @@ test('more pieces than the system takes at once', async () => {
   await file.close()
 })
 
-test('a file that is only read cannot be written', async () => {
+test('a read-only file cannot be written', async () => {
   const path = join(directory, 'a')
   fs.writeFileSync(path, 'x')
   const file = await disk.open(path, { create: false, readOnly: true })

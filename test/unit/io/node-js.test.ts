@@ -81,7 +81,7 @@ test('streams with shared reads read into the same memory', async () => {
   expect(accepted[0]?.stream.remote).toMatchObject({ host: '127.0.0.1' })
 })
 
-test('a client that has ended its half gets what is written then', async () => {
+test('a client that half-closed still receives later writes', async () => {
   const { connect } = await listen(({ stream }) => ({
     onEnd: () => {
       stream.write('late')
@@ -110,7 +110,7 @@ test('while a stream is paused nothing is read, and nothing is lost', async () =
   expect(accepted[0]?.copies).toEqual(['first', 'second'])
 })
 
-test('what has not left is counted, and told when it has', async () => {
+test('unsent bytes are counted, and draining is signalled', async () => {
   let isDrained = false
   const { accepted, connect } = await listen(() => ({
     onDrain: () => {
@@ -133,7 +133,7 @@ test('what has not left is counted, and told when it has', async () => {
   await until(() => received === bytes + 5)
 })
 
-test('what a slow reader takes of one large write is counted as it leaves', async () => {
+test('one large write to a slow reader is counted as it drains', async () => {
   const { accepted, connect } = await listen()
   const socket = await connect()
   await until(() => accepted.length === 1)
@@ -151,7 +151,7 @@ test('what a slow reader takes of one large write is counted as it leaves', asyn
   socket.destroy()
 })
 
-test('a stream that is destroyed tells its client, and closes', async () => {
+test('a destroyed stream notifies its client and closes', async () => {
   const { accepted, connect } = await listen()
   const socket = await connect()
   await until(() => accepted.length === 1)
@@ -161,7 +161,7 @@ test('a stream that is destroyed tells its client, and closes', async () => {
   await until(() => accepted[0]?.isClosed === true)
 })
 
-test('a client that breaks off is closed here', async () => {
+test('a stream closes when its client aborts', async () => {
   const { accepted, connect } = await listen()
   const socket = await connect()
   await until(() => accepted.length === 1)

@@ -2,7 +2,7 @@ import os from 'node:os'
 import { expect, test } from 'vitest'
 import { isOutOfSpace } from '../../../src/io/io.ts'
 
-test('a full disk and a quota are lack of space, for the second of which Node has no name', () => {
+test('a full disk and an exceeded quota, which Node does not name, are both out of space', () => {
   const failed = (fields: object) => Object.assign(new Error('write'), fields)
   const { EDQUOT, ENOSPC } = os.constants.errno
   expect(isOutOfSpace(failed({ code: 'ENOSPC', errno: -ENOSPC }))).toBe(true)

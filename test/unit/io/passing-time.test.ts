@@ -20,7 +20,7 @@ function machine() {
   return { now, pass, passedMs }
 }
 
-test('time passes as the monotonic clock says, and the uptime is asked for once', () => {
+test('time follows the monotonic clock, and the uptime is read once', () => {
   const { now, pass, passedMs } = machine()
   const startMs = passedMs()
   expect(startMs).toBe(3_600_000)
@@ -33,7 +33,7 @@ test('time passes as the monotonic clock says, and the uptime is asked for once'
   expect(now.askedCount).toBe(1)
 })
 
-test('a wall clock that is set, forth or back, changes nothing', () => {
+test('setting the wall clock forward or back has no effect', () => {
   const { now, pass, passedMs } = machine()
   const startMs = passedMs()
   for (const setMs of [8 * 3_600_000, -20 * 3_600_000, 300, -300]) {
@@ -44,7 +44,7 @@ test('a wall clock that is set, forth or back, changes nothing', () => {
   expect(passedMs() - startMs).toBe(4 * 1_700)
 })
 
-test('the time in which the machine was suspended has passed', () => {
+test('time during a suspend counts as elapsed', () => {
   const { pass, passedMs } = machine()
   const startMs = passedMs()
   pass(8 * 3_600_000, true)
@@ -54,7 +54,7 @@ test('the time in which the machine was suspended has passed', () => {
   expect(passedMs() - startMs).toBe(afterMs + 10_000)
 })
 
-test('many short naps add up', () => {
+test('many short suspends add up', () => {
   const { pass, passedMs } = machine()
   const startMs = passedMs()
   let beforeMs = startMs

@@ -9,7 +9,7 @@ async function diskWithFile(): Promise<MemoryDisk> {
   return disk
 }
 
-test('what changes anything is refused', async () => {
+test('every modifying operation is refused', async () => {
   const disk = await diskWithFile()
   const before = disk.mutationCount
   const reading = readOnlyDisk(disk)
@@ -29,7 +29,7 @@ test('what changes anything is refused', async () => {
   expect(await disk.lock('d/lock')).not.toBeNull()
 })
 
-test('a read waits for whoever counts it', async () => {
+test('a read waits for the callback that counts it', async () => {
   let release = (): void => {}
   const counted: number[] = []
   const reading = readOnlyDisk(await diskWithFile(), (byteCount) => {

@@ -69,7 +69,7 @@ async function leaveBehind(): Promise<void> {
   expect(lstatSync(path).isSocket()).toBe(true)
 }
 
-test('it answers there, and its file is gone once it is closed', async () => {
+test('the listener answers on its socket file, and removes it on close', async () => {
   const listener = await listen()
   expect(await answer()).toBe(`unix:${path} x`)
   await listener.close()
@@ -77,7 +77,7 @@ test('it answers there, and its file is gone once it is closed', async () => {
 })
 
 test.each(['700', '770', '777', '600'])(
-  'its file has the mode %s, whatever the umask',
+  'the socket file has mode %s, whatever the umask',
   async (digits) => {
     const mode = Number.parseInt(digits, 8)
     for (const umask of [0, 0o077]) {
@@ -90,20 +90,20 @@ test.each(['700', '770', '777', '600'])(
   },
 )
 
-test('a socket that nobody listens on is replaced', async () => {
+test('a stale socket is replaced', async () => {
   await leaveBehind()
   await listen()
   expect(await answer()).toBe(`unix:${path} x`)
 })
 
-test('of several that start at once where one was left, one gets it', async () => {
+test('of several listeners that race for a stale socket, one wins', async () => {
   await leaveBehind()
   const outcomes = await Promise.allSettled([listen(), listen(), listen()])
   expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
   expect(await answer()).toBe(`unix:${path} x`)
 })
 
-test('one on which somebody listens is left alone', async () => {
+test('a socket in use is left alone', async () => {
   await listen()
   await expect(listen()).rejects.toThrow(
     `another process listens at the Unix socket ${path}: stop it, or choose another path`,
@@ -111,7 +111,7 @@ test('one on which somebody listens is left alone', async () => {
   expect(await answer()).toBe(`unix:${path} x`)
 })
 
-describe('what is no socket is never removed:', () => {
+describe('a file that is not a socket is never removed:', () => {
   const kinds: [string, () => void][] = [
     ['a file', () => writeFileSync(path, 'mine')],
     ['a directory', () => mkdirSync(path)],
@@ -128,7 +128,7 @@ describe('what is no socket is never removed:', () => {
     if (before.isFile()) expect(readFileSync(path, 'utf8')).toBe('mine')
   })
 
-  test('a link to a socket that nobody listens on', async () => {
+  test('a link to a stale socket', async () => {
     await leaveBehind()
     symlinkSync('s', join(directory, 'link'))
     await expect(listen(join(directory, 'link'))).rejects.toThrow('exists and is not a Unix socket')

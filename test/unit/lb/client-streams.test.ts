@@ -1,4 +1,4 @@
-/** What a load balancer does for clients that ask much and take little, and for those beside them. */
+/** Backpressure in a load balancer: clients that ask much and read little, and their neighbours. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { Address, Io, Stream, StreamHandler } from '../../../src/io/io.ts'
 import { Balancer } from '../../../src/lb/lb.ts'
@@ -179,7 +179,7 @@ function register(id: string): void {
   hear(encodeDatagram({ type: 'register', place: 0, server }), { host: id, port: 1 })
 }
 
-test('who does not take the answers gets no more of them, and all once it does', async () => {
+test('a client that does not read gets no more replies until it does, and then all of them', async () => {
   const client = new FakeClientStream(false).ask('get-servers\n'.repeat(5_000))
   await turns()
   expect(client.isPaused).toBe(true)
@@ -192,7 +192,7 @@ test('who does not take the answers gets no more of them, and all once it does',
   expect(client.answerCount).toBe(5_000)
 })
 
-test('lines in any pieces, and the last one without an end', async () => {
+test('lines may be split anywhere, and the last needs no newline', async () => {
   const client = new FakeClientStream(true)
   for (const piece of ['sta', 'tus\r', '\nget-servers\n\nget-', 'servers']) {
     client.ask(piece)
@@ -209,13 +209,13 @@ test('lines in any pieces, and the last one without an end', async () => {
   expect(client.isEnded).toBe(true)
 })
 
-test('a line that does not end closes the connection', async () => {
+test('an unterminated line closes the connection', async () => {
   const client = new FakeClientStream(true).ask('x'.repeat(1_025))
   await turns()
   expect(client.isClosed).toBe(true)
 })
 
-test('one that asks much is answered a few lines at a time, and others in between', async () => {
+test('a busy client is answered a few lines at a time, interleaved with others', async () => {
   const greedy = Array.from({ length: 10 }, () =>
     new FakeClientStream(true).ask('status\n'.repeat(1_000)),
   )
@@ -225,7 +225,7 @@ test('one that asks much is answered a few lines at a time, and others in betwee
   for (const client of greedy) expect(client.answerCount).toBe(1_000)
 })
 
-test('however much clients ask, servers are heard after a few hundred lines', async () => {
+test('under any client load, server reports are handled every few hundred lines', async () => {
   for (let count = 0; count < 200; count++) new FakeClientStream(true).ask('status\n'.repeat(8_000))
   await turn()
   expect(answered.length).toBeGreaterThan(0)
@@ -234,7 +234,7 @@ test('however much clients ask, servers are heard after a few hundred lines', as
   expect(datagramCount).toBe(1)
 })
 
-test('what nobody takes is bounded in all, and who takes its answers gets them', async () => {
+test('unread replies are bounded in total, and clients that read are still served', async () => {
   for (let count = 0; count < SERVERS_MAX; count++) register(`server-${count}`)
   const greedy = Array.from({ length: CONNECTIONS_MAX - 2 }, () =>
     new FakeClientStream(false).ask('status\n'.repeat(20)),
@@ -254,7 +254,7 @@ test('what nobody takes is bounded in all, and who takes its answers gets them',
   expect(slow.bufferedBytes).toBeGreaterThan(64 * KIB)
 })
 
-test('who takes nothing for a minute is closed, and who takes little is not', async () => {
+test('a client that reads nothing for a minute is closed, but a slow reader is not', async () => {
   const stuck = new FakeClientStream(false).ask('get-servers\n'.repeat(8_000))
   const slow = new FakeClientStream(false).ask('get-servers\n'.repeat(8_000))
   const idle = new FakeClientStream(true).ask('get-servers\n')
@@ -266,7 +266,7 @@ test('who takes nothing for a minute is closed, and who takes little is not', as
   expect(slow.isClosed).toBe(false)
 })
 
-test('one connection too many hears why; one that closes makes room', async () => {
+test('a connection over the limit gets the reason, and closing one frees a slot', async () => {
   const clients = Array.from({ length: CONNECTIONS_MAX }, () => new FakeClientStream(true))
   const refused = Array.from({ length: 100 }, () => new FakeClientStream(true).ask('status\n'))
   await turns()

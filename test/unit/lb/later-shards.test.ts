@@ -1,4 +1,6 @@
-/** Shards that are founded later than their cluster have as many copies as it has, whatever flags say. */
+/**
+ * Shards bootstrapped later inherit the replication factor of their cluster, whatever flags say.
+ */
 import { expect, test } from 'vitest'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { ShardCoordinators } from '../../../src/lb/shards.ts'
@@ -14,7 +16,7 @@ function reportOf(id: string, differs: Partial<Report> = {}): Report {
 }
 
 test.each([true, false])(
-  'the cluster has one copy: %s, and the flag says otherwise',
+  'the cluster has one replica: %s, and the flag says otherwise',
   (isSingle) => {
     const shards = new ShardCoordinators({
       ...{ nowMs: 0, records: [{ cluster: 'c1', formedBy: null }], placed: new Map(), count: 1 },

@@ -12,12 +12,12 @@ test('servers of one zone are spread over the shards', () => {
   expect(placed(serversIn('a'), [['a'], ['b', 'c']])).toEqual([1])
 })
 
-test('a server of a new zone joins the smallest shard, and of equal ones the first', () => {
+test('a server of a new zone joins the smallest shard, or the first of equal ones', () => {
   expect(placed(serversIn('d'), [['a', 'b'], ['a'], ['b']])).toEqual([1])
   expect(placed(serversIn('d'), [['a'], ['a']])).toEqual([0])
 })
 
-test('whatever the order, the answer is the same, each zone is spread, and so are all', () => {
+test('placement is independent of order, and balances each zone and the total', () => {
   const zone = fc.constantFrom('a', 'b', 'c')
   const servers = fc.array(zone, { maxLength: 20 }).map((zones) => serversIn(...zones))
   fc.assert(

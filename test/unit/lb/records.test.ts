@@ -1,4 +1,4 @@
-/** What a load balancer keeps on its disk, where it hears of two clusters at once. */
+/** What a load balancer persists when it sees two clusters at once. */
 import { expect, test } from 'vitest'
 import type { Address, Io } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
@@ -49,7 +49,7 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
   return { balancer, warnings, hear }
 }
 
-test('a leader is one of the servers that it hears, and no further one', async () => {
+test('a leader counts as one of the reporting servers, not as an extra one', async () => {
   const { balancer, hear } = await startOn(new MemoryDisk(), new ManualTimers())
   const roles = { a: 'leader', b: 'follower' } as const
   for (const [id, role] of Object.entries(roles)) {
@@ -80,7 +80,7 @@ test.each([
   },
 )
 
-test('a member of a cluster, and of what was recovered of it: the last one stands', async () => {
+test('a member reports a cluster and then its recovered copy: the last is kept', async () => {
   const disk = new MemoryDisk()
   let nowMs = 0
   let hear: (bytes: Buffer, from: { host: string; port: number }) => void = () => {}

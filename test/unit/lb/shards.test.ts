@@ -1,4 +1,4 @@
-/** A load balancer of a cluster with several shards: which server joins which, and what it tells. */
+/** The load balancer of a sharded cluster: server placement and status. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
@@ -122,7 +122,7 @@ test('a server that does not know the number of shards does not change it', () =
   expect(single.shards.count).toBe(1)
 })
 
-test('a shard whose founder is not heard yet has a member all the same', () => {
+test('a shard whose bootstrap server has not reported yet still counts one member', () => {
   const founding = new Founding(
     3,
     ['c1', 'c1-1', 'c1-2'].map((cluster) => ({ cluster, formedBy: null })),
@@ -134,7 +134,7 @@ test('a shard whose founder is not heard yet has a member all the same', () => {
   expect(founding.shards.placed).toEqual(new Map([1, 2, 3].map((at) => [`s${at}`, at - 1])))
 })
 
-test('where the server that was to form a new group is gone, another one does', () => {
+test('if the bootstrap server of a new group is gone, another server replaces it', () => {
   const founding = new Founding(1, [{ cluster: 'c1', formedBy: null }])
   const data = { lastIndex: 9, commitIndex: 9, appliedIndex: 9, term: 2, lastTerm: 2, voter: true }
   const division = { number: 1, wanted: 2, groups: ['c1', null], ended: [] }
@@ -171,7 +171,7 @@ function pass(founding: Founding, ms: number, reports: readonly Report[]): void 
   }
 }
 
-test('no cluster is formed ahead of a server with data that registers a moment later', () => {
+test('no cluster is bootstrapped ahead of a server with data that registers a moment later', () => {
   const founding = new Founding(1)
   const empty = [reportOf(1), reportOf(2)]
   pass(founding, 5_000, [])

@@ -1,4 +1,4 @@
-/** The parts of the page that decide, without a browser. */
+/** The decision logic of the web page, without a browser. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../../src/page/history.ts'
@@ -31,7 +31,7 @@ const reply = (status: number, body: unknown): Reply => ({
   body: bytes(JSON.stringify(body)),
 })
 
-describe('whom the page asks', () => {
+describe('choosing the server to poll', () => {
   /** Of the servers a to e these answer, with a snapshot or a status. */
   function among(answers: Record<string, Partial<Snapshot> | number>) {
     const asked: string[] = []
@@ -51,12 +51,12 @@ describe('whom the page asks', () => {
     return { sources, asked, look, answers, toldPassword }
   }
 
-  test('a few at a time, past older ones, and then only the one that answers', async () => {
+  test('a few at a time, skipping older ones, and then only the one that answers', async () => {
     const { look } = among({ b: 404, e: {} })
     expect([await look(), await look(), await look()]).toEqual(['abc', 'ade', 'e'])
   })
 
-  test('one that sees an outage is left only for one that sees none', async () => {
+  test('a server that sees an outage is left only for one that sees none', async () => {
     const { look } = among({ a: DOWN, b: DOWN, c: 401, d: {} })
     expect([await look(), await look(), await look(), await look()]).toEqual([
       'ab',
@@ -66,7 +66,7 @@ describe('whom the page asks', () => {
     ])
   })
 
-  test('what one has said in place of a snapshot counts until it is silent, or another has one', async () => {
+  test('an error in place of a snapshot stands until its server is unreachable or another has one', async () => {
     const { sources, look, answers } = among({ a: 503, b: 421 })
     await look()
     answers.a = 0
@@ -85,7 +85,7 @@ describe('whom the page asks', () => {
     expect(await sources.request('/', { method: 'PUT' })).toBe(NO_SERVER)
   })
 
-  test('a load balancer gets no password, also after it was silent', async () => {
+  test('a load balancer gets no password, even after it was unreachable', async () => {
     const { sources, look, answers, toldPassword } = among({ a: { from: null } })
     await look()
     sources.authorization = 'secret'
@@ -95,7 +95,7 @@ describe('whom the page asks', () => {
     expect(toldPassword).toEqual([...'bcde'])
   })
 
-  test('one other server that refuses the login neither ends it nor keeps the page', async () => {
+  test('one other server that refuses the login neither ends the login nor captures the page', async () => {
     expect(await among({ b: 401, c: {} }).sources.look(false)).toMatchObject({ from: 'c' })
     const { sources, answers } = among({ b: 401 })
     expect(await sources.look(false)).toBe('login')
@@ -103,7 +103,7 @@ describe('whom the page asks', () => {
     expect(await sources.look(false)).toMatchObject({ from: 'a' })
   })
 
-  test('a change is sent once: not to a load balancer, a dead server, or one that it removes', async () => {
+  test('a change is sent once, and not to a load balancer, a dead server or the server it removes', async () => {
     const { sources, look, asked } = among({ a: { from: null }, c: {}, d: {}, e: {} })
     await look()
     await sources.request('/', { method: 'POST' }, 'c')
@@ -111,7 +111,7 @@ describe('whom the page asks', () => {
   })
 })
 
-test('only a refusal of a server means that nothing was stored', () => {
+test('only a refusal from a server means that nothing was stored', () => {
   const replies = [
     reply(204, ''),
     reply(503, { error: 'notStored' }),
@@ -139,7 +139,7 @@ describe('a save', () => {
     ['fails', NO_REPLY],
     ['may be out of date', found],
   ])(
-    'that the browser may have sent twice is not known if the read after it %s',
+    'that the browser may have sent twice has an unknown outcome if the read after it %s',
     async (_, local) => {
       let isSent = false
       const request = async (path: string, { method }: Question = {}) => {
@@ -179,7 +179,7 @@ describe('history', () => {
     events: [{ atMs: atS, number: atS, server: 'a', address: '', level: 'info', text: '' }],
   })
 
-  test('has the newest of all, within bounds', () => {
+  test('keeps the newest records, within bounds', () => {
     let all = at(0)
     for (let atS = 1; atS <= 1_100; atS++) all = merged(all, at(atS), 1_000)
     expect([
@@ -194,7 +194,7 @@ describe('history', () => {
     expect(merged(at(5, 30), at(5, 20), 0)).toEqual(at(5, 30))
   })
 
-  test('keeps the gap that a leader has told before it died', () => {
+  test('keeps a gap that a leader reported before it died', () => {
     const shard = { shard: 0, leader: null, membership: '', items: null, ranges: [], servers: [] }
     const told = { term: 2, leader: 'b', fromMs: 700, untilMs: null, gapMs: 700 }
     const vague = { ...told, fromMs: 9_000, untilMs: 9_500, gapMs: 9_000, seenBy: 'a' }
@@ -202,19 +202,19 @@ describe('history', () => {
     expect(merged(of(told), of(vague), 0)).toEqual(of({ ...told, untilMs: 9_500 }))
   })
 
-  test('stays while the one that answers knows no cluster, and ends with another cluster', () => {
+  test('is kept while the polled server knows no cluster, and is reset for another cluster', () => {
     const after = (cluster: string | null) =>
       merged(merged(at(1), { ...at(2), cluster }, 1_000), at(3), 1_000).events.length
     expect([null, 'c2'].map(after)).toEqual([3, 1])
   })
 
-  test('lays no seconds of different clocks over each other', () => {
+  test('does not merge seconds from different clocks', () => {
     expect(merged(at(500), at(5), 1_000).requests).toEqual(at(5).requests)
   })
 })
 
 describe('values', () => {
-  test('what may be edited comes back from a text field byte for byte', () => {
+  test('an editable value survives a text field byte for byte', () => {
     const texts = fc.string({ unit: fc.constantFrom('\ufeff', '\r', '\n', 'a', '☃', '\0') })
     const values = fc.oneof(
       fc.uint8Array().map((value) => new Uint8Array(value)),
@@ -242,7 +242,7 @@ describe('values', () => {
     )
   })
 
-  test('half a byte is no value, and a part of a long one is not edited', () => {
+  test('half a byte is invalid, and a partially loaded value cannot be edited', () => {
     expect(['0', '0 a', 'zz'].map((text) => bytesOf('bytes', text))).toEqual([null, null, null])
     expect(shownAs('bytes', new Uint8Array(SHOWN_BYTES_MAX + 1)).whyFixed).toContain(
       'first 256 KiB',

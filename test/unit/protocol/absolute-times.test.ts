@@ -47,7 +47,7 @@ test.each([
   expect(withTimeLeft(command, now)).toBe(command)
 })
 
-test('plain commands that came together are looked through', () => {
+test('a batch of plain commands is scanned', () => {
   const sets = 'set a 0 0 1\r\nx\r\ndelete a\r\n'
   expect(hasAbsoluteTime(Buffer.from(sets))).toBe(false)
   expect(hasAbsoluteTime(Buffer.from(`${sets}set b 0 ${WALL_S} 1\r\nx\r\n`))).toBe(true)

@@ -72,7 +72,7 @@ describe('round trips', () => {
     expect(decodeToBalancer(encodeDatagram(message))).toBeNull()
   })
 
-  test('a refusal that is not there stays away', () => {
+  test('an absent refusal stays absent', () => {
     const message: ToServer = {
       type: 'registered',
       cluster: 'c1',
@@ -84,7 +84,7 @@ describe('round trips', () => {
     expect(toServer(encodeDatagram(message))).toEqual(message)
   })
 
-  test('as many servers as may be known fit into a datagram', () => {
+  test('the maximum number of servers fits in a datagram', () => {
     const name = 'n'.repeat(64)
     const servers = Array.from({ length: SERVERS_MAX }, (_, at) => ({
       id: `${0xabcdef00 + at}`,
@@ -99,7 +99,7 @@ describe('round trips', () => {
     expect(toServer(bytes)).not.toBeNull()
   })
 
-  test('more servers than that are junk', () => {
+  test('more than the maximum number of servers is invalid', () => {
     const servers = Array.from({ length: SERVERS_MAX + 1 }, (_, at) => ({
       ...KNOWN,
       id: `${at}`,
@@ -110,7 +110,7 @@ describe('round trips', () => {
   })
 })
 
-describe('junk', () => {
+describe('invalid input', () => {
   test.each([
     '',
     ' ',
@@ -146,7 +146,7 @@ describe('junk', () => {
     expect(toServer(Buffer.from(text))).toBeNull()
   })
 
-  test('random bytes and random JSON never throw and are no message', () => {
+  test('random bytes and random JSON are rejected without throwing', () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 100 }).map((array) => Buffer.from(array)),
       fc.json().map((text) => Buffer.from(text)),
@@ -159,7 +159,7 @@ describe('junk', () => {
     )
   })
 
-  test('a datagram cut short or damaged never throws', () => {
+  test('a truncated or corrupt datagram never throws', () => {
     const bytes = encodeDatagram({ type: 'register', server: REPORT, place: 0 })
     for (let end = 0; end < bytes.length; end++) {
       expect(decodeToBalancer(bytes.subarray(0, end))).toBeNull()
@@ -174,7 +174,7 @@ describe('junk', () => {
   })
 })
 
-describe('a report needs each field, of the right kind', () => {
+describe('a report needs each field, with the right type', () => {
   const counts = [
     ...(['term', 'lastTerm', 'lastIndex', 'commitIndex', 'appliedIndex'] as const),
     'requestCount',
@@ -205,19 +205,19 @@ describe('a report needs each field, of the right kind', () => {
     expect(decodeToBalancer(json({ type: 'register', server, place: 0 }))).toBeNull()
   })
 
-  test('names of 255 characters and port 65535 are good', () => {
+  test('names of 255 characters and port 65535 are valid', () => {
     const name = 'n'.repeat(255)
     const server: Report = { ...REPORT, id: name, cip: name, cluster: name, cport: 65_535 }
     expect(decodeToBalancer(encodeDatagram({ type: 'register', server, place: 0 }))).not.toBeNull()
   })
 
-  test('a field that a newer version adds does no harm', () => {
+  test('a field added by a newer version is tolerated', () => {
     const server = { ...REPORT, colour: 'red' }
     expect(decodeToBalancer(json({ type: 'register', server, place: 0, more: 1 }))).not.toBeNull()
   })
 })
 
-describe('what a server is told', () => {
+describe('messages to a server', () => {
   test.each([
     { type: 'form', cluster: null },
     { type: 'form', cluster: '' },
@@ -228,7 +228,7 @@ describe('what a server is told', () => {
     { type: 'registered', cluster: 'c1', servers: [{ ...KNOWN, cport: -1 }], place: 0 },
     { type: 'registered', cluster: 'c1', servers: [{ ...KNOWN, sip: undefined }], place: 0 },
     { type: 'registered', cluster: 'c1', servers: [KNOWN, 7], place: 0 },
-  ])('%j is junk', (message) => {
+  ])('%j is invalid', (message) => {
     expect(toServer(json(message))).toBeNull()
   })
 })

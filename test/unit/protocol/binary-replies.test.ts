@@ -1,6 +1,7 @@
-// Goal: what memcached answers in its binary protocol, byte by byte.
-// Method: replies are read by code that shares nothing with what makes them. Statuses and sentences
-// are those that a real memcached gave to the same requests.
+/**
+ * Binary protocol replies match memcached byte for byte. The test's parser shares no code with the
+ * encoder. Statuses and messages are those that a real memcached gave for the same requests.
+ */
 
 import { assert, describe, expect, test } from 'vitest'
 import {
@@ -165,7 +166,7 @@ describe('the reply to a write', () => {
   })
 })
 
-test('sets that were logged together have CAS uniques one after the other, also those not told', () => {
+test('sets logged together have consecutive CAS uniques, including quiet ones', () => {
   const sets = [packet(1, { opaque: 1 }), quiet(1, 0x11), packet(1, { opaque: 3 })]
   expect(replyPackets(storedPackets(sets, 2 ** 32 + 1))).toEqual([
     { ...BARE, opcode: 1, opaque: 1, cas: String(2 ** 32 - 1) },
@@ -174,7 +175,7 @@ test('sets that were logged together have CAS uniques one after the other, also 
   expect(storedPackets([quiet(1, 0x11)], 5)).toBe('')
 })
 
-test('a reply that says no more than yes', () => {
+test('a bare success reply', () => {
   expect(replyPackets(successPacket(packet(OPCODE.noop)))).toEqual([{ ...BARE, opcode: 0x0a }])
   const version = successPacket(packet(OPCODE.version), '1.6.45')
   expect(replyPackets(version)).toEqual([{ ...BARE, opcode: 0x0b, value: '1.6.45' }])
@@ -185,7 +186,7 @@ describe('statistics', () => {
   const stat = packet(OPCODE.stat)
   const end = { ...BARE, opcode: 0x10 }
 
-  test('are a packet each, and one without a key behind them', () => {
+  test('are one packet each, terminated by a packet without a key', () => {
     const text = 'STAT pid 1\r\nSTAT version 1.6.45 x\r\nSTAT empty \r\nEND\r\n'
     expect(replyPackets(statsPackets(stat, text))).toEqual([
       { ...end, key: 'pid', value: '1' },
@@ -200,7 +201,7 @@ describe('statistics', () => {
     expect(replyPackets(parts)).toEqual([{ ...end, key: 'a', value: '1' }, end])
   })
 
-  test.each(['OK\r\n', 'RESET\r\n', 'END\r\n'])('%j is their end', (text) => {
+  test.each(['OK\r\n', 'RESET\r\n', 'END\r\n'])('%j terminates them', (text) => {
     expect(replyPackets(statsPackets(stat, text))).toEqual([end])
   })
 

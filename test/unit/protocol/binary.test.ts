@@ -1,6 +1,8 @@
-// Goal: every rule of memcached's binary protocol that the decoder keeps, whatever the chunks, and no
-// more memory than one request may take.
-// Method: each case runs whole, then byte by byte, then cut in two at every byte.
+/**
+ * The decoder follows every rule of the memcached binary protocol, however the input is chunked,
+ * and uses no more memory than one request may. Each case runs whole, byte by byte, and split in
+ * two at every byte.
+ */
 import { describe, expect, test } from 'vitest'
 import {
   commandsIn,
@@ -322,7 +324,7 @@ describe('sets that arrive together', () => {
     expect(show(decoder.next(64) as Request)).toEqual(['0'])
   })
 
-  test('are no more than were asked for', () => {
+  test('are no more than the requested number', () => {
     const decoder = new BinaryDecoder(OPEN)
     decoder.push(bytesOf(sets.join('')))
     expect(decoder.next(3)).toMatchObject({ kind: 'sets', count: 3 })
@@ -355,7 +357,7 @@ describe('sets that arrive together', () => {
     }
   })
 
-  test('values of all lengths around those that are copied in another way', () => {
+  test('values of all lengths around the thresholds of the copy methods', () => {
     for (const length of [0, 1, 9, 10, 99, 100, 127, 128, 129, 999, 1_000, 60_000, 70_000, MIB]) {
       const value = 'xyz'.repeat(length).slice(0, length)
       const [request] = taken(new BinaryDecoder(OPEN), set('a', value))
@@ -401,7 +403,7 @@ describe('logins', () => {
     expect(decode([input], GUARDED)).toEqual(requests)
   })
 
-  test('after it requests are taken', () => {
+  test('requests are accepted after a login', () => {
     const decoder = new BinaryDecoder(GUARDED)
     expect(taken(decoder, plain).flatMap(show)).toEqual(['auth anna secret'])
     decoder.needsAuth = false
@@ -413,7 +415,7 @@ describe('memory', () => {
   const long = set('a', 'x'.repeat(100_000))
   const small = { itemSizeMax: 1_024, needsAuth: false }
 
-  test('a value that is too long is dropped as it comes', () => {
+  test('a value that is too long is discarded as it arrives', () => {
     const decoder = new BinaryDecoder(small)
     expect(taken(decoder, long.slice(0, 50_000))).toEqual([])
     expect(decoder.heldBytes).toBe(0)
@@ -421,7 +423,7 @@ describe('memory', () => {
     expect(taken(decoder, long.slice(50_000) + NOOP).flatMap(show)).toEqual(['3 Too large.', '0'])
   })
 
-  test('a quiet one is answered too', () => {
+  test('a quiet request with too long a value is answered too', () => {
     const quiet = requestPacket(0x19, { key: 'a', value: 'x'.repeat(2_000), opaque: 7 })
     const [request] = taken(new BinaryDecoder(small), quiet)
     expect(replyPackets(repliesOf(request as Request))).toMatchObject([
@@ -430,7 +432,7 @@ describe('memory', () => {
   })
 
   test.each([24, 30, 33, 99_999])(
-    'says how long a request gets of which %i bytes are here',
+    'reports the full length of a request of which %i bytes have arrived',
     (bytes) => {
       const decoder = new BinaryDecoder(OPEN)
       expect(taken(decoder, long.slice(0, bytes))).toEqual([])
@@ -439,7 +441,7 @@ describe('memory', () => {
     },
   )
 
-  test('has no length for a short request, or before the header is here', () => {
+  test('reports no length for a short request, or before the header is complete', () => {
     const decoder = new BinaryDecoder(OPEN)
     expect(taken(decoder, long.slice(0, 23))).toEqual([])
     expect(decoder.awaitedBytes).toBe(0)
@@ -447,7 +449,7 @@ describe('memory', () => {
     expect(decoder.awaitedBytes).toBe(0)
   })
 
-  test.each([24, 30, 33, 99_999])('refuses a request of which %i bytes are here', (bytes) => {
+  test.each([24, 30, 33, 99_999])('refuses a request of which %i bytes have arrived', (bytes) => {
     const decoder = new BinaryDecoder(OPEN)
     taken(decoder, long.slice(0, bytes))
     decoder.refuse()
@@ -456,7 +458,7 @@ describe('memory', () => {
     expect(taken(decoder, long.slice(bytes) + NOOP).flatMap(show)).toEqual([NO_ROOM, '0'])
   })
 
-  test('makes no room for what will not be kept', () => {
+  test('allocates nothing for data that will be discarded', () => {
     for (const bodyBytes of [2 * MIB, 2 ** 30, 2 ** 32 - 1]) {
       const decoder = new BinaryDecoder(OPEN)
       // Nobody asks for the next request while earlier ones are unanswered.
@@ -468,14 +470,14 @@ describe('memory', () => {
     }
   })
 
-  test('sets nothing aside for a client that has not logged in', () => {
+  test('allocates nothing for a client that has not logged in', () => {
     const decoder = new BinaryDecoder(GUARDED)
     expect(taken(decoder, long.slice(0, 24))).toEqual([])
     expect(decoder.awaitedBytes).toBe(0)
   })
 
   test.each([true, false])(
-    'what is left of a chunk is copied (room for all of it: %s)',
+    'the remainder of a chunk is copied (space for all of it: %s)',
     (hasRoom) => {
       const decoder = new BinaryDecoder(OPEN)
       const chunk = bytesOf(NOOP + long.slice(0, 1_000))

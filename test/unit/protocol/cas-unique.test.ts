@@ -12,12 +12,12 @@ test('a number up to 2^53 - 1, a bigint from there to 2^64 - 1', () => {
   expect(parseCas('18446744073709551615')).toBe(2n ** 64n - 1n)
 })
 
-test('what is more than 64 bits, or no plain decimal number, is none', () => {
+test('more than 64 bits, or anything but a plain decimal number, is rejected', () => {
   const texts = ['18446744073709551616', '9'.repeat(40), '', '-1', '+1', '1.5', '1e3', '0x1', ' 1']
   expect(texts.map(parseCas)).toEqual(texts.map(() => null))
 })
 
-test('text, value and words say the same', () => {
+test('the text, value and word forms agree', () => {
   const bits = fc.oneof(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.maxSafeNat().map(BigInt))
   const property = fc.property(bits, (exact) => {
     const cas = parseCas(String(exact))

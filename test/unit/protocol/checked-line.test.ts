@@ -14,7 +14,7 @@ test('a line is its text, a space, the checksum in 8 digits and a line end', () 
   expect(crcHex(0xffffffff)).toBe('ffffffff')
 })
 
-test('a line reads back, with and without its end', () => {
+test('a line reads back, with and without its newline', () => {
   fc.assert(
     fc.property(TEXT, fc.nat(0xffffffff), (text, seed) => {
       const line = checkedLine(text, seed)
@@ -28,7 +28,7 @@ test('the empty text reads back', () => {
   expect(readCheckedLine(checkedLine(''))).toBe('')
 })
 
-test('every damage of one byte shows', () => {
+test('every single-byte corruption is detected', () => {
   const line = checkedLine('vote 17 a1b2c3d4', 5)
   for (let at = 0; at < line.length - 1; at++) {
     for (let byte = 0; byte < 128; byte++) {
@@ -38,7 +38,7 @@ test('every damage of one byte shows', () => {
   }
 })
 
-test('a line cut anywhere does not verify', () => {
+test('a line truncated anywhere does not verify', () => {
   const line = checkedLine('cluster 0123456789abcdef -')
   for (let end = 0; end < line.length - 1; end++) {
     expect(readCheckedLine(line.slice(0, end))).toBeNull()
@@ -69,6 +69,6 @@ test.each([
   '123456789  cbf43926',
   '\n123456789 cbf43926',
   '123456789 cbf43926\n123456789 cbf43926\n',
-])('%j is no checked line', (line) => {
+])('%j is not a checked line', (line) => {
   expect(readCheckedLine(line)).toBeNull()
 })

@@ -1,4 +1,4 @@
-/** Which shard a command is for. */
+/** Routing of commands to shards. */
 import { expect, test } from 'vitest'
 import { type CommandGoal, goalOf } from '../../../src/protocol/commands/command-shard.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'

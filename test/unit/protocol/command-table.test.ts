@@ -24,7 +24,7 @@ test.each(VERBS)('%s is found at any offset, and matches no other verb', (verb) 
   }
 })
 
-test.each(VERBS)('a word that only begins like %s is not taken for it', (verb) => {
+test.each(VERBS)('a word that only begins like %s is not mistaken for it', (verb) => {
   for (const line of [`${verb}x k\r\n`, `${verb.slice(0, -1)} k\r\n`, `${verb[0]}z k\r\n`, verb]) {
     expect(verbAt(Buffer.from(line))).toBe('')
   }

@@ -142,7 +142,7 @@ function spell(made: Made): { bytes: Buffer; command: Partial<Command> } {
 }
 
 describe('canonical commands', () => {
-  test('what is made is canonical, and is read as what it was made of', () => {
+  test('a built command is canonical, and parses back to its fields', () => {
     fc.assert(
       fc.property(MADE, (made) => {
         const { bytes, command } = spell(made)
@@ -153,7 +153,7 @@ describe('canonical commands', () => {
     )
   })
 
-  test('options are read in the order in which they stand', () => {
+  test('options are parsed in the order in which they appear', () => {
     const { options } = parseCommand(Buffer.from('get k vivify=30 exptime=5 recache=1\r\n')) as {
       options: ReadonlyMap<string, number>
     }
@@ -164,7 +164,7 @@ describe('canonical commands', () => {
     ])
   })
 
-  test('one with a byte more, less or changed is none, or another one', () => {
+  test('adding, removing or changing a byte gives an invalid or different command', () => {
     fc.assert(
       fc.property(MADE, fc.nat(), fc.nat(255), (made, place, byte) => {
         const { bytes } = spell(made)
@@ -244,7 +244,7 @@ describe('canonical commands', () => {
   })
 })
 
-describe('the protocol that all members have to speak', () => {
+describe('the protocol version that a command requires', () => {
   test.each([
     ['set k 0 0 1\r\nx\r\n', 2],
     ['add k 0 0 1\r\nx\r\n', 2],
@@ -278,7 +278,7 @@ describe('the protocol that all members have to speak', () => {
     expect(protocolFor(Buffer.from(text))).toBe(protocol)
   })
 
-  test('of any command: the first for what has no option and is one of four', () => {
+  test('is the first for the four basic commands without options', () => {
     fc.assert(
       fc.property(MADE, (made) => {
         const isPlain = made.options.length === 0 && !needsBase64(made.key)
@@ -292,7 +292,7 @@ describe('the protocol that all members have to speak', () => {
   })
 })
 
-test('a read that changes something is written with its options', () => {
+test('a mutating read is written with its options', () => {
   expect(canonicalGet('k', new Map([['exptime', -1]])).toString()).toBe('get k exptime=-1\r\n')
 })
 

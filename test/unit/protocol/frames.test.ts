@@ -20,7 +20,7 @@ test('the payload goes out without a copy', () => {
   expect(encodeFrame('h', [piece])[1]).toBe(piece)
 })
 
-test('frames come back whole, byte by byte and cut anywhere', () => {
+test('frames round-trip byte by byte and split anywhere', () => {
   const frame = fc.record({
     header: fc.string({ unit: 'grapheme', maxLength: 40 }),
     pieces: fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 3 }),
@@ -61,12 +61,12 @@ test('an unfinished frame waits', () => {
   }
 })
 
-describe('lengths that can not be a peer’s', () => {
+describe('impossible lengths', () => {
   test.each([
     ['header one too long', HEADER_MAX + 1, 0],
     ['payload one too long', 0, PAYLOAD_MAX + 1],
     ['both as long as they can be', 0xffffffff, 0xffffffff],
-  ])('%s: throws as soon as the lengths are there', (_title, header, payload) => {
+  ])('%s: throws as soon as the lengths have arrived', (_title, header, payload) => {
     const decoder = new FrameDecoder()
     const bytes = lengths(header, payload)
     decoder.push(bytes.subarray(0, 7))
@@ -75,13 +75,13 @@ describe('lengths that can not be a peer’s', () => {
     expect(() => decoder.next()).toThrow(`frame too large: ${header} + ${payload} bytes`)
   })
 
-  test('the longest that can be waits', () => {
+  test('the longest valid lengths wait for more data', () => {
     const decoder = new FrameDecoder()
     decoder.push(lengths(HEADER_MAX, PAYLOAD_MAX))
     expect(decoder.next()).toBeNull()
   })
 
-  test('the longest header comes back', () => {
+  test('the longest header round-trips', () => {
     const header = 'h'.repeat(HEADER_MAX)
     expect(decode(encodeFrame(header))).toEqual([{ header, payload: '' }])
   })

@@ -102,7 +102,7 @@ describe('the canonical command', () => {
     expect(parse(line)).toBe(command)
   })
 
-  test('plain ones are known by members of the version before', () => {
+  test('plain commands are understood by members of the previous version', () => {
     for (const line of ['md k q', 'md YWI= b']) {
       const parsed = parseMetaDelete(line.split(' '))
       expect('command' in parsed ? protocolFor(parsed.command) : parsed).toBe(2)
@@ -162,7 +162,7 @@ describe('errors', () => {
     expect(parse(line)).toBe(error)
   })
 
-  test('31 characters of an opaque are none, nor are 18 flags', () => {
+  test('an opaque of 31 characters and 18 flags are accepted', () => {
     expect(parse(`mg k O${'o'.repeat(31)}`)).toBe('get k win')
     expect(parse('mg YWI= b O P L k s t c f v h l u q x I M F1')).toBe('get ab win')
   })
@@ -213,12 +213,12 @@ describe('the reply to an mg', () => {
     expect(reply('mg k l h', ITEM, { isFetched: true, idleS: 30 })).toBe('HD l30 h1')
   })
 
-  test('marks stand at the end', () => {
+  test('state flags come last', () => {
     expect(reply('mg k s Ox', { ...ITEM, marks: 'ZX' })).toBe('HD s5 Ox Z X')
     expect(reply('mg k v', { ...ITEM, marks: 'XW' })).toBe('VA 5 X W + value')
   })
 
-  test('of a cas unique that no number is exact for', () => {
+  test('with a CAS unique too large for an exact number', () => {
     const item = { ...ITEM, casUnique: 2n ** 64n - 1n }
     expect(reply('mg k c', item)).toBe('HD c18446744073709551615')
     expect(reply('mg k v C18446744073709551615', item)).toBe('HD')

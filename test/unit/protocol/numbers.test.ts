@@ -33,7 +33,7 @@ describe.each([
   ['canonicalUint64', canonicalUint64],
   ['canonicalExptime', canonicalExptime],
 ])('%s', (_, canonical) => {
-  test.each(BAD)('%j is no number', (text) => {
+  test.each(BAD)('%j is not a number', (text) => {
     expect(canonical(text)).toBeNull()
   })
 
@@ -49,7 +49,7 @@ describe.each([
     expect(canonical(text)).toBe(number)
   })
 
-  test('more digits than any number needs are not looked at', () => {
+  test('excess digits are not parsed', () => {
     expect(canonical('0'.repeat(41))).toBeNull()
   })
 })

@@ -31,7 +31,7 @@ function writtenAgain(plain: PlainCommand): Buffer {
   return Buffer.concat([Buffer.from(line, 'latin1'), value, Buffer.from('\r\n')])
 }
 
-describe('it reads', () => {
+describe('the fast path parses', () => {
   test.each([
     'set k 0 0 0\r\n\r\n',
     'set k 0 0 3\r\n\r\n\r\r\n',
@@ -47,7 +47,7 @@ describe('it reads', () => {
   })
 })
 
-describe('it leaves to others, canonical or not', () => {
+describe('the fast path declines, canonical or not', () => {
   test.each([
     '',
     's',
@@ -102,7 +102,7 @@ describe('it leaves to others, canonical or not', () => {
   })
 })
 
-test('what it takes of commands with damage is canonical, and what parseCommand reads', () => {
+test('corrupt commands that the fast path accepts are canonical and match parseCommand', () => {
   const whole = fc.constantFrom(
     'set key 0 0 5\r\nvalue\r\n',
     'set k 4294967295 1893456000 12\r\n\r\nset x 0 0\r\n',
@@ -137,7 +137,7 @@ test('what it takes of commands with damage is canonical, and what parseCommand 
   expect(taken.other).toBeGreaterThan(300)
 })
 
-test('it takes every set and delete of a plain key, whatever the value is', () => {
+test('the fast path accepts every set and delete of a plain key, with any value', () => {
   const key = fc.stringMatching(/^[!-~]{1,250}$/)
   const value = fc.uint8Array({ maxLength: 100 })
   const flags = fc.nat(2 ** 32 - 1)

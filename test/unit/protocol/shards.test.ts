@@ -52,8 +52,8 @@ describe('ranges', () => {
   )
 })
 
-describe('ids of groups', () => {
-  test('tell the cluster and the shard, also after recoveries', () => {
+describe('group IDs', () => {
+  test('identify the cluster and the shard, also after recoveries', () => {
     const cluster = fc.stringMatching(/^[0-9a-f]{16}$/)
     const shards = fc.nat(SHARDS_MAX - 1)
     fc.assert(
@@ -65,7 +65,7 @@ describe('ids of groups', () => {
     )
   })
 
-  test('that of the first shard is that of a cluster without shards', () => {
+  test('shard 0 has the ID of an unsharded cluster', () => {
     expect(groupIdOf('c0ffee', 0)).toBe('c0ffee')
     expect(groupIdOf('c0ffee', 2)).toBe('c0ffee-2')
   })

@@ -1,4 +1,4 @@
-/** Reads under a lease, at whole servers but for their sockets. */
+/** Lease reads, on complete servers with simulated sockets. */
 import { expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import { createDisks, IDS, ThreeNodes, write } from '../../support/server/three-nodes.ts'
@@ -25,7 +25,7 @@ function cutOff(world: ThreeNodes): void {
   for (const other of IDS) if (other !== id) world.nodes.delete(other)
 }
 
-test('a leader serves reads without asking anybody, for as long as its lease holds', async () => {
+test('a leader serves reads without a quorum round while its lease holds', async () => {
   const world = await start()
   const leader = leaderOf(world)
   cutOff(world)
@@ -43,7 +43,7 @@ test('a leader serves reads without asking anybody, for as long as its lease hol
   expect(served).toEqual([null])
 })
 
-test('where others wait for its reads, they get the index at once', async () => {
+test('followers that wait for a read index get it at once', async () => {
   const world = await start()
   const follower = world.node(IDS.find((id) => id !== leaderOf(world).raft.id) as string)
   expect(follower.canReadNow()).toBe(false)
@@ -53,7 +53,7 @@ test('where others wait for its reads, they get the index at once', async () => 
   expect(served).toEqual([null])
 })
 
-test('the mode is the same on all servers, and there after a start', async () => {
+test('the read mode is the same on all servers, and survives a restart', async () => {
   const world = await start()
   await write(world, 'a', 'set k 0 0 1\r\nx\r\n')
   await world.until(() => IDS.every((id) => world.node(id).info.readMode === 'lease'))
@@ -66,7 +66,7 @@ test('the mode is the same on all servers, and there after a start', async () =>
   expect(leaderOf(world).raft.config).not.toHaveProperty('reads')
 })
 
-test('who leads knows whether a mode was taken; others say who does', async () => {
+test('the leader reports whether a mode was accepted; other servers name the leader', async () => {
   const world = await start()
   const leader = leaderOf(world)
   expect(leader.admin.changeReadMode('lease')).toEqual({ isDone: true, why: 'lease' })

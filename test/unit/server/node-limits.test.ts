@@ -1,4 +1,4 @@
-/** A node whose memory or disk has no room, or whose disk is slow; its peers are the test's. */
+/** A replica that is out of memory or disk space, or has a slow disk, with mock peers. */
 import { expect, test } from 'vitest'
 import { itemBytes } from '../../../src/server/keystore/item-store.ts'
 import {
@@ -87,7 +87,7 @@ class Leading {
 
 // ---------------------------------------------------------------- disk space
 
-test('a leader without room refuses what needs some, from followers too, until there is some', async () => {
+test('a leader without space refuses writes that need some, including forwarded ones', async () => {
   const leading = await Leading.start()
   const { machine, member } = leading
   for (const id of PEERS) leading.peers.set(id, LOW)
@@ -118,7 +118,7 @@ test('a leader without room refuses what needs some, from followers too, until t
   expect(leading.note).toBeNull()
 })
 
-test('what makes room passes as long as a part of the reserve is left', async () => {
+test('commands that free space are accepted while part of the reserve remains', async () => {
   const leading = await Leading.start()
   const { machine } = leading
   for (const id of PEERS) leading.peers.set(id, LOW)
@@ -133,7 +133,7 @@ test('what makes room passes as long as a part of the reserve is left', async ()
   expect(await leading.outcomeOf('delete k\r\n')).toEqual(NO_DISK)
 })
 
-test('it counts what it has appended since it asked the disk', async () => {
+test('a leader counts bytes appended since it polled the disk', async () => {
   const leading = await Leading.start()
   for (const id of PEERS) leading.peers.set(id, LOW)
   leading.machine.disk.roomBytes = RESERVE + 100_000
@@ -146,7 +146,7 @@ test('it counts what it has appended since it asked the disk', async () => {
   expect(await leading.set('c', 'x')).toEqual(NO_DISK)
 })
 
-test('where a quorum of others has room it hands over to one of them', async () => {
+test('a full leader transfers leadership if a quorum of other servers has space', async () => {
   const leading = await Leading.start()
   const { machine, member } = leading
   await leading.pass(1_000)
@@ -158,7 +158,7 @@ test('where a quorum of others has room it hands over to one of them', async () 
   expect(member.node.raft.role).toBe('follower') // it asked, and stops to lead in any case
 })
 
-test('never to one without room, or to one that does not say', async () => {
+test('leadership never goes to a server that has no space or does not report it', async () => {
   for (const fit of PEERS) {
     const leading = await Leading.start()
     const other = PEERS.find((id) => id !== fit) ?? ''
@@ -170,7 +170,7 @@ test('never to one without room, or to one that does not say', async () => {
   }
 })
 
-test('what a follower may give up is what others hold: not one who has lost some since it said so', async () => {
+test('a follower may discard only what others hold, excluding a server that has since lost entries', async () => {
   const leading = await Leading.start()
   const { member } = leading
   leading.peers.set('b', LOW)
@@ -185,7 +185,7 @@ test('what a follower may give up is what others hold: not one who has lost some
   expect(await heldWithoutB()).toBe(0)
 })
 
-test('a follower with little room takes no writes, yet the own entries of a leader, and lives', async () => {
+test('a follower low on space refuses writes, accepts internal entries, and stays up', async () => {
   const machine = new Machine()
   const member = await Member.start(machine, KEPT)
   const { raft } = member.node
@@ -224,7 +224,7 @@ test('a follower with little room takes no writes, yet the own entries of a lead
   expect(machine.failures).toEqual([])
 })
 
-test('with nothing left not even the time is written', async () => {
+test('with no space left, not even time entries are written', async () => {
   for (const isFull of [false, true]) {
     const leading = await Leading.start()
     for (const id of PEERS) leading.peers.set(id, LOW)
@@ -265,7 +265,7 @@ test('something else fills the disk while a keystore file is written', async () 
 
 // ---------------------------------------------------------------- slow disks
 
-test('a leader whose disk hangs hands over to who has what it has not', async () => {
+test('a leader whose disk hangs transfers leadership to a follower that is ahead of it', async () => {
   const leading = await Leading.start()
   await leading.pass(DEFAULT_SLOWNESS.graceMs)
   const release = leading.machine.hold('datasync', LOG)
@@ -280,7 +280,7 @@ test('a leader whose disk hangs hands over to who has what it has not', async ()
   release()
 })
 
-test('it stays while its disk is no slower than those of others', async () => {
+test('a leader stays while its disk is no slower than those of the others', async () => {
   const leading = await Leading.start()
   await leading.pass(DEFAULT_SLOWNESS.graceMs)
   leading.peers.delete('c') // without it nothing is committed, whoever leads
@@ -293,7 +293,7 @@ test('it stays while its disk is no slower than those of others', async () => {
   release()
 })
 
-test('a slow follower keeps nobody waiting', async () => {
+test('a slow follower delays no requests', async () => {
   const leading = await Leading.start()
   leading.peers.delete('c')
   expect(await leading.set('k', 'x')).toMatchObject({ kind: 'applied' })
@@ -301,7 +301,7 @@ test('a slow follower keeps nobody waiting', async () => {
 
 // ---------------------------------------------------------------- memory
 
-test('what would take items past the limit is refused; deletes and overwriting go on', async () => {
+test('writes past the memory limit are refused; deletes and overwrites continue', async () => {
   const memoryBytes = 2 * itemBytes(1, 100)
   const leading = await Leading.start({ ...KEPT, memoryBytes })
   const { items } = leading.member.node.machine
@@ -320,7 +320,7 @@ test('what would take items past the limit is refused; deletes and overwriting g
   expect(items.bytes).toBe(itemBytes(1, 100) + itemBytes(1, 1))
 })
 
-test('sets that came together are taken as one only where all surely fit', async () => {
+test('a batch of sets is accepted as one write only if all certainly fit', async () => {
   const leading = await Leading.start({ ...KEPT, memoryBytes: 1_000 })
   const { node } = leading.member
   const outcomes: WriteOutcome[] = []
@@ -341,7 +341,7 @@ test('sets that came together are taken as one only where all surely fit', async
   expect(node.writeSets(setsOf('a', 'b'), waiterFor(2))).toBe(false)
 })
 
-test('values that are not large are 20 GiB at the most, whatever memory there is', async () => {
+test('small values total at most 20 GiB, whatever the available memory', async () => {
   const leading = await Leading.start()
   const { items } = leading.member.node.machine
   expect(await leading.set('a', 'x'.repeat(100_000))).toMatchObject({ reply: 'STORED' })
@@ -355,7 +355,7 @@ test('values that are not large are 20 GiB at the most, whatever memory there is
   expect(await leading.set('c', 'x'.repeat(10))).toEqual(NO_MEMORY)
 })
 
-test('a keystore file for which there is no room since the disk was looked at is refused', async () => {
+test('a keystore file is refused if its space has gone since the last poll', async () => {
   const leading = await Leading.start()
   leading.machine.disk.roomBytes = 2 * RESERVE
   await leading.pass(2_000)
@@ -364,7 +364,7 @@ test('a keystore file for which there is no room since the disk was looked at is
   await expect(node.keystore.writeNow()).rejects.toThrow('running out of disk space')
 })
 
-test('what is in flight counts', async () => {
+test('writes in flight count toward the limit', async () => {
   const leading = await Leading.start({ ...KEPT, memoryBytes: 1_000 })
   const outcomes: WriteOutcome[] = []
   const value = 'x'.repeat(200)

@@ -1,8 +1,7 @@
 /**
- * Orders that a node and its server keep while something else is under way:
- * writes of one connection across a change of leader, the log and the vote
- * file, and one opening of the data directory after the other. Each of these
- * was a race once.
+ * Ordering guarantees of a replica and its server under concurrency: writes of one connection
+ * across a leader change, the log and the vote file, and successive opens of the data directory.
+ * Each test covers a former race.
  */
 import { describe, expect, test } from 'vitest'
 import { OLDEST_PEER_PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
@@ -28,7 +27,7 @@ const APPLIED: WriteOutcome = { kind: 'applied', reply: 'STORED', index: 1 }
 /** After so long, what was refused is sent again. */
 const RETRY_MS = 20
 
-describe('writes of one connection, to members that know no sessions', () => {
+describe('writes of one connection, to members without session support', () => {
   /** The leader of term 2, b, has the first write of a connection and owes the answer. */
   async function firstForwarded() {
     const member = await Member.start()
@@ -40,7 +39,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     return { member, lane, machine: member.machine }
   }
 
-  test('one that is refused is sent again in time, however often its connection writes', async () => {
+  test('a refused write is retried in time, however often its connection writes', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('c', 3)
     await member.hearAnswer('b', 'first', REFUSED)
@@ -51,7 +50,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()[0]).toMatch(/^c in term 3: first after/)
   })
 
-  test('none overtakes one that was refused and waits to be sent again', async () => {
+  test('no write overtakes a refused one that awaits its retry', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('c', 3)
     await member.hearAnswer('b', 'first', REFUSED)
@@ -62,7 +61,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()).toEqual(['c in term 3: first second'])
   })
 
-  test('none goes to a new leader while an older one owes an answer', async () => {
+  test('no write goes to a new leader while an older leader has yet to answer', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('c', 3)
     member.write(lane, 'second')
@@ -73,7 +72,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()).toEqual(['c in term 3: second'])
   })
 
-  test('one that an older leader refuses at last goes before those that waited for it', async () => {
+  test('a write that an older leader finally refuses precedes those that waited for it', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('c', 3)
     member.write(lane, 'second')
@@ -83,7 +82,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()).toEqual(['c in term 3: first second'])
   })
 
-  test('a leader that was elected again is a new one', async () => {
+  test('a re-elected leader counts as a new leader', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('b', 4)
     member.write(lane, 'second')
@@ -94,7 +93,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()).toEqual(['b in term 4: first second'])
   })
 
-  test('so is this server itself', async () => {
+  test('this server counts as a new leader when it is elected', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.becomeLeader(3, 'c')
     member.write(lane, 'second')
@@ -105,14 +104,14 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.proposed()).toEqual(['first', 'second'])
   })
 
-  test('in one term none waits for the answer to another', async () => {
+  test('within one term, no write waits for the reply to another', async () => {
     const { member, lane, machine } = await firstForwarded()
     member.write(lane, 'second')
     await machine.advance()
     expect(member.forwards()).toEqual(['b in term 2: second'])
   })
 
-  test('those of another connection wait for none of this', async () => {
+  test('writes of another connection are not delayed', async () => {
     const { member, lane, machine } = await firstForwarded()
     await member.hearLeader('c', 3)
     member.write(lane, 'second')
@@ -121,7 +120,7 @@ describe('writes of one connection, to members that know no sessions', () => {
     expect(member.forwards()).toEqual(['c in term 3: theirs'])
   })
 
-  test('a leader takes none that was meant for an earlier term of its own', async () => {
+  test('a leader accepts no write addressed to one of its earlier terms', async () => {
     const member = await Member.start()
     await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL)
     await member.becomeLeader(3, 'c')
@@ -134,7 +133,7 @@ describe('writes of one connection, to members that know no sessions', () => {
   })
 })
 
-test('writes of one entry that another leader replaces did not happen, none of them', async () => {
+test('no write of an entry that another leader replaces is applied', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 2)
   await member.becomeLeader(3, 'c')
@@ -149,7 +148,7 @@ test('writes of one entry that another leader replaces did not happen, none of t
   expect(outcomes).toEqual(Array(3).fill({ kind: 'notStored', why }))
 })
 
-test('the replies of one entry may leave while the rest of it is applied', async () => {
+test('replies of an entry may be sent while the rest of it is applied', async () => {
   const outcomes: WriteOutcome[] = []
   const counts: number[] = []
   const onAnswered = () => void counts.push(outcomes.length)
@@ -164,7 +163,7 @@ test('the replies of one entry may leave while the rest of it is applied', async
   expect(counts).toEqual([1, 2, 3])
 })
 
-test("a leader's own writes, not its reads, wait for those that a follower at work brings next", async () => {
+test("a leader's local writes, but not its reads, wait for the next batch of a busy follower", async () => {
   const member = await Member.start()
   const { machine, node } = member
   await member.joinVoters('b', 2)
@@ -205,7 +204,7 @@ test("a leader's own writes, not its reads, wait for those that a follower at wo
   expect(namesSent()).toEqual(['alone', 'alone'])
 })
 
-describe('sets that came together', () => {
+describe('batched sets', () => {
   async function leader() {
     const member = await Member.start()
     await member.joinVoters('b', 2)
@@ -239,7 +238,7 @@ describe('sets that came together', () => {
     expect(third).toMatchObject([{ kind: 'applied', reply: 'STORED' }])
   })
 
-  test('are each counted where an entry may take no more: no two have the same place', async () => {
+  test('each count toward the limit of an entry, so no two share a sequence number', async () => {
     const member = await leader()
     const outcomes: WriteOutcome[] = []
     const names = Array.from({ length: 64 }, (_, at) => `name${at}`)
@@ -265,7 +264,7 @@ describe('sets that came together', () => {
     expect(places).toEqual([...wanted, lastOf(5, 1)])
   })
 
-  test('did not happen, none of them, where another leader replaces their entry', async () => {
+  test('are all discarded if another leader replaces their entry', async () => {
     const member = await leader()
     const outcomes: WriteOutcome[] = []
     member.writeSets(new ClientState(), ['x', 'y', 'z'], outcomes)
@@ -276,7 +275,7 @@ describe('sets that came together', () => {
     expect(outcomes).toEqual([{ kind: 'notStored', why }])
   })
 
-  test('are not known of where no majority confirms them in time', async () => {
+  test('have an unknown outcome if no majority confirms them in time', async () => {
     const member = await leader()
     const outcomes: WriteOutcome[] = []
     member.writeSets(new ClientState(), ['x', 'y'], outcomes)
@@ -289,7 +288,7 @@ describe('sets that came together', () => {
     expect(outcomes).toMatchObject([{ kind: 'unknown' }])
   })
 
-  test('hear no more of it once their time was over, though they are applied after all', async () => {
+  test('get no second outcome after their timeout, even if they are applied later', async () => {
     const member = await leader()
     const outcomes: WriteOutcome[] = []
     const waiter = waiterOf(new ClientState(), (outcome) => outcomes.push(outcome))
@@ -304,7 +303,7 @@ describe('sets that came together', () => {
     expect(outcomes).toHaveLength(1)
   })
 
-  test('are not taken as one by a follower, nor before others of their connection', async () => {
+  test('are not accepted as one write by a follower, or ahead of others on their connection', async () => {
     const member = await Member.start()
     const lane = new ClientState()
     await member.joinVoters('b', 2)
@@ -317,7 +316,7 @@ describe('sets that came together', () => {
     expect(member.proposed()).toEqual(['x', 'y'])
   })
 
-  test('are not taken as one by members that know entries of one command only', async () => {
+  test('are not accepted as one write by members that support only single-command entries', async () => {
     const member = await Member.start()
     await member.joinVoters('b', 2, 4)
     await member.becomeLeader(3, 'c')
@@ -327,7 +326,7 @@ describe('sets that came together', () => {
 })
 
 describe('the log and the vote', () => {
-  test('the log hears of entries before the vote is durable, nobody else does', async () => {
+  test('entries reach the log before the vote is durable, but no message is sent', async () => {
     const member = await Member.start()
     const { machine } = member
     const written: string[] = []
@@ -345,7 +344,7 @@ describe('the log and the vote', () => {
     expect(member.sent('appendResp')).toMatchObject([{ to: 'b', term: 2, matchIndex: 1 }])
   })
 
-  test('what is acknowledged stays, though entries were replaced and came back', async () => {
+  test('acknowledged entries persist, even if entries were replaced and restored', async () => {
     const member = await Member.start()
     const { machine } = member
     const [first, second, third] = [1, 2, 3].map((index) => member.entry(2, index))
@@ -381,7 +380,7 @@ describe('the log and the vote', () => {
   })
 })
 
-test('a keystore file begun before what is committed is applied has the configuration of then', async () => {
+test('a keystore file begun before all commits are applied has the configuration at its index', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 1)
   const { node, machine } = member
@@ -419,7 +418,7 @@ test('a keystore file begun before what is committed is applied has the configur
   expect([header?.index, header?.config]).toEqual([4_000, config])
 })
 
-test('requests have an answer in time though the loop waits for the disk', async () => {
+test('requests are answered in time even while the loop waits for the disk', async () => {
   const member = await Member.start()
   const { node, machine } = member
   await member.joinVoters('b', 1)
@@ -441,7 +440,7 @@ test('requests have an answer in time though the loop waits for the disk', async
   expect([outcomes.length, heard.length, machine.failures]).toEqual([1, 1, []])
 })
 
-test('a leader that stops on a full disk ends, though its vote for the next one finds no space', async () => {
+test('a leader that stops on a full disk exits, although its vote cannot be saved', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 1)
   await member.becomeLeader(2, 'b')
@@ -499,7 +498,7 @@ test('heartbeats are answered while a snapshot waits for the keystore file that 
   expect([node.machine.appliedIndex, machine.failures]).toEqual([3, []])
 })
 
-describe('a server opens its data directory once at a time', () => {
+describe('a server never opens its data directory twice at once', () => {
   const FORM = { type: 'form', cluster: CLUSTER } as const
   const REGISTERED = { type: 'registered', cluster: CLUSTER, servers: [], place: 0 } as const
 
@@ -538,7 +537,7 @@ describe('a server opens its data directory once at a time', () => {
     expect(server.node?.raft.log.lastIndex).toBe(lastIndex)
   })
 
-  test('when it had joined and is asked to form: it closes what is open first', async () => {
+  test('when it has joined and is asked to bootstrap: it first closes the open replica', async () => {
     const machine = new Machine()
     const server = await machine.startServer()
     machine.receive(REGISTERED)
@@ -552,7 +551,7 @@ describe('a server opens its data directory once at a time', () => {
     expect(server.node?.raft.log.last).toEqual({ term: 1, index: 1 })
   })
 
-  test('so the node that forms finds the vote that the one before was writing', async () => {
+  test('so the bootstrapping replica finds the vote that its predecessor was writing', async () => {
     const machine = new Machine()
     const server = await machine.startServer()
     machine.receive(REGISTERED)
@@ -570,7 +569,7 @@ describe('a server opens its data directory once at a time', () => {
     expect(server.node?.raft.term).toBe(5)
   })
 
-  test('a member whose log is gone does not begin anew: it would vote as if it had never had one', async () => {
+  test('a member that lost its log does not start empty, since it would vote as if it never had one', async () => {
     const machine = new Machine()
     const server = await machine.startServer()
     machine.receive(REGISTERED)
@@ -584,7 +583,7 @@ describe('a server opens its data directory once at a time', () => {
 })
 
 describe('reads', () => {
-  test('the answer to any question for a read index will do, however late', async () => {
+  test('the reply to any read index request is accepted, however late', async () => {
     const member = await Member.start()
     await member.joinVoters('b', 2)
     const answers: (string | null)[] = []
@@ -600,7 +599,7 @@ describe('reads', () => {
 })
 
 describe('removals', () => {
-  test('a server is out once its removal is committed, and is told to stop then', async () => {
+  test('a server is removed once its removal commits, and is then told to stop', async () => {
     const member = await Member.start()
     await member.joinVoters('b', 2)
     await member.becomeLeader(3, 'c')

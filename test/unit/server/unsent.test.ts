@@ -1,11 +1,11 @@
-/** The memory of the log is used again, but not under what waits to leave to a peer. */
+/** Log buffers are reused, but not while their contents are queued for a peer. */
 import { expect, test } from 'vitest'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { createDisks, IDS, ThreeNodes } from '../../support/server/three-nodes.ts'
 
 const VALUE = 'v'.repeat(1_000)
 
-test('what a peer still has to be sent stays as it is', async () => {
+test('data queued for a peer is not overwritten', async () => {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: 64 * 1024 })
   for (const id of IDS) await world.start(id)
   await world.until(() => world.leader !== undefined)

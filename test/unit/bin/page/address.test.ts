@@ -4,7 +4,9 @@ import { expect, test } from 'vitest'
 import { pagePortOf } from '../../../../bin/store/up/page-address.ts'
 import { freePorts } from '../../../support/ports.ts'
 
-test('store up names no page whose port another program has', async ({ onTestFinished }) => {
+test('store up prints no page address if another program has the port', async ({
+  onTestFinished,
+}) => {
   const lbhport = await freePorts(2)
   const options = { cip: '127.0.0.1', cport: lbhport + 1 - 1_000 }
   expect(await pagePortOf({ ...options, lbhport })).toBe(lbhport)

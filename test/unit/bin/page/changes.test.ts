@@ -1,4 +1,4 @@
-/** What the reply to a change says when its cluster stops taking connections. */
+/** The reply to a change when the cluster stops accepting connections. */
 import net, { type AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../../../src/client/login.ts'

@@ -1,4 +1,4 @@
-/** What servers remember for the web page, within which bounds, and how it is put together. */
+/** The history that servers keep for the web page, its bounds, and how it is merged. */
 import { expect, test } from 'vitest'
 import { policyFor } from '../../../../src/http/dashboard/files.ts'
 import { reignsOf } from '../../../../src/http/dashboard/leader-history.ts'
@@ -31,7 +31,7 @@ function witness(id: string, ...sightings: string[]) {
   return { id, atMs: NOW_MS, reigns: reigns.asOf(aheadMs + NOW_MS) }
 }
 
-test('a gap is from the last word of a leader to the first of the next, as a leader saw it', () => {
+test('a gap runs from the last message of one leader to the first of the next, as a leader saw it', () => {
   const next = witness('b', '1 a 0', '1 a 5000', '2 b 5092', '2 b 9990')
   const heldUp = witness('c', '1 a 0', '1 a 7000', '2 b 7001')
   expect(reignsOf([heldUp, next], 'b')).toEqual([
@@ -41,7 +41,7 @@ test('a gap is from the last word of a leader to the first of the next, as a lea
   expect(reignsOf([next], null).at(-1)?.untilMs).toBe(9_990)
 })
 
-test('without the new leader, one that hung does not decide, and the witness is named', () => {
+test('without the new leader, a server that hung is not used, and the observer is named', () => {
   const hung = witness('a', '1 a 1000', '2 b 9000')
   expect(reignsOf([hung, witness('c', '1 a 990', '2 b 1700')], null)[1]).toMatchObject({
     gapMs: 710,
@@ -49,7 +49,7 @@ test('without the new leader, one that hung does not decide, and the witness is 
   })
 })
 
-test('a gap that nobody saw both ends of is not made up', () => {
+test('no gap is reported unless a server saw both of its ends', () => {
   const away = witness('c', '1 a 0', '3 c 9000')
   expect(reignsOf([away, witness('b', '2 b 4000')], 'c').map(({ gapMs }) => gapMs)).toEqual([
     null,
@@ -69,7 +69,7 @@ test('seconds: after a pause, a reset of counters, and without syncs', () => {
   expect(rest).toEqual({ countedMsAgo: 200, syncUs: 2_000 })
 })
 
-test('nothing that a server remembers grows without end', () => {
+test('all history that a server keeps is bounded', () => {
   const [seconds, reigns, origins] = [new Seconds(0), new Reigns(), new Origins()]
   for (let at = 1; at < 2_000; at++) {
     seconds.count(1_000 * at, { reads: at, writes: 0, refused: {}, syncs: 0, syncS: 0 })
@@ -83,7 +83,7 @@ test('nothing that a server remembers grows without end', () => {
   ]).toEqual([SECONDS_MAX, REIGNS_MAX, 256])
 })
 
-test('the page of a server that has gone is answered for a day', () => {
+test('the page of a departed server is still allowed for a day', () => {
   const origins = new Origins()
   origins.see([{ host: '10.0.0.1', port: 8001 }], 0)
   origins.see([], 23 * 3_600_000)
@@ -92,17 +92,17 @@ test('the page of a server that has gone is answered for a day', () => {
   expect(origins.all(['db'])).toEqual([])
 })
 
-test('a page of a process at every address is answered only under the host that it asks', () => {
+test('the page of a process with a wildcard address is allowed only on the requested host', () => {
   const origins = new Origins()
   origins.see([{ host: '0.0.0.0', port: 8000 }], 0)
   expect(origins.all([], '10.0.0.7')).toEqual(['10.0.0.7:8000'])
 })
 
-test('the policy names only what a policy can name', () => {
+test('the security policy lists only sources that are valid in a policy', () => {
   expect(policyFor(['db:1', '[::1]:2', 'a_b:3'])).toContain("connect-src 'self' db:1 *:2 *:3;")
 })
 
-test('a record comes through as it is, and an older server has none', () => {
+test('a record is passed through unchanged, and an older server has none', () => {
   const recent: Recent = {
     ...NOTHING,
     events: [{ number: 1, atMs: 5, level: 'warn', text: 'é\r\nEND\r\n☃' }],
@@ -111,7 +111,7 @@ test('a record comes through as it is, and an older server has none', () => {
   expect([readRecent(['ERROR']), readRecent(['STAT recent {"reigns":1}'])]).toEqual([null, null])
 })
 
-test('requests of servers are added by their second, and a plan shows what has to move', () => {
+test('requests of all servers are summed per second, and a plan shows what must migrate', () => {
   const told = (differs: Partial<Recent>): Told => ({
     ...NOTHING,
     ...differs,

@@ -1,4 +1,4 @@
-/** When a server gives no overview. */
+/** Cases in which a server returns no overview. */
 import { expect, onTestFinished, test } from 'vitest'
 import { pageRoutes } from '../../../../src/http/dashboard/routes.ts'
 import { observation, status } from '../../../support/bin/sightings.ts'
@@ -11,7 +11,7 @@ test.each([
   ['is new', false, BLIND, 200],
   ['is between two shards', true, BLIND, 503],
   ['has arrived in another shard', true, status(), 200],
-])('one that %s', async (_, hasMoved, told, expected) => {
+])('a server that %s', async (_, hasMoved, told, expected) => {
   const routes = pageRoutes(
     {
       io,

@@ -1,4 +1,4 @@
-/** The sentence of the web page, and what it says of changes before they are made. */
+/** The summary sentence of the web page, and its previews of changes. */
 
 import { expect, test } from 'vitest'
 import type { Observation } from '../../../../src/admin/observation.ts'
@@ -113,7 +113,7 @@ test.each([
   expect(`${tone}: ${sentence} ${margin}`).toContain(expected)
 })
 
-test('all is never well where store status has a problem, or where figures need a login', () => {
+test('the verdict is never healthy if store status has a problem or metrics need a login', () => {
   const balancers = [{ host: 'lb', port: 1, failure: 'it is gone', status: null }]
   expect(verdictOf(seen({}, { balancers }))).toMatchObject({
     tone: 'warn',
@@ -125,7 +125,7 @@ test('all is never well where store status has a problem, or where figures need 
   )
 })
 
-test('keys that move are no problem, unless they are stuck', () => {
+test('a migration is not a problem unless it is stuck', () => {
   const toneOf = (moving: string) =>
     verdictOf(seen({}, { told: toldBy(1, status({ moving })) })).tone
   const texts = [
@@ -136,7 +136,7 @@ test('keys that move are no problem, unless they are stuck', () => {
   expect(texts.map(toneOf)).toEqual(['well', 'warn', 'down'])
 })
 
-test('a shard that is being founded has no keys that could fail', () => {
+test('a bootstrapping shard has no keys that could fail', () => {
   const first = { ...shard(0, id(1), [1, 2, 3]), ranges: [ALL_HASHES] }
   const shards = [first, shard(1, null, [])]
   // A load balancer without a login has only its own status.
@@ -157,7 +157,7 @@ test('what only the servers themselves report', () => {
   expect(said('balancerUnreachable')).toBe(`A load balancer does not answer; ${GO_ON}`)
 })
 
-test('a removal: who takes its place, or why nobody can', () => {
+test('a removal names the replacement, or says why there is none', () => {
   const removing = (at: number, ...members: ClusterStatus['members']) => {
     const { effects, obstacle } = previewOf(
       { name: 'remove', server: id(at) },
@@ -176,7 +176,7 @@ test('a removal: who takes its place, or why nobody can', () => {
   expect(removing(9)).toBe('Server 00000009 is not a member.')
 })
 
-test('other changes that there is nothing to do for', () => {
+test('other changes that have no effect', () => {
   expect(previewOf({ name: 'hand-over', server: id(2) }, seen()).obstacle).toContain(
     'is not the leader',
   )
@@ -189,7 +189,7 @@ test('other changes that there is nothing to do for', () => {
 const FULL = { note: 'out of disk space: 1 KiB free, 256 MiB kept' }
 const NO_DISK = { disk_free: 0, disk_kept_free: 10 }
 
-test('reads that one full follower refuses are no end of writes', () => {
+test('reads refused by one full follower do not mean that writes have stopped', () => {
   expect(verdictOf(reporting('diskRefusals', third(FULL)))).toMatchObject({
     sentence: `Server 00000003 is out of disk space; ${GO_ON}`,
     advice: expect.stringContaining('may refuse reads'),
@@ -249,14 +249,14 @@ test.each([
     seen({ shards: [shard(0, id(1), [1, 2]), shard(1, null, [3])] }),
   ],
 ] as const)(
-  'a preview counts only on servers that can do their part: %s',
+  'a preview relies only on servers that can take part: %s',
   (expected, change, heard) => {
     const { effects, obstacle } = previewOf(change, heard)
     expect(obstacle ?? effects.join(' ')).toContain(expected)
   },
 )
 
-test('a removal that ends writes says so', () => {
+test('a removal that would stop writes says so', () => {
   const members = [member(1), member(2), member(3), member(4), member(5, DEAD)]
   const { samples } = telling({ ...NO_DISK, disk_free: 9 }, 4)
   const { effects } = previewOf(REMOVE, seen({ members }, { samples }))

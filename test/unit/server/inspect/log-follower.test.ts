@@ -1,4 +1,4 @@
-/** What is read of a log while it is written, against what the log store holds in the end. */
+/** Compares what is read from a log during writes with what the log store finally holds. */
 import { expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { LogFollower } from '../../../../src/server/inspect/log-follower.ts'
@@ -78,7 +78,7 @@ const STORY: readonly Step[] = [
   (harness) => harness.append(2, 3),
 ]
 
-test('each entry comes once, whatever a start writes again, and what replaces others is said', async () => {
+test('each entry is emitted once despite rewrites at startup, and replacements are reported', async () => {
   const harness = new LogHarness()
   await harness.open()
   const reader = await Reader.begin(harness)
@@ -97,7 +97,7 @@ test('each entry comes once, whatever a start writes again, and what replaces ot
   await reader.close()
 })
 
-test('reads on from where it begins, with several segments that came since', async () => {
+test('reads from its starting point through several newer segments', async () => {
   for (let begun = 0; begun < STORY.length; begun++) {
     const harness = new LogHarness()
     await harness.open()
@@ -112,7 +112,7 @@ test('reads on from where it begins, with several segments that came since', asy
   }
 })
 
-test('a log that is written meanwhile, in small segments, is read whole', async () => {
+test('a log with small segments is read completely during writes', async () => {
   const random = seededRandom(3)
   const harness = new LogHarness(new MemoryDisk({ random }), 4_000)
   await harness.open()
@@ -129,7 +129,7 @@ test('a log that is written meanwhile, in small segments, is read whole', async 
   expect([reader.count, reader.notes]).toEqual([600, []])
 })
 
-test('what a snapshot took the place of, and what was cut before it was read, is said', async () => {
+test('entries replaced by a snapshot, or compacted before they were read, are reported', async () => {
   const harness = new LogHarness()
   await harness.open()
   harness.append(10, 10)
@@ -153,7 +153,7 @@ test('what a snapshot took the place of, and what was cut before it was read, is
   expect(reader.ids.slice(-1)).toEqual(idsOf(harness.entries))
 })
 
-test('goes on behind a segment whose first line is damaged, and says what it lacks', async () => {
+test('continues after a segment with a corrupt first line, and reports the missing entries', async () => {
   const harness = new LogHarness(undefined, 100)
   await harness.open()
   const reader = await Reader.begin(harness)

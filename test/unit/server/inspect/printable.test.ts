@@ -34,7 +34,7 @@ test.each([
   ['\u2066\u200f\u061c', '\\xe2\\x81\\xa6\\xe2\\x80\\x8f\\xd8\\x9c'],
   ['ad\u200dmin\u200b\u00ad', 'ad\\xe2\\x80\\x8dmin\\xe2\\x80\\x8b\\xc2\\xad'],
   ['\ufeffa\ufe0f\u{e0041}', '\\xef\\xbb\\xbfa\\xef\\xb8\\x8f\\xf3\\xa0\\x81\\x81'],
-])('what would break the line or the terminal is escaped: %j', (text, shown) => {
+])('characters that would break the line or the terminal are escaped: %j', (text, shown) => {
   expect(printable(Buffer.from(text))).toBe(shown)
 })
 
@@ -42,7 +42,7 @@ test('bytes that are not UTF-8 are shown one by one', () => {
   expect(printable(Buffer.from('ff61c3bc80', 'hex'))).toBe('\\xffa\\xc3\\xbc\\x80')
 })
 
-test('any bytes stay one line, and can be had back', () => {
+test('any bytes stay on one line, and the escaping is reversible', () => {
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array)),
     fc.string({ unit: 'binary', maxLength: 20 }).map((text) => Buffer.from(text)),

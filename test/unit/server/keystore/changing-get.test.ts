@@ -33,7 +33,7 @@ function get(before: Item | undefined, asked: string): string {
   return `${shown}, ${left}, marks ${after.marks}, cas ${after.casUnique}`
 }
 
-test('without options it is what a get answers, and changes nothing', () => {
+test('without options it answers like a get and changes nothing', () => {
   const before = item()
   expect(getItem(before, NO_OPTIONS, NEXT, NOW_MS)).toEqual({
     after: undefined,
@@ -56,12 +56,12 @@ describe('touch', () => {
     expect(get(item(), asked)).toBe(result)
   })
 
-  test('of one that never expires', () => {
+  test('of an item that never expires', () => {
     expect(get(item({ expiresAtMs: 0 }), 'exptime=0')).toBe('-1/-1, unchanged')
     expect(get(item({ expiresAtMs: 0 }), 'exptime=9')).toBe('-1/9, 9 s, marks 0, cas 5')
   })
 
-  test('a miss makes nothing', () => {
+  test('a miss creates nothing', () => {
     expect(get(undefined, 'exptime=60')).toBe('miss, unchanged')
     expect(get(undefined, 'recache=60 unique=3')).toBe('miss, unchanged')
   })
@@ -77,15 +77,15 @@ describe('vivify', () => {
     ['vivify=-1', '-1/0 W, gone'],
     // There is nothing yet that could be recached.
     ['vivify=30 recache=60', '-1/30 W, 30 s, marks 2, cas 99'],
-  ])('%s, where nothing is', (asked, result) => {
+  ])('%s, for a missing item', (asked, result) => {
     expect(get(undefined, asked)).toBe(result)
   })
 
-  test('where something is, it does nothing', () => {
+  test('does nothing to an existing item', () => {
     expect(get(item(), 'vivify=90 unique=7')).toBe('30/30, unchanged')
   })
 
-  test('what it makes is empty', () => {
+  test('creates an empty item', () => {
     const { after } = getItem(undefined, options('vivify=30'), NEXT, NOW_MS)
     expect(after).toMatchObject({ flags: 0, value: Buffer.alloc(0) })
   })
@@ -107,19 +107,19 @@ describe('recache', () => {
 describe('a stale item', () => {
   const stale = item({ marks: STALE })
 
-  test('the first reader that asks to wins, the others do not', () => {
+  test('the first reader that competes wins, and the others do not', () => {
     expect(get(stale, 'win')).toBe('30/30 XW, 30 s, marks 3, cas 5')
     expect(get(stale, 'win exptime=60')).toBe('30/60 XW, 60 s, marks 3, cas 5')
     expect(get(item({ marks: STALE | WON }), 'win')).toBe('30/30 ZX, unchanged')
   })
 
-  test('one that knows nothing of winning leaves the turn to others', () => {
+  test('a reader that does not compete leaves the win to others', () => {
     expect(get(stale, 'exptime=60')).toBe('30/60 X, 60 s, marks 1, cas 5')
     expect(getItem(stale, NO_OPTIONS, NEXT, NOW_MS).after).toBeUndefined()
   })
 })
 
-test('one that is not stale has nothing to win', () => {
+test('an item that is not stale has nothing to win', () => {
   expect(get(item(), 'win')).toBe('30/30, unchanged')
   expect(get(undefined, 'win')).toBe('miss, unchanged')
 })

@@ -1,4 +1,4 @@
-// Goal: what is copied arrives, whatever stands around it, in whatever order memories come.
+/** Copies are exact, whatever surrounds them and in whatever order buffers are used. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Copier, viewOf } from '../../../../src/server/keystore/copier.ts'

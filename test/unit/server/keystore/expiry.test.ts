@@ -23,7 +23,7 @@ test.each([
   [NOW_MS - 1, true],
   [NOW_MS, true],
   [NOW_MS + 1, false],
-])('whether %d is over', (atMs, isOver) => {
+])('whether %d has expired', (atMs, isOver) => {
   expect(isExpired(atMs, NOW_MS)).toBe(isOver)
 })
 
@@ -34,6 +34,6 @@ test.each([
   [NOW_MS + 1_001, 2],
   [NOW_MS, 0],
   [1, 0],
-])('of %d so many seconds are left: %d', (atMs, seconds) => {
+])('the seconds left of %d are %d', (atMs, seconds) => {
   expect(secondsLeft(atMs, NOW_MS)).toBe(seconds)
 })

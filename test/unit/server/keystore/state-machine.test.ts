@@ -61,7 +61,7 @@ describe('commands', () => {
     expect(machine.items.count).toBe(1)
   })
 
-  test('add stores only where nothing is', () => {
+  test('add stores only if the key is absent', () => {
     expect(store('add', 'k', 'one')).toBe('STORED')
     expect(store('add', 'k', 'two')).toBe('NOT_STORED')
     expect(valueAt('k')).toBe('one')
@@ -70,7 +70,7 @@ describe('commands', () => {
     expect(store('add', 'k', 'three')).toBe('STORED')
   })
 
-  test('cas stores where the item is still the one that was read', () => {
+  test('cas stores only if the item is unchanged since it was read', () => {
     expect(store('cas', 'k', 'x', 0, '1')).toBe('NOT_FOUND')
     set('k', 'one')
     expect(store('cas', 'k', 'x', 0, '1')).toBe('EXISTS')
@@ -81,7 +81,7 @@ describe('commands', () => {
     expect(valueAt('k')).toBe('two')
   })
 
-  test('delete says whether something was there', () => {
+  test('delete reports whether the item existed', () => {
     expect(apply('delete k\r\n')).toBe('NOT_FOUND')
     set('k', 'one')
     expect(apply('delete k\r\n')).toBe('DELETED')
@@ -105,7 +105,7 @@ describe('commands', () => {
     expect(machine.get('k\xe9\xff')?.flags).toBe(4294967295)
   })
 
-  test('keys that are named like what objects have', () => {
+  test('keys named like Object properties', () => {
     for (const key of ['__proto__', 'constructor', 'toString']) {
       expect(machine.get(key)).toBeUndefined()
       set(key, 'x')
@@ -113,14 +113,14 @@ describe('commands', () => {
     }
   })
 
-  test('a value is a copy of its own', () => {
+  test('a stored value is a copy', () => {
     const entry = appliedEntry(1, timeMs, 'set k 0 0 3\r\none\r\n')
     machine.apply(entry)
     entry.memory.fill('x')
     expect(valueAt('k')).toBe('one')
   })
 
-  test('entries of the log itself change nothing and have no reply', () => {
+  test('internal log entries change nothing and have no reply', () => {
     set('k', 'one')
     for (const body of ['noop\r\n', 'time\r\n', 'config {"members":[],"floor":2}\r\n']) {
       expect(apply(body)).toBe('')
@@ -129,7 +129,7 @@ describe('commands', () => {
     expect(machine.appliedIndex).toBe(4)
   })
 
-  test('what no version of this store wrote is an error', () => {
+  test('a command that no version of this store writes is an error', () => {
     expect(() => apply('rename k l\r\n')).toThrow(/unknown command in the log: "rename"/)
   })
 })
@@ -143,8 +143,8 @@ function show(key: string): string {
   return `"${value}" flags ${flags} cas ${casUnique}${left}${marks ? ` marks ${marks}` : ''}`
 }
 
-describe('commands that begin with what is there', () => {
-  test('replace stores only where something is', () => {
+describe('commands that depend on the existing item', () => {
+  test('replace stores only if the key exists', () => {
     expect(store('replace', 'k', 'one')).toBe('NOT_STORED')
     set('k', 'one', 60)
     expect(store('replace', 'k', 'two')).toBe('STORED')
@@ -163,7 +163,7 @@ describe('commands that begin with what is there', () => {
     expect(show('k')).toBe('"abc" flags 5 cas 5 for 60 s')
   })
 
-  test('append makes an item where it may, with flags and a time of its own', () => {
+  test('append can create an item, with its own flags and expiry', () => {
     expect(applyWhole('append k 9 0 2 vivify=30 unique=77\r\nab\r\n')).toMatchObject({
       line: 'STORED',
       item: { casUnique: 77, valueBytes: 2, ttlS: 30 },
@@ -193,7 +193,7 @@ describe('commands that begin with what is there', () => {
     expect(apply('append k 0 0 1\r\nx\r\n')).toBe('STORED')
   })
 
-  test('touch sets the time and nothing else', () => {
+  test('touch changes only the expiry', () => {
     expect(apply('touch k 10\r\n')).toBe('NOT_FOUND')
     set('k', 'x')
     expect(apply('touch k 10\r\n')).toBe('TOUCHED')
@@ -205,7 +205,7 @@ describe('commands that begin with what is there', () => {
     expect(machine.items.count).toBe(0)
   })
 
-  test('an item that is written may keep its expiry to the millisecond, as it is by then', () => {
+  test('a write can keep the current expiry to the millisecond', () => {
     set('k', 'one', 30)
     const expiresAtMs = timeMs + 30_000
     pass(1_234)
@@ -219,7 +219,7 @@ describe('commands that begin with what is there', () => {
     expect(machine.get('k')?.expiresAtMs).toBe(0)
   })
 
-  test('a set may tell whether there was an item', () => {
+  test('a set can report whether the item existed', () => {
     expect(apply('set k 0 1 3 replaced\r\none\r\n')).toBe('STORED')
     expect(apply('set k 0 1 3 replaced\r\ntwo\r\n')).toBe('REPLACED')
     expect(valueAt('k')).toBe('two')
@@ -228,7 +228,7 @@ describe('commands that begin with what is there', () => {
     expect(apply('set k 0 0 4\r\nfour\r\n')).toBe('STORED')
   })
 
-  test('where there is none, or no more, to keep an expiry gives the one that is named', () => {
+  test('keeping the expiry of a missing or expired item uses the given one', () => {
     set('k', 'one', 1)
     pass(1_000)
     expect(apply('cas k 0 90 3 1 keep\r\ntwo\r\n')).toBe('NOT_FOUND')
@@ -242,7 +242,7 @@ describe('commands that begin with what is there', () => {
     expect(machine.get('k')?.expiresAtMs).toBe(4_294_967_295_000)
   })
 
-  test('what has expired is nowhere', () => {
+  test('an expired item is invisible to all commands', () => {
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) set(key, '1', 1)
     pass(1_000)
     expect(store('replace', 'a', 'x')).toBe('NOT_STORED')
@@ -253,14 +253,14 @@ describe('commands that begin with what is there', () => {
     expect(apply('delete f stale\r\n')).toBe('NOT_FOUND')
   })
 
-  test('an item can have a key that no line can', () => {
+  test('an item can have a key that the text protocol cannot express', () => {
     expect(apply('set YSBi 0 0 1 base64\r\nx\r\n')).toBe('STORED')
     expect(valueAt('a b')).toBe('x')
     expect(apply('incr YSBi 1 vivify=0 base64\r\n')).toMatch('CLIENT_ERROR')
     expect(apply('delete YSBi base64\r\n')).toBe('DELETED')
   })
 
-  test('a cas unique that was chosen is the one to compare', () => {
+  test('a client-chosen CAS unique is used for comparison', () => {
     apply('set k 0 0 1 unique=18446744073709551615\r\nx\r\n')
     expect(apply('cas k 0 0 1 18446744073709551614\r\ny\r\n')).toBe('EXISTS')
     expect(apply('cas k 0 0 1 18446744073709551615 unique=3\r\ny\r\n')).toBe('STORED')
@@ -269,7 +269,7 @@ describe('commands that begin with what is there', () => {
 })
 
 describe('incr and decr', () => {
-  test('answer the new number; flags and exptime stay, the cas unique does not', () => {
+  test('return the new number, keep flags and exptime, and change the CAS unique', () => {
     set('k', '10', 60)
     expect(applyWhole('incr k 5\r\n')).toMatchObject({ line: '15', item: { casUnique: 2 } })
     expect(apply('decr k 4\r\n')).toBe('11')
@@ -277,7 +277,7 @@ describe('incr and decr', () => {
     expect(apply('incr missing 1\r\n')).toBe('NOT_FOUND')
   })
 
-  test('a shorter number is padded where the longer one stood', () => {
+  test('a shorter number is padded to the previous length', () => {
     set('k', '100')
     expect(apply('decr k 99\r\n')).toBe('1')
     expect(valueAt('k')).toBe('1  ')
@@ -287,7 +287,7 @@ describe('incr and decr', () => {
     expect(apply('decr k 2\r\n')).toBe('0')
   })
 
-  test('what is no number stays', () => {
+  test('a non-numeric value is unchanged', () => {
     for (const value of ['', 'x', '-1', '18446744073709551616']) {
       set('k', value)
       expect(apply('incr k 1 exptime=5\r\n')).toBe(
@@ -297,7 +297,7 @@ describe('incr and decr', () => {
     }
   })
 
-  test('make a number where they may, to which nothing is added', () => {
+  test('can create a number, without applying the delta', () => {
     expect(applyWhole('incr k 5 vivify=30 initial=7\r\n')).toMatchObject({
       line: '7',
       item: { ttlBeforeS: -1, ttlS: 30, casUnique: 1 },
@@ -310,7 +310,7 @@ describe('incr and decr', () => {
     expect(show('gone')).toBe('-')
   })
 
-  test('of two times the last one counts for an item that is made', () => {
+  test('of two expiry times, the last applies to a created item', () => {
     apply('incr a 1 vivify=30 exptime=60\r\n')
     apply('incr b 1 exptime=60 vivify=30\r\n')
     expect([show('a'), show('b')]).toEqual([
@@ -351,7 +351,7 @@ describe('stale items', () => {
     expect(show('k')).toBe('"" flags 9 cas 3 for 30 s marks 1')
   })
 
-  test('delete compares, and then does nothing', () => {
+  test('delete does nothing if the comparison fails', () => {
     set('k', 'x')
     for (const options of ['', ' stale', ' clear']) {
       expect(apply(`delete k compare=9${options}\r\n`)).toBe('EXISTS')
@@ -361,7 +361,7 @@ describe('stale items', () => {
     expect(apply('delete k compare=1\r\n')).toBe('DELETED')
   })
 
-  test('one reader wins, until somebody brings a new value', () => {
+  test('only one reader wins until a new value is stored', () => {
     set('k', 'x')
     apply('delete k stale\r\n')
     const marksSeen = () => applyWhole('get k win\r\n').item?.marks
@@ -370,7 +370,7 @@ describe('stale items', () => {
     expect([marksSeen(), marksSeen()]).toEqual(['', ''])
   })
 
-  test('a value that comes too late is stored as stale, and leaves turn and time as they are', () => {
+  test('a late value is stored as stale, and keeps the win state and expiry', () => {
     set('k', 'x', 60)
     apply('delete k stale\r\n')
     apply('get k win\r\n')
@@ -383,7 +383,7 @@ describe('stale items', () => {
     expect(show('k')).toBe('"new" flags 9 cas 7 for 5 s')
   })
 
-  test('a longer number is a new value, one in its place is not', () => {
+  test('a longer number is a new value, but an in-place update is not', () => {
     set('k', '98')
     apply('delete k stale\r\n')
     apply('incr k 1\r\n')
@@ -393,8 +393,8 @@ describe('stale items', () => {
   })
 })
 
-describe('gets that change something', () => {
-  test('answer the item, as it was and as it is', () => {
+describe('mutating gets', () => {
+  test('return the item before and after the change', () => {
     set('k', 'value', 60)
     expect(applyWhole('get k exptime=90\r\n')).toEqual({
       line: 'VALUE',
@@ -407,13 +407,13 @@ describe('gets that change something', () => {
     expect(applyWhole('get missing exptime=90\r\n')).toEqual({ line: 'END' })
   })
 
-  test('one whose time is over is answered once more', () => {
+  test('an item that the get expires is returned one last time', () => {
     set('k', 'x')
     expect(applyWhole('get k exptime=-1\r\n').item).toMatchObject({ ttlBeforeS: -1, ttlS: 0 })
     expect(apply('get k exptime=90\r\n')).toBe('END')
   })
 
-  test('make an empty item, for which the first one has the turn', () => {
+  test('create an empty item, which the first reader wins', () => {
     expect(applyWhole('get k win vivify=30\r\n').item).toMatchObject({ marks: 'W', casUnique: 1 })
     expect(applyWhole('get k win vivify=90\r\n').item).toMatchObject({ marks: 'Z', ttlS: 30 })
     expect(show('k')).toBe('"" flags 0 cas 1 for 30 s marks 2')
@@ -426,7 +426,7 @@ describe('gets that change something', () => {
     expect(`${seen?.value}`).toBe('one')
   })
 
-  test('a preview says what applying them would do, and does nothing', () => {
+  test('a preview reports their effect without applying it', () => {
     set('k', 'x', 60)
     const commands = ['exptime=90', 'exptime=60', 'recache=90', 'win', 'exptime=-1']
     for (const text of commands) {
@@ -441,7 +441,7 @@ describe('gets that change something', () => {
 })
 
 describe('flush_all', () => {
-  test('at once: what is there is gone, what comes then stays', () => {
+  test('immediate: existing items are removed, and later ones stay', () => {
     set('a', 'x')
     expect(apply('flush_all 0\r\n')).toBe('OK')
     set('b', 'x')
@@ -451,7 +451,7 @@ describe('flush_all', () => {
     expect(machine.hasExpiring).toBe(false)
   })
 
-  test('later: what was stored until then vanishes, with that very moment', () => {
+  test('delayed: items stored up to and including the deadline are removed', () => {
     set('a', 'x')
     expect(apply('flush_all 10\r\n')).toBe('OK')
     expect(machine.flushAtMs).toBe(START_MS + 10_000)
@@ -467,7 +467,7 @@ describe('flush_all', () => {
     expect(valueAt('c')).toBe('x')
   })
 
-  test('a later one takes the place of one that is pending, whatever it says', () => {
+  test('a later flush always replaces a pending one', () => {
     apply('flush_all 10\r\n')
     apply('flush_all 60\r\n')
     set('k', 'x')
@@ -479,7 +479,7 @@ describe('flush_all', () => {
     expect(valueAt('k')).toBe('y')
   })
 
-  test('a time that is over flushes nothing', () => {
+  test('a time in the past flushes nothing', () => {
     set('k', 'x')
     expect(apply('flush_all 2592001\r\n')).toBe('OK')
     expect(apply(`flush_all ${Math.floor(START_MS / 1000)}\r\n`)).toBe('OK')
@@ -487,7 +487,7 @@ describe('flush_all', () => {
     expect(machine.flushAtMs).toBe(0)
   })
 
-  test('one that is pending goes on after a restore', () => {
+  test('a pending flush survives a restore', () => {
     machine.restoreItem('k', item('x'))
     machine.restore({ index: 9, timeMs, flushAtMs: timeMs + 500, config: EMPTY_CONFIG })
     expect(valueAt('k')).toBe('x')
@@ -496,20 +496,20 @@ describe('flush_all', () => {
   })
 })
 
-describe('how an item was used', () => {
+describe('the access record of an item', () => {
   const used = (key: string) => {
     const { isFetched, accessedS } = machine.items.look(key) ?? {}
     return { isFetched, accessedS }
   }
   const startS = Math.floor(START_MS / 1000)
 
-  test('is noted where a client reads it, and told as it was before', () => {
+  test('is updated by a client read, which reports its previous state', () => {
     set('k', 'x')
     expect(machine.get('k', startS + 5)).toMatchObject({ isFetched: false, accessedS: startS })
     expect(machine.get('k')).toMatchObject({ isFetched: true, accessedS: startS + 5 })
   })
 
-  test('stays with the item, and begins anew with a new value', () => {
+  test('stays with the item, and is reset by a new value', () => {
     set('k', '1')
     machine.get('k', startS + 5)
     for (const command of ['touch k 60', 'get k exptime=90', 'incr k 1', 'delete k stale']) {
@@ -520,7 +520,7 @@ describe('how an item was used', () => {
     expect(used('k')).toEqual({ isFetched: false, accessedS: startS })
   })
 
-  test('is not part of what replicas agree about', () => {
+  test('is not part of the replicated state', () => {
     set('k', 'x')
     machine.get('k', startS + 5)
     const [[, seen] = []] = machine.items
@@ -531,7 +531,7 @@ describe('how an item was used', () => {
 describe('an entry of several commands', () => {
   const GROUPS = { ...EMPTY_CONFIG, protocol: 5 }
 
-  test('does one after the other, each with a CAS unique of its own', () => {
+  test('applies them in order, each with its own CAS unique', () => {
     machine.apply(appliedEntry(1, timeMs, 'config\r\n', GROUPS))
     const body =
       'set k 0 0 1\r\n1\r\nincr k 8\r\nset l 0 0 2\r\n\r\n\r\ndelete k\r\ncas l 0 0 1 5\r\nx\r\n'
@@ -550,7 +550,7 @@ describe('an entry of several commands', () => {
     expect(machine.appliedPlace).toBe(2 * 256 + 255)
   })
 
-  test('does what they do in entries of their own, however many there are', () => {
+  test('has the same effect as separate entries, for any number of commands', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd')
     const command = fc.oneof(
       { weight: 8, arbitrary: key.map((k) => `set ${k} 0 0 2\r\n17\r\n`) },
@@ -575,7 +575,7 @@ describe('an entry of several commands', () => {
     )
   })
 
-  test('while members know none of them, the CAS unique is the index', () => {
+  test('while members do not support batching, the CAS unique is the index', () => {
     machine.apply(appliedEntry(1, timeMs, 'config\r\n', { ...GROUPS, protocol: 4 }))
     set('k', 'x')
     expect(machine.get('k')?.casUnique).toBe(2)
@@ -587,7 +587,7 @@ describe('an entry of several commands', () => {
   })
 
   test.each(['set k 0 0 1\r\nx\r\nset l 0 0 9\r\nx\r\n', 'delete k\r\ndelete'])(
-    'what does not end with a command is refused: %j',
+    'an entry that does not end with a complete command is refused: %j',
     (body) => {
       const entry = appliedEntry(1, timeMs, body)
       expect(() => machine.apply(entry)).toThrow('entry 1 does not end with a command')
@@ -605,7 +605,7 @@ describe('order', () => {
     expect(machine.get('k')).toBeUndefined()
   })
 
-  test('after a restore it goes on from there', () => {
+  test('after a restore, applying continues from the restored index', () => {
     machine.restoreItem('k', item('one', { casUnique: 7 }))
     machine.restore({ index: 9, timeMs: START_MS, flushAtMs: 0, config: EMPTY_CONFIG })
     expect(machine.appliedIndex).toBe(9)
@@ -653,7 +653,7 @@ describe('exptime', () => {
     expect(machine.get('k')).toBeUndefined()
   })
 
-  test('one past 30 days is long ago: it replaces what was there by nothing', () => {
+  test('just above 30 days is in the past, and removes the existing item', () => {
     set('k', 'one')
     expect(set('k', 'two', 30 * DAY_SECONDS + 1)).toBe('STORED')
     expect(machine.get('k')).toBeUndefined()
@@ -662,7 +662,7 @@ describe('exptime', () => {
     expect(machine.get('k')).toBeUndefined()
   })
 
-  test('negative is gone at once', () => {
+  test('a negative value expires at once', () => {
     set('k', 'one')
     expect(set('k', 'two', -1)).toBe('STORED')
     expect(machine.get('k')).toBeUndefined()
@@ -673,7 +673,7 @@ describe('exptime', () => {
     expect(machine.hasExpiring).toBe(false)
   })
 
-  test('for commands an item that has expired is not there', () => {
+  test('commands treat an expired item as absent', () => {
     for (const key of ['a', 'c', 'd']) set(key, 'old', 2)
     // Hidden at once, though none is reclaimed yet.
     pass(2000)
@@ -701,7 +701,7 @@ describe('exptime', () => {
 })
 
 describe('reclaiming', () => {
-  test('what has expired leaves memory a part at a time, all of it once round', () => {
+  test('expired items are freed incrementally, and all within a full cycle', () => {
     for (let at = 0; at < 1000; at++) set(`k${at}`, 'x', 1 + (at % 10))
     set('later', 'x', 2 * SLICES)
     pass(10_000)
@@ -719,7 +719,7 @@ describe('reclaiming', () => {
     expect(machine.hasExpiring).toBe(false)
   })
 
-  test('after a long time at once: hidden all, and reclaimed in as many parts', () => {
+  test('after a long time jump, all items are hidden at once and reclaimed incrementally', () => {
     for (let at = 0; at < 1000; at++) set(`k${at}`, 'x', 1 + at * 7)
     set('stays', 'x')
     set('later', 'x', 20_000)
@@ -731,7 +731,7 @@ describe('reclaiming', () => {
     expect(machine.hasExpiring).toBe(true)
   })
 
-  test('seconds that are never seen make no difference in the end', () => {
+  test('skipped seconds do not change the final state', () => {
     for (let at = 0; at < 1000; at++) set(`k${at}`, 'x', 1)
     for (let count = 0; count < SLICES; count++) pass(2500)
     expect(machine.items.count).toBeLessThan(200)
@@ -755,7 +755,7 @@ describe('reclaiming', () => {
     expect(machine.items.count).toBe(1)
   })
 
-  test('nothing that expires is left over when items are written again, deleted, or expire', () => {
+  test('no expiry state is left when items are overwritten, deleted or expire', () => {
     set('k', 'x', 10)
     set('k', 'x', 20)
     set('k', 'x', 30)
@@ -818,7 +818,7 @@ describe('against a model', () => {
     readonly expiresAtMs: number
   }
 
-  test('any commands and times; a copy restored half way goes on alike', () => {
+  test('random commands and times; a copy restored halfway behaves the same', () => {
     const property = fc.property(
       fc.array(action, { maxLength: 40 }),
       fc.nat(40),
@@ -954,7 +954,7 @@ describe('against a model', () => {
   }
 })
 
-test('of the items in memory no more than asked for are looked at, expired ones too', () => {
+test('sampling examines no more items than requested, including expired ones', () => {
   for (let at = 0; at < 100; at++) set(`old${at}`, 'x', 1)
   for (let at = 0; at < 100; at++) set(`new${at}`, 'x')
   pass(1_000)
@@ -978,7 +978,7 @@ describe('plain commands', () => {
     return `delete ${key} compare=${machine.get(key)?.casUnique ?? 1}\r\n`
   }
 
-  test('do what the same ones do that are not plain, with a view open or not', () => {
+  test('have the same effect as on the general path, with or without an open view', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'a-longer-key-of-more-than-32-bytes')
     const exptime = fc.constantFrom(0, 0, 0, 1, 2, 30, START_S - 5, START_S + 3, 99_999_999_999)
     const length = fc.oneof(
@@ -1037,7 +1037,7 @@ describe('plain commands', () => {
     return [...items].map(([key, item]) => [key, shown(item)])
   }
 
-  test('what only begins like one is none', () => {
+  test('a command that only begins like a plain one is not treated as plain', () => {
     expect(() => apply('settle\r\n')).toThrow('unknown command in the log: "settle"')
   })
 })

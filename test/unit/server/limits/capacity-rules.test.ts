@@ -68,7 +68,7 @@ describe('disk space', () => {
 
   const space = { reserveBytes: 160, dataBytes: 40, fileBytes: 0, isFileUnderWay: false }
 
-  test('a log takes writes as long as the next keystore file finds room, and then deletes', () => {
+  test('the log accepts writes while the next keystore file still fits, and then only deletes', () => {
     const set = { body: Buffer.from('set k 0 0 1\r\nx\r\n') }
     const remove = { body: Buffer.from('delete k\r\n') }
     const takes = (freeBytes: number, taken: number) =>
@@ -78,7 +78,7 @@ describe('disk space', () => {
     expect(takes(79, 20)).toEqual([false, true])
   })
 
-  test('a keystore file is due by half of the room, and what it takes is free', () => {
+  test('a keystore file is due at half of the free space, and its size counts as free', () => {
     expect(growthUntilFile({ ...space, freeBytes: 1_000 }, 500)).toBe(500)
     expect(growthUntilFile({ ...space, freeBytes: 300 }, 500)).toBe(100)
     expect(growthUntilFile({ ...space, freeBytes: 100 }, 500)).toBe(20)
@@ -97,7 +97,7 @@ describe('disk space', () => {
     ['scarce', 20, true, true, false],
     ['none', 0, true, false, false],
   ])(
-    'room %s, %i taken: nothing %s, own entries %s, a write among them %s',
+    'space %s, %i used: nothing %s, internal entries %s, a write among them %s',
     (room, taken, ...is) => {
       const takes = (entries: Parameters<typeof takesEntries>[3]) =>
         takesEntries(room, { ...space, freeBytes: 200 }, taken, entries)
@@ -115,11 +115,11 @@ describe('disk space', () => {
     ['one has none and one did not say', [voter('enough'), voter('low'), voter(null)], false],
     ['one of two has none', [voter('low'), voter('enough')], true],
     ['nobody is there', [], false],
-  ])('a quorum lacks room: %s', (_, voters, isShort) => {
+  ])('a quorum lacks space: %s', (_, voters, isShort) => {
     expect(lacksQuorum(voters, ['low', 'scarce', 'none'])).toBe(isShort)
   })
 
-  test('a quorum may lack room for writes and have some for the rest', () => {
+  test('a quorum may lack space for writes but have enough for other entries', () => {
     const voters = [voter('scarce'), voter('scarce'), voter('none')]
     expect(lacksQuorum(voters, ['low', 'scarce', 'none'])).toBe(true)
     expect(lacksQuorum(voters, ['none'])).toBe(false)
@@ -165,7 +165,7 @@ describe('memory', () => {
     ['touch k 30\r\n', false],
     ['delete k\r\n', false],
     ['flush_all 0\r\n', false],
-  ])('where nothing is, at the limit %j is refused: %s', (command, isLacking) => {
+  ])('for an absent key, at the limit %j is refused: %s', (command, isLacking) => {
     expect(lacksMemory(Buffer.from(command), memory(0, 1_000))).toBe(isLacking)
   })
 
@@ -176,7 +176,7 @@ describe('memory', () => {
     ['touch k 30\r\n', false],
     ['get k exptime=30\r\n', false],
     ['delete k\r\n', false],
-  ])('where something may be under way, at the limit %j is refused: %s', (command, isLacking) => {
+  ])('with a write possibly in flight, at the limit %j is refused: %s', (command, isLacking) => {
     expect(lacksMemory(Buffer.from(command), memory(1_000, 900, 100))).toBe(isLacking)
   })
 
@@ -194,7 +194,7 @@ describe('memory', () => {
     expect(lacksMemory(Buffer.from(command), memory(0, 1_000, 0, bytes))).toBe(isLacking)
   })
 
-  test('a store knows what its items take', () => {
+  test('a store knows the size of its items', () => {
     const items = new ItemStore()
     const put = (key: string, bytes: number) => {
       const fields = { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0 }
@@ -210,7 +210,7 @@ describe('memory', () => {
     expect(items.bytes).toBe(itemBytes(1, 5))
   })
 
-  test('the item it replaces is looked up by its key', () => {
+  test('the replaced item is looked up by its key', () => {
     const valueBytes = (key: string) => (key === 'k' ? 100 : undefined)
     expect(lacksMemory(set, { ...memory(0), valueBytes })).toBe(false)
     const other = Buffer.from(set.toString().replace(' k ', ' j '))
@@ -230,24 +230,24 @@ describe('slow disks', () => {
     })
   }
 
-  test('one that hangs is slow after a while', () => {
+  test('a disk that hangs is slow after a while', () => {
     expect(slowAfter([0, 5, 4], [100, 9, 4], [299, 9, 4], [300, 9, 4], [900, 9, 4])).toEqual([
       ...[0, 0, 0],
       ...[300, 900],
     ])
   })
 
-  test('one that stalls once is not, however long the next ones wait behind it', () => {
+  test('a disk that stalls once is not slow, however long later writes queue', () => {
     expect(slowAfter([0, 5, 4], [250, 9, 9], [260, 10, 9], [310, 10, 10], [900, 10, 10])).toEqual([
       ...[0, 0, 0, 0, 0],
     ])
   })
 
-  test('one that is late again and again is', () => {
+  test('a disk that is repeatedly late is slow', () => {
     expect(slowAfter([0, 2, 1], [150, 4, 3], [300, 6, 5], [450, 8, 7])).toEqual([0, 0, 300, 450])
   })
 
-  test('one write in time, and it is not any more', () => {
+  test('one timely write clears the slow state', () => {
     const steps = slowAfter([0, 2, 1], [150, 4, 3], [300, 6, 5], [310, 6, 6], [320, 6, 6])
     expect(steps).toEqual([0, 0, 300, 0, 0])
   })
@@ -266,12 +266,12 @@ describe('slow disks', () => {
     expect(Math.max(...slowAfter(...steps))).toBe(0)
   })
 
-  test('what nobody waits for any more is not late: the log was cut there', () => {
+  test('abandoned writes are not late: the log was truncated there', () => {
     expect(slowAfter([0, 9, 1], [10, 3, 3], [1_000, 3, 3])).toEqual([0, 0, 0])
   })
 })
 
-describe('what a server says of itself', () => {
+describe('the conditions that a server reports', () => {
   const well: Condition = {
     ...{ room: 'enough', freeBytes: 1e9, keptBytes: 256 * MIB },
     ...{ slowForMs: 0, owedIndex: 0, mendedCount: 0 },

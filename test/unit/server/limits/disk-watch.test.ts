@@ -1,4 +1,4 @@
-/** What is known of free space between two looks at a disk, on one that answers when told. */
+/** Tracking of free space between two polls, on a disk that the test controls. */
 import { expect, test } from 'vitest'
 import type { Disk } from '../../../../src/io/io.ts'
 import { DiskWatch } from '../../../../src/server/limits/disk-watch.ts'
@@ -21,7 +21,7 @@ async function watch(reserveBytes: number | null, disk: Partial<Disk> = {}) {
   return { machine, disk: io.disk, watch, rooms }
 }
 
-test('what is appended counts at once, and again until the disk was asked twice', async () => {
+test('appended bytes count at once, and until the disk has been polled twice', async () => {
   const { machine, watch: disk } = await watch(160)
   expect([disk.freeBytes, disk.keptBytes]).toEqual([1_000, 260])
   disk.wrote(100)
@@ -33,7 +33,7 @@ test('what is appended counts at once, and again until the disk was asked twice'
   expect(disk.freeBytes).toBe(1_000)
 })
 
-test('each change of the room is told once', async () => {
+test('each change of the space state is reported once', async () => {
   const { machine, disk, watch: watched, rooms } = await watch(160)
   watched.wrote(741)
   watched.wrote(1)
@@ -45,7 +45,7 @@ test('each change of the room is told once', async () => {
   expect(rooms).toEqual(['low', 'none', 'enough'])
 })
 
-test('a disk that does not say keeps the last answer, and is asked again', async () => {
+test('a failed poll keeps the last result, and is retried', async () => {
   let asked = 0
   const freeBytes = async () => {
     if (asked++ % 2 === 1) throw new Error('EIO')
@@ -61,7 +61,7 @@ test('a disk that does not say keeps the last answer, and is asked again', async
   expect(asked).toBe(3)
 })
 
-test('without a reserve nobody asks; by default it is of the size of the disk', async () => {
+test('without a reserve the disk is not polled; the default reserve depends on the disk size', async () => {
   const none = await watch(0)
   none.watch.wrote(2_000)
   expect(none.watch.room).toBe('enough')
@@ -99,7 +99,7 @@ async function watchWithFile() {
   return watched
 }
 
-test('a write that finds no space is made again, in the room of a file that is given up', async () => {
+test('a write that runs out of space is retried after the reserve file is released', async () => {
   const { machine, disk, watch: watched, rooms } = await watchWithFile()
   const work = seeker()
   const done = watched.withRoom(work.run)
@@ -117,7 +117,7 @@ test('a write that finds no space is made again, in the room of a file that is g
   expect(disk.files()).toEqual([FILE])
 })
 
-test('what is left of that room is counted down', async () => {
+test('the remaining released space is counted down', async () => {
   const { machine, watch: watched, rooms } = await watchWithFile()
   const work = seeker()
   const done = watched.withRoom(work.run)
@@ -131,7 +131,7 @@ test('what is left of that room is counted down', async () => {
   expect(rooms).toEqual(['scarce', 'none'])
 })
 
-test('the file is given up as well where the disk says that nothing is left', async () => {
+test('the reserve file is also released if the disk reports no free space', async () => {
   const { machine, disk, watch: watched } = await watchWithFile()
   disk.roomBytes = 10
   await machine.advance(LOOK_MS)
@@ -144,7 +144,7 @@ test('the file is given up as well where the disk says that nothing is left', as
   expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])
 })
 
-test('a disk that has no room for that file is found out before a write is', async () => {
+test('a disk without space for the reserve file is detected before a write fails', async () => {
   const {
     machine,
     disk,
@@ -181,7 +181,7 @@ test('a slow disk, or one that fails in another way, does not lack space', async
   expect(disk.bytes(FILE)).toHaveLength(RESERVE_BYTES / 32)
 })
 
-test('where a disk that says so had nothing left, half of the reserve is enough to follow again', async () => {
+test('after a disk reported no free space, half of the reserve is enough to follow again', async () => {
   const { machine, disk, watch: watched } = await watchWithFile()
   disk.roomBytes = 10
   await machine.advance(LOOK_MS)
@@ -190,7 +190,7 @@ test('where a disk that says so had nothing left, half of the reserve is enough 
   expect(watched.room).toBe('low')
 })
 
-test('without a reserve a write waits nevertheless, and ends with this server', async () => {
+test('without a reserve a write still waits, until the server stops', async () => {
   const { machine, watch: watched, rooms } = await watch(0)
   const [work, other] = [seeker(), seeker()]
   const done = watched.withRoom(work.run)
@@ -205,7 +205,7 @@ test('without a reserve a write waits nevertheless, and ends with this server', 
   expect(await failed).toBe('Error: ENOSPC')
 })
 
-test('any other failure is not for it', async () => {
+test('other failures are not handled as lack of space', async () => {
   const { watch: watched, rooms } = await watch(160)
   const fail = async () => {
     throw lackOfSpace('EIO')
@@ -214,7 +214,7 @@ test('any other failure is not for it', async () => {
   expect(rooms).toEqual([])
 })
 
-test('after a keystore file that found no room writes are refused for a while, where the disk does not say so itself', async () => {
+test('a keystore file that did not fit blocks writes for a while if the disk still reports space', async () => {
   const { machine, disk, watch: watched, rooms } = await watchWithFile()
   await watched.lacked(5_000)
   expect([rooms, watched.hasRoomFor(5_000), watched.freeBytes]).toEqual([['low'], false, 5_000])

@@ -14,7 +14,7 @@ test.each([
   ['after a start of the machine what the wall clock says', 'two', 1_000, WALL_MS + 60_000, 60_000],
   ['never back', 'two', 1_000, WALL_MS - 60_000, 0],
   ['by the wall clock where starts have no name', '', 65_000, WALL_MS + 60_000, 60_000],
-])('log time goes on by %s', (_, boot, passedMs, wallMs, expectedMs) => {
+])('log time advances by %s', (_, boot, passedMs, wallMs, expectedMs) => {
   const known = boot === '' ? { ...saved, boot } : saved
   expect(logTimeAt(known, { boot, passedMs, wallMs }) - WALL_MS).toBe(expectedMs)
 })
@@ -23,7 +23,7 @@ test('without a file log time is the wall clock', () => {
   expect(logTimeAt(null, { boot: 'one', passedMs: 1, wallMs: 12.5 })).toBe(12)
 })
 
-test('the file is written when it would mislead, and a damaged one is none', async () => {
+test('the file is rewritten when it would mislead, and a corrupt one is ignored', async () => {
   const disk = new MemoryDisk()
   await disk.makeDirectory('data')
   const now = { passedMs: 1_000, wallMs: WALL_MS }

@@ -30,7 +30,7 @@ function load(disk: MemoryDisk): Promise<Identity> {
   return loadIdentity(disk, 'data', counting())
 }
 
-test('an empty directory makes a new server, durably', async () => {
+test('an empty directory gets a new, durable identity', async () => {
   const disk = await emptyDisk()
   const random = counting()
   expect(await loadIdentity(disk, 'data', random)).toEqual({
@@ -53,7 +53,7 @@ test('what was saved is loaded', async () => {
 })
 
 test.each(['vote', 'groups'])(
-  'no identity beside %s is refused, and nothing is made',
+  'a missing identity beside %s is refused, and nothing is created',
   async (name) => {
     const disk = await emptyDisk()
     disk.put(`data/${name}`, Buffer.from('x'))
@@ -63,7 +63,7 @@ test.each(['vote', 'groups'])(
 )
 
 test.each([['restoring'], ['restoring', 'groups', 'vote']])(
-  'of what store restore has not finished, beginning with %s, it is said that it can',
+  'an unfinished store restore, beginning with %s, is reported as repeatable',
   async (...names) => {
     const disk = await emptyDisk()
     for (const name of names) disk.put(`data/${name}`, Buffer.from('x'))
@@ -74,7 +74,7 @@ test.each([['restoring'], ['restoring', 'groups', 'vote']])(
   },
 )
 
-test('the mark of a restore that has come to the identity goes', async () => {
+test('the marker of a restore that has written the identity is removed', async () => {
   const disk = await emptyDisk()
   disk.put('data/restoring', Buffer.alloc(0))
   await saveIdentity(disk, 'data', JOINED)
@@ -90,7 +90,7 @@ test('other files beside it do not matter', async () => {
   expect(await load(disk)).toEqual({ serverId: '00000001', clusterId: null })
 })
 
-test('one of its two copies may be damaged at any bit, and is written again', async () => {
+test('one of the two copies may be corrupt at any bit, and is rewritten', async () => {
   const disk = await emptyDisk()
   await saveIdentity(disk, 'data', JOINED)
   const whole = disk.bytes(PATH)
@@ -106,7 +106,7 @@ test('one of its two copies may be damaged at any bit, and is written again', as
   }
 })
 
-test('damage of both copies is noticed', async () => {
+test('corruption of both copies is detected', async () => {
   const disk = await emptyDisk()
   await saveIdentity(disk, 'data', JOINED)
   const half = disk.bytes(PATH).length / 2
@@ -118,7 +118,7 @@ test('damage of both copies is noticed', async () => {
   }
 })
 
-test('cut off within its first copy it is damaged', async () => {
+test('a file truncated within its first copy is corrupt', async () => {
   const disk = await emptyDisk()
   await saveIdentity(disk, 'data', JOINED)
   const bytes = disk.bytes(PATH)
@@ -130,7 +130,7 @@ test('cut off within its first copy it is damaged', async () => {
   }
 })
 
-describe('a crash at every change', () => {
+describe('a crash at every step', () => {
   test('of saving: the old identity or the new', async () => {
     const old: Identity = { serverId: '00000001', clusterId: null }
     const start = await emptyDisk()
@@ -150,7 +150,7 @@ describe('a crash at every change', () => {
     expect(found).toEqual(new Set([null, 'c-1']))
   })
 
-  test('of the start behind a restore that was killed: the identity, or the mark', async () => {
+  test('of the start after a killed restore: the identity or the marker', async () => {
     const restoring = await emptyDisk()
     restoring.put('data/restoring', Buffer.alloc(0))
     restoring.hold('syncDirectory')
@@ -168,7 +168,7 @@ describe('a crash at every change', () => {
     }
   })
 
-  test('of the first start: a server all the same', async () => {
+  test('of the first start: a valid identity results', async () => {
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
       const disk = (await emptyDisk()).crash(KEEP)
       disk.haltAt = haltAt

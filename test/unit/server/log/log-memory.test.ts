@@ -10,7 +10,7 @@ function fill(memory: LogMemory, length: number): Buffer {
   return bytes
 }
 
-test('a piece is filled up to its end, and then another one', () => {
+test('a buffer is filled to its end before the next is used', () => {
   const memory = new LogMemory(100)
   const first = fill(memory, 60)
   expect(fill(memory, 40)).toBe(first)
@@ -19,7 +19,7 @@ test('a piece is filled up to its end, and then another one', () => {
   expect(second).toHaveLength(100)
 })
 
-test('what is longer than a piece has one of its own, for once', () => {
+test('a record longer than a buffer gets a single-use buffer', () => {
   const memory = new LogMemory(100)
   fill(memory, 1)
   const long = fill(memory, 101)
@@ -30,7 +30,7 @@ test('what is longer than a piece has one of its own, for once', () => {
   expect(fill(memory, 100)).not.toBe(long)
 })
 
-test('a piece is used again, empty, once nobody reads what stood in it', () => {
+test('a buffer is reused once its contents have no readers', () => {
   const memory = new LogMemory(100)
   const first = fill(memory, 100)
   const second = fill(memory, 100)
@@ -46,7 +46,7 @@ test('a piece is used again, empty, once nobody reads what stood in it', () => {
   expect(fill(memory, 100)).toBe(second)
 })
 
-test('what nobody lets go of is the collector’s in the end', () => {
+test('a buffer that is never released is left to the garbage collector', () => {
   const memory = new LogMemory(100)
   const first = fill(memory, 100)
   for (let at = 0; at < 100; at++) fill(memory, 100)

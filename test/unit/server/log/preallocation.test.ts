@@ -37,8 +37,8 @@ async function surveyed(disk: MemoryDisk) {
   return survey
 }
 
-describe('room behind the newest segment', () => {
-  test('is as long as the segment, made behind a batch, and written over by the next ones', async () => {
+describe('preallocated space in the newest segment', () => {
+  test('matches the segment length, is added after a batch, and is overwritten by later ones', async () => {
     const { harness, mutations } = await opened()
     harness.append(400)
     await settle()
@@ -64,7 +64,7 @@ describe('room behind the newest segment', () => {
     await harness.checkRead(1, 12)
   })
 
-  test('a log that holds little has none, and a long batch makes none', async () => {
+  test('is not added to a small log, or by a long batch', async () => {
     const harness = new LogHarness()
     await harness.open()
     harness.append(10, 1_000)
@@ -78,7 +78,7 @@ describe('room behind the newest segment', () => {
     expect(roomOf(harness.disk)).toBeGreaterThan(200_000)
   })
 
-  test('none is made while the disk is short of it, and later again', async () => {
+  test('is not added while the disk is low on space, and resumes later', async () => {
     const { harness } = await opened()
     harness.log.hasRoomAhead = () => false
     harness.append(400)
@@ -90,7 +90,7 @@ describe('room behind the newest segment', () => {
     expect(roomOf(harness.disk)).toBeGreaterThan(0)
   })
 
-  test('a batch and an idle seal wait for room that is being made in their place', async () => {
+  test('delays a batch or an idle seal at the same offset until it is written', async () => {
     for (const later of ['batch', 'seal'] as const) {
       const { harness, mutations } = await opened()
       let release = (): void => {}
@@ -116,7 +116,7 @@ describe('room behind the newest segment', () => {
     }
   })
 
-  test('is no damage and no torn tail, to a start and to who reads the files', async () => {
+  test('is neither corruption nor a torn tail, to startup and to offline readers', async () => {
     const { harness } = await opened()
     harness.append(400, 10)
     await settle()
@@ -137,7 +137,7 @@ describe('room behind the newest segment', () => {
     expect(harness.summary.lastIndex).toBe(4)
   })
 
-  test('what a crash leaves of it, and of a batch in it, takes nothing that was stable', async () => {
+  test('loses no stable entry in a crash, even with a batch in it', async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const { harness } = await opened(new MemoryDisk({ random: seededRandom(seed) }))
       harness.disk.haltAt = harness.disk.mutationCount + 1 + (seed % 15)
@@ -153,7 +153,7 @@ describe('room behind the newest segment', () => {
     }
   })
 
-  test('a record that rotted in front of it is found by the seal behind it', async () => {
+  test('a corrupt record before it is detected by the seal after it', async () => {
     const { harness } = await opened()
     harness.append(400)
     await settle()
@@ -166,7 +166,7 @@ describe('room behind the newest segment', () => {
     expect(await next.heal()).toBe(true)
   })
 
-  test('where the disk has none to give the log goes on without', async () => {
+  test('is skipped if the disk is full, and the log continues', async () => {
     const { harness, mutations } = await opened()
     harness.disk.fail('write', 2, 'ENOSPC')
     for (let count = 0; count < 3; count++) {
@@ -179,7 +179,7 @@ describe('room behind the newest segment', () => {
     await harness.checkRead(1, 3)
   })
 
-  test('a batch that waits for room is not written when that fails', async () => {
+  test('a batch that waits for preallocation is not written if that fails', async () => {
     const { harness, mutations } = await opened()
     let release = (): void => {}
     harness.disk.onMutation = (mutation) => {
@@ -199,7 +199,7 @@ describe('room behind the newest segment', () => {
     expect(harness.reports).toEqual([{ term: 1, index: 1 }])
   })
 
-  test('any other failure ends the log, as that of a batch does', async () => {
+  test('any other failure stops the log, like a failed batch', async () => {
     for (const kind of ['write', 'datasync'] as const) {
       const { harness, mutations } = await opened()
       harness.disk.fail(kind, 2)

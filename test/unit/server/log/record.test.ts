@@ -49,7 +49,7 @@ const positions = fc.maxSafeNat()
 const bodies = fc.uint8Array({ maxLength: 300 })
 
 describe('round trip', () => {
-  test('an entry is read back as it was written, wherever it stands', () => {
+  test('an entry is read back unchanged at any offset', () => {
     const property = fc.property(
       positions,
       positions,
@@ -72,7 +72,7 @@ describe('round trip', () => {
     fc.assert(property, { seed: 1, numRuns: 300 })
   })
 
-  test('the format on disk stays what it is', () => {
+  test('the on-disk format is stable', () => {
     const fields = '7 3 1700000000000 25 '
     const body = 'set key 0 0 5\r\nhello\r\n\r\n!'
     const crc = crcHex(crc32(body, crc32(fields, seedOf(CLUSTER))))
@@ -115,7 +115,7 @@ describe('round trip', () => {
     expect(reader.read(entry.record, 0).kind).toBe('bad')
   })
 
-  test('all records of a message, and null where one is cut, damaged or a seal', () => {
+  test('all records of a message, and null if one is truncated, corrupt or a seal', () => {
     const records = [1, 2, 3].map((index) => create(index, command(`value ${index}`)).record)
     const message = Buffer.concat(records)
     expect(reader.readAll(message)?.map(({ index }) => index)).toEqual([1, 2, 3])
@@ -127,7 +127,7 @@ describe('round trip', () => {
   })
 })
 
-describe('damage', () => {
+describe('corruption', () => {
   const next = create(8, command('set other 0 0 1\r\nx\r\n')).record
   const entries = {
     command: create(7, command('set key 0 0 5\r\nhello\r\n')).record,
@@ -136,7 +136,7 @@ describe('damage', () => {
     seal: new RecordWriter(CLUSTER).seal({ index: 7, term: 1, commitIndex: 6, offset: 0 }),
   }
 
-  test.each(Object.entries(entries))('%s: any bit turned over is noticed', (_, record) => {
+  test.each(Object.entries(entries))('%s: any flipped bit is detected', (_, record) => {
     // With enough behind it that a longer body finds its bytes, and with nothing.
     const followed = Buffer.concat([record, next, Buffer.alloc(5000, next)])
     for (const bytes of [record, followed]) {
@@ -149,7 +149,7 @@ describe('damage', () => {
     }
   })
 
-  test.each(Object.entries(entries))('%s: any byte replaced is noticed', (_, record) => {
+  test.each(Object.entries(entries))('%s: any replaced byte is detected', (_, record) => {
     const followed = Buffer.concat([record, next, Buffer.alloc(5000, next)])
     const values = [...Buffer.from('\0\n\r 0159aeAE-+.\xff', 'latin1')]
     for (let offset = 0; offset < record.length; offset++) {
@@ -163,19 +163,22 @@ describe('damage', () => {
     }
   })
 
-  test.each(Object.entries(entries))('%s: cut anywhere it is short', (_, record) => {
-    for (let length = 0; length < record.length; length++) {
-      expect(reader.read(record.subarray(0, length), 0)).toMatchObject({ kind: 'short' })
-    }
-  })
+  test.each(Object.entries(entries))(
+    '%s: truncation anywhere is reported as short',
+    (_, record) => {
+      for (let length = 0; length < record.length; length++) {
+        expect(reader.read(record.subarray(0, length), 0)).toMatchObject({ kind: 'short' })
+      }
+    },
+  )
 
-  test('an entry that is there in part says how long it is', () => {
+  test('a partial entry reports its full length', () => {
     const { command } = entries
     const part = command.subarray(0, command.length - 1)
     expect(reader.read(part, 0)).toEqual({ kind: 'short', length: command.length })
   })
 
-  test('a byte removed or doubled anywhere is noticed', () => {
+  test('a byte removed or doubled anywhere is detected', () => {
     const followed = Buffer.concat([entries.command, next, next])
     for (let at = 0; at < entries.command.length; at++) {
       const without = Buffer.concat([followed.subarray(0, at), followed.subarray(at + 1)])
@@ -187,7 +190,7 @@ describe('damage', () => {
     }
   })
 
-  test('zeros, and lines that are no records', () => {
+  test('zeros, and lines that are not records', () => {
     expect(reader.read(Buffer.alloc(4096), 0)).toEqual({ kind: 'bad' })
     expect(reader.read(Buffer.alloc(0), 0)).toMatchObject({ kind: 'short' })
     expect(reader.read(Buffer.from('\n'.repeat(200)), 0)).toEqual({ kind: 'bad' })
@@ -198,7 +201,7 @@ describe('damage', () => {
   })
 })
 
-describe('what only looks like a record', () => {
+describe('data that only looks like a record', () => {
   const inner = create(9, command('set stolen 0 0 1\r\n!\r\n')).record
   const innerSeal = new RecordWriter(CLUSTER).seal({ index: 9, term: 1, commitIndex: 9, offset: 0 })
 
@@ -217,7 +220,7 @@ describe('what only looks like a record', () => {
   test.each([
     ['record', inner],
     ['seal', innerSeal],
-  ])('damage in front of a value that is a %s does not bring it to life', (_, value) => {
+  ])('corruption before a value that is a %s does not make it parse as one', (_, value) => {
     const { record } = create(1, command(value))
     const bodyStart = record.length - value.length
     for (let offset = 0; offset < bodyStart; offset++) {
@@ -242,7 +245,7 @@ describe('what only looks like a record', () => {
   })
 })
 
-test('what is proposed is copied: its memory may be used again at once', () => {
+test('proposed data is copied, so its buffer can be reused at once', () => {
   const writer = new RecordWriter(CLUSTER)
   const given = Buffer.from('set key 0 0 5\r\nhello\r\n')
   const before = given.toString()
@@ -251,7 +254,7 @@ test('what is proposed is copied: its memory may be used again at once', () => {
   expect(entry.body.toString()).toBe(before)
 })
 
-test('a record of any numbers is the line that it always was', () => {
+test('the record line is unchanged for any numbers', () => {
   const count = fc.oneof(fc.nat(20), fc.maxSafeNat(), fc.constant(Number.MAX_SAFE_INTEGER))
   const writer = new RecordWriter(CLUSTER)
   const property = fc.property(count, count, count, fc.nat(500), (index, term, timeMs, length) => {
@@ -268,7 +271,7 @@ describe('an entry of several commands', () => {
   const open = (writer: RecordWriter, index: number, text: string) =>
     writer.createEntry({ term: 1, index }, 5, command(text))
 
-  test('is a record like that of one long command, whatever joins it', () => {
+  test('is encoded like one long command, whatever is added to it', () => {
     const lengths = fc.array(fc.oneof(fc.nat(20), fc.nat(2_000)), { minLength: 1, maxLength: 40 })
     const property = fc.property(lengths, (all) => {
       const writer = new RecordWriter(CLUSTER)
@@ -294,7 +297,7 @@ describe('an entry of several commands', () => {
   const create5 = (index: number, body: string | Buffer) =>
     new RecordWriter(CLUSTER).createEntry({ term: 1, index }, 5, command(body)).record
 
-  test('takes no more than it may, and none once it is closed, or is not the newest', () => {
+  test('accepts no commands past its limit, once closed, or when it is not the newest', () => {
     const writer = new RecordWriter(CLUSTER)
     const more = Buffer.from('x\r\n')
     const entry = open(writer, 1, 'first\r\n')
@@ -318,7 +321,7 @@ describe('an entry of several commands', () => {
     expect(writer.extendEntry(noop, more, 1)).toBe(false)
   })
 
-  test('takes nothing that its memory ends before, however much longer its length becomes', () => {
+  test('accepts nothing that overruns its buffer, even if its length field grows', () => {
     for (const [first, more] of [
       [5, 90],
       [10, 1_000],
@@ -352,7 +355,7 @@ describe('an entry of several commands', () => {
     }
   }
 
-  test('ends where its memory does', () => {
+  test('ends with its buffer', () => {
     const writer = new RecordWriter(CLUSTER)
     const half = Buffer.alloc(16_000, 'v')
     for (let index = 1; index <= 100; index++) {
@@ -369,7 +372,7 @@ describe('an entry of several commands', () => {
 describe('coalesce', () => {
   const recordsOf = (entries: readonly LogEntry[]) => entries.map(({ record }) => record)
 
-  test('neighbours in memory become one piece', () => {
+  test('adjacent buffers are merged', () => {
     const writer = new RecordWriter(CLUSTER)
     const entries = Array.from({ length: 20 }, (_, at) =>
       writer.createEntry({ term: 1, index: at + 1 }, 0, command(`value ${at}`)),

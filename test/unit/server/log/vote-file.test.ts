@@ -98,7 +98,7 @@ test.each(['write', 'datasync'] as const)('a failed %s rejects', async (kind) =>
 })
 
 describe('a crash', () => {
-  test('at every change of creating it: a whole file or none', async () => {
+  test('at every step of creation: a complete file or none', async () => {
     for (let haltAt = 2, isThrough = false; !isThrough; haltAt++) {
       const disk = new MemoryDisk()
       await disk.makeDirectory('data')
@@ -121,7 +121,7 @@ describe('a crash', () => {
     }
   })
 
-  test('at every change of writing: the old state or the new, never one older', async () => {
+  test('at every step of a write: the old or the new state, never an older one', async () => {
     const start = await created()
     const found = new Set<string>()
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
@@ -141,7 +141,7 @@ describe('a crash', () => {
     expect(found.size).toBe(STATES.length + 1)
   })
 
-  test('cut off in the middle of either copy: the other one is read', async () => {
+  test('in the middle of either copy: the other copy is read', async () => {
     const disk = await created()
     await writeAll(disk, [{ term: 4, vote: 'old' }])
     const before = disk.bytes(PATH)
@@ -205,7 +205,7 @@ describe('a crash', () => {
   })
 })
 
-describe('damage', () => {
+describe('corruption', () => {
   test('of any byte of one copy leaves the other', async () => {
     for (const copy of [0, 1]) {
       const disk = await created()
@@ -219,7 +219,7 @@ describe('damage', () => {
     }
   })
 
-  test('of both copies is an error of its own', async () => {
+  test('of both copies is a distinct error', async () => {
     const disk = await created()
     await writeAll(disk, [{ term: 7, vote: 'abc' }])
     for (const at of [0, 5, 8, 12]) {
@@ -251,7 +251,7 @@ describe('damage', () => {
     return disk
   }
 
-  test('that the device can not read is like any other', async () => {
+  test('that the device cannot read is handled like any other', async () => {
     const whole = await created()
     await writeAll(whole, [{ term: 7, vote: 'abc' }])
     for (const copy of [0, 1]) {
@@ -264,7 +264,7 @@ describe('damage', () => {
     await expect(read(losing(whole.crash(KEEP), [0, 1]))).rejects.toThrow(VoteDamagedError)
   })
 
-  test.each([0, 1, 16, 17, 4095])('a file cut to %d bytes', async (length) => {
+  test.each([0, 1, 16, 17, 4095])('a file truncated to %d bytes', async (length) => {
     const disk = await created()
     disk.put(PATH, disk.bytes(PATH).subarray(0, length))
     // The line itself has 17.
@@ -277,14 +277,14 @@ describe('damage', () => {
     await expect(VoteFile.open(disk, 'data', '11223344')).rejects.toThrow(/both copies are damaged/)
   })
 
-  test('no file is an error, not term 0', async () => {
+  test('a missing file is an error, not term 0', async () => {
     const disk = new MemoryDisk()
     await disk.makeDirectory('data')
     await expect(read(disk)).rejects.toMatchObject({ code: 'ENOENT' })
   })
 })
 
-describe('of two whole copies the newer is read', () => {
+describe('of two intact copies the newer is read', () => {
   const cases: [HardState, HardState][] = [
     [
       { term: 4, vote: 'x' },

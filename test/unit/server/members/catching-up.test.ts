@@ -34,7 +34,7 @@ function write(returning: CatchingUp, fromMs: number): number {
   return mib
 }
 
-test('the log keeps what the last follower needs that is far behind, for as long as it is heard', () => {
+test('the log retains entries for the most lagging follower while it responds', () => {
   const returning = new CatchingUp()
   returning.look(0, [follower(990), follower(400, { id: 'c', snapshotIndex: 960 })], LOG)
   expect(returning.keptFromIndex).toBe(960)
@@ -68,15 +68,15 @@ function writeBeside(
   })
 }
 
-test('followers that are near slow nobody', () => {
+test('followers that are nearly caught up cause no throttling', () => {
   expect(new Set(writeBeside(new CatchingUp(), 50, 5, 100))).toEqual(new Set([50]))
 })
 
-test('one that comes closer by itself slows nobody', () => {
+test('a follower that gains by itself causes no throttling', () => {
   expect(new Set(writeBeside(new CatchingUp(), 90, 500, 30))).toEqual(new Set([50]))
 })
 
-test('beside one that does not, half as much is written as it takes, until it is there', () => {
+test('writes are throttled to half the rate of a follower that does not gain, until it catches up', () => {
   const written = writeBeside(new CatchingUp(), 40, 400, 60)
   expect(written.slice(0, 2)).toEqual([50, 50])
   expect(Math.max(...written.slice(3, 12))).toBeLessThanOrEqual(24)
@@ -84,7 +84,7 @@ test('beside one that does not, half as much is written as it takes, until it is
   expect(written.slice(20)).toContain(50)
 })
 
-test('one that is silent is not waited for', () => {
+test('an unresponsive follower is not waited for', () => {
   const returning = new CatchingUp()
   for (let nowMs = 0; nowMs < 9_000; nowMs += 500) {
     returning.look(nowMs, [follower(100)], { ...LOG, ...endingAt(1_000 + nowMs) })
@@ -93,7 +93,7 @@ test('one that is silent is not waited for', () => {
   }
 })
 
-test('what is written while a snapshot is on its way speeds it up, and then waits for it', () => {
+test('writes during a snapshot transfer speed it up, and then wait for it', () => {
   const returning = new CatchingUp()
   const look = (nowMs: number, lastIndex: number) => {
     const getsSnapshot = follower(0, { snapshotIndex: 1_000, contactMs: nowMs })
@@ -107,7 +107,7 @@ test('what is written while a snapshot is on its way speeds it up, and then wait
   expect(written).toBeLessThan(15)
 })
 
-test('one that can not keep up even so is given up, and slows nobody for a long time', () => {
+test('a follower that still cannot keep up is abandoned, and causes no throttling for a long time', () => {
   const { hopelessMs, againMs } = DEFAULT_RETURNING
   const returning = new CatchingUp()
   const written = writeBeside(returning, 1, 400, againMs / 500)
@@ -117,7 +117,7 @@ test('one that can not keep up even so is given up, and slows nobody for a long 
   expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('small writes go on beside a snapshot that takes its time, also where nothing was written before', () => {
+test('small writes continue during a slow snapshot, even on a previously idle cluster', () => {
   const returning = new CatchingUp()
   let smallCount = 0
   for (let nowMs = 0; nowMs < 60_000; nowMs += 10) {
@@ -132,7 +132,7 @@ test('small writes go on beside a snapshot that takes its time, also where nothi
   expect(smallCount).toBeGreaterThan(2_990)
 })
 
-test('a new leader slows its clients too, though it has copied much before', () => {
+test('a new leader throttles its clients too, although it has replicated much before', () => {
   const returning = new CatchingUp()
   const hourMs = 3_600_000
   returning.wrote(1_000_000 * MIB)

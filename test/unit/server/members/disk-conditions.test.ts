@@ -1,4 +1,4 @@
-/** When a leader hands over because of its disk. */
+/** When a leader transfers leadership because of its disk. */
 import { expect, test } from 'vitest'
 import { type Condition, DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
 import {
@@ -40,7 +40,7 @@ function handOversIn(ms: number): number[] {
   return handedOverMs
 }
 
-test('a full disk: at once, and less and less often where leadership comes back', () => {
+test('a full disk transfers leadership at once, with backoff if leadership returns', () => {
   const times = handOversIn(600_000)
   expect(times[0]).toBeLessThan(1_500)
   expect(times.length).toBeGreaterThan(5)

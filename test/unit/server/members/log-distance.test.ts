@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { LogDistance } from '../../../../src/server/members/log-distance.ts'
 
-test('many small entries are not taken for large ones that came later', () => {
+test('many small entries are not mistaken for later large ones', () => {
   const distance = new LogDistance()
   distance.mark(0)
   distance.add(6_000)
@@ -14,7 +14,7 @@ test('many small entries are not taken for large ones that came later', () => {
   expect(distance.behind(6_008)).toBe(0)
 })
 
-test('what was there before does not count, nor what was replaced', () => {
+test('earlier and replaced entries do not count', () => {
   const distance = new LogDistance()
   distance.mark(500)
   distance.add(100)
@@ -25,7 +25,7 @@ test('what was there before does not count, nor what was replaced', () => {
   expect(distance.behind(550)).toBe(0)
 })
 
-test('it takes little memory, and is exact enough, however long it goes on', () => {
+test('the estimate stays small and accurate enough over any duration', () => {
   const distance = new LogDistance()
   for (let index = 0; index < 100_000; index += 10) {
     distance.mark(index)

@@ -482,7 +482,7 @@ describe('an address is new where any part of it is', () => {
   })
 })
 
-test('a member holds its address and nothing else a report says', () => {
+test('a member stores its address and no other field of a report', () => {
   const report = { ...addressOf('b'), silentMs: 0, term: 7, role: 'follower', voter: true }
   const { change } = nextConfig({
     ...situationOf({ config: 'a floor 2' }),
@@ -492,7 +492,7 @@ test('a member holds its address and nothing else a report says', () => {
 })
 
 test.each(ROWS.filter(({ next }) => next !== null))(
-  'what the log may have and the limit for values stay: $title',
+  'the protocol version and the value size limit are kept: $title',
   (row) => {
     const situation = situationOf(row)
     const lasting = { protocol: 3, itemSizeMax: 5_000, reads: 'lease' as const }
@@ -507,7 +507,7 @@ test.each(ROWS.filter(({ next }) => next !== null))(
   },
 )
 
-describe('what all speak', () => {
+describe('the common protocol version', () => {
   /** @param spoken `a:3 b:2 c:? d:3!`: members, and what they said, where they did; ! is down. @param others Servers that registered. */
   function next(spoken: string, others = '', protocol?: number) {
     const said = new Map(words(spoken).map((word) => word.split(':') as [string, string]))
@@ -571,7 +571,7 @@ describe('what all speak', () => {
   })
 })
 
-test('step by step seven servers become five voters and two that stand by', () => {
+test('step by step, seven servers become five voters and two standbys', () => {
   const all = 'a b c d e f g'
   let config = configOf('a floor 2')
   const steps: string[] = []
@@ -603,7 +603,7 @@ test.each([
   ['a b c d floor 3', 'b', 'c:4 d:4', null],
   ['a b floor 2', 'b', '', null],
   ['a -b floor 1', 'a', '', null],
-])('%s, with %j stopping and %j silent: %s', (config, stopping, silent, next) => {
+])('%s, with %j stopping and %j unreachable: %s', (config, stopping, silent, next) => {
   const { change, handOver } = nextConfig(
     situationOf({ config, stopping, silent, caughtUp: 'b d f' }),
   )

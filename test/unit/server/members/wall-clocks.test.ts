@@ -3,7 +3,7 @@ import { WallClocks } from '../../../../src/server/members/wall-clocks.ts'
 
 const HOUR_MS = 3_600_000
 
-test('one clock that is wrong moves nothing, and a majority that is set is followed', () => {
+test('one wrong clock has no effect, and a change on a majority is followed', () => {
   const now = { passedMs: 1_000, wallMs: 9 * HOUR_MS }
   const clocks = new WallClocks({
     monotonicMs: () => 0,

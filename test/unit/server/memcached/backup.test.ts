@@ -1,4 +1,4 @@
-/** A backup on its way to clients that are slow, go away, or are too many. */
+/** Streaming a backup to clients that are slow, disconnect, or are too many. */
 import { expect, test } from 'vitest'
 import type { Stream, StreamHandler } from '../../../../src/io/io.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
@@ -118,7 +118,7 @@ async function server(failure: string | null = null) {
 
 const WHOLE = `BACKUP ${BYTES}\r\n${CONTENT.toString('latin1')}\r\nEND\r\n`
 
-test('a slow client gets it piece by piece, and no piece is read before its turn', async () => {
+test('a slow client gets the backup chunk by chunk, and no chunk is read early', async () => {
   const { seen, open } = await server()
   const client = connect(open)
   client.receive('backup\r\n')
@@ -136,7 +136,7 @@ test('a slow client gets it piece by piece, and no piece is read before its turn
   expect(seen.openCount).toBe(0)
 })
 
-test('requests around it keep their order, and a client that ended its half gets all', async () => {
+test('surrounding requests keep their order, and a half-closed client gets everything', async () => {
   const client = connect((await server()).open)
   client.stream.isSlow = false
   client.receive('get a\r\nbackup\r\nset k 0 0 1\r\nv\r\nget-servers\r\n')
@@ -146,7 +146,7 @@ test('requests around it keep their order, and a client that ended its half gets
   expect(client.stream.isEnded).toBe(true)
 })
 
-test('a client that goes away in the middle leaves nothing open', async () => {
+test('a client that disconnects midway leaves nothing open', async () => {
   const { seen, open } = await server()
   const client = connect(open)
   client.receive('backup\r\n')
@@ -159,7 +159,7 @@ test('a client that goes away in the middle leaves nothing open', async () => {
   expect(seen.readBytes).toBeLessThan(BYTES)
 })
 
-test('a client that takes nothing any more is cut off', async () => {
+test('a client that stops reading is disconnected', async () => {
   const { seen, open } = await server()
   const client = connect(open)
   client.receive('backup\r\n')
@@ -182,7 +182,7 @@ async function takeEvery(client: ReturnType<typeof connect>, ms: number): Promis
   }
 }
 
-test('a client that takes each piece in time, but all of it too slowly, is cut off', async () => {
+test('a client that reads each chunk in time, but the whole too slowly, is disconnected', async () => {
   const { seen, open } = await server()
   const slow = connect(open)
   await takeEvery(slow, 29_000)
@@ -195,7 +195,7 @@ test('a client that takes each piece in time, but all of it too slowly, is cut o
   expect(steady.stream.isDestroyed).toBe(false)
 })
 
-test('no more than two at a time', async () => {
+test('at most two backups run at a time', async () => {
   const { open } = await server()
   const clients = [connect(open), connect(open), connect(open)]
   for (const client of clients) client.receive('backup\r\n')
@@ -210,7 +210,7 @@ test('no more than two at a time', async () => {
   expect(fourth.text()).toBe(`BACKUP ${BYTES}\r\n`)
 })
 
-test('why there is none is one line, and the connection goes on', async () => {
+test('a refusal is one line, and the connection stays open', async () => {
   const { open, disk, backups } = await server('no leader confirmed the read within 1 ms')
   const client = connect(open)
   client.stream.isSlow = false
@@ -223,7 +223,7 @@ test('why there is none is one line, and the connection goes on', async () => {
   for (let round = 0; round < 3; round++) await expect(backups.open()).rejects.toThrow('no leader')
 })
 
-test('a file that can not be read on ends the connection before the end', async () => {
+test('a read error in the file closes the connection before the end', async () => {
   const { open } = await server()
   const client = connect(async () => ({ ...(await open()), bytes: BYTES + 1 }))
   client.stream.isSlow = false

@@ -1,4 +1,4 @@
-/** Who gets a place at a server, and who keeps it. */
+/** Allocation of connection slots. */
 
 import { expect, test } from 'vitest'
 import type { Io, Stream, StreamHandler } from '../../../../src/io/io.ts'
@@ -78,7 +78,7 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
 
 const USERS = new Map([['me', 'x']])
 
-test('where all places are taken, the oldest that has not logged in makes room', async () => {
+test('when all slots are in use, the oldest unauthenticated connection is evicted', async () => {
   const server = await serverWith(3, USERS)
   const user = server.connect()
   expect(user.say(LOGIN)).toBe('STORED\r\n')
@@ -94,7 +94,7 @@ test('where all places are taken, the oldest that has not logged in makes room',
   expect(server.store.stats.counts.rejected_connections).toBe(5)
 })
 
-test('who does not log in has seconds to do so, whatever else is said', async () => {
+test('a client has only seconds to log in, whatever else is configured', async () => {
   const server = await serverWith(3, USERS)
   const [silent, busy, slow] = [server.connect(), server.connect(), server.connect()]
   server.pass(9)
@@ -106,7 +106,7 @@ test('who does not log in has seconds to do so, whatever else is said', async ()
   expect(server.store.stats.counts.idle_kicks).toBe(2)
 })
 
-test('where no login is wanted, whoever came first stays', async () => {
+test('without authentication, existing connections are never evicted', async () => {
   const server = await serverWith(2, null)
   const first = [server.connect(), server.connect()]
   server.pass(60)

@@ -1,4 +1,4 @@
-/** One client connection over a store that answers when the test says so. */
+/** One client connection, over a store that the test controls. */
 
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
@@ -31,7 +31,7 @@ test('overlapping reads never see less than the one before them', () => {
   expect(client.replies()).toBe(value + value)
 })
 
-test('a read that failed holds back none behind it', () => {
+test('a failed read does not block later reads', () => {
   const client = new ConnectionHarness()
   const { store } = client
   store.apply('set k 0 0 1\r\nv\r\n')
@@ -43,10 +43,10 @@ test('a read that failed holds back none behind it', () => {
   expect(client.replies()).toBe('SERVER_ERROR no leader\r\nVALUE k 0 1\r\nv\r\nEND\r\n')
 })
 
-describe('a get by itself', () => {
+describe('a single get', () => {
   const value = 'VALUE k 0 1\r\nv\r\nEND\r\n'
 
-  test('is answered at once when it may be made, again and again', () => {
+  test('is answered as soon as it is confirmed, repeatedly', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     for (const [key, reply] of [
       ['k', value],
@@ -60,7 +60,7 @@ describe('a get by itself', () => {
     }
   })
 
-  test('is answered before all that came meanwhile', () => {
+  test('is answered before requests that arrived meanwhile', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\n')
     client.receive('version\r\nget-local k\r\nset k 0 0 1\r\nw\r\nget k\r\n')
@@ -73,7 +73,7 @@ describe('a get by itself', () => {
     expect(client.settle()).toBe('STORED\r\nVALUE k 0 1\r\nw\r\nEND\r\n')
   })
 
-  test('goes on with the write that waits for it', () => {
+  test('releases the write that waits for it', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\n')
     client.receive('set k 0 0 1\r\nw\r\n')
@@ -91,7 +91,7 @@ describe('a get by itself', () => {
     expect(client.say('get k\r\n')).toBe(value)
   })
 
-  test('is answered to a client that has ended its half', () => {
+  test('is answered to a half-closed client', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\n')
     client.end()
@@ -100,7 +100,7 @@ describe('a get by itself', () => {
     expect([client.repliesAtOnce(), client.isEnded]).toEqual([value, true])
   })
 
-  test('leaves nothing behind where its client is gone', () => {
+  test('leaks nothing if its client disconnects', () => {
     const { store } = clientWith('set k 0 0 1\r\nv\r\n')
     const shared = new Shared(STILL)
     const [gone, other] = [
@@ -130,15 +130,15 @@ test('reads that come together are confirmed together', () => {
   expect(client.replies()).toBe('VALUE k 0 1\r\nv\r\nEND\r\nEND\r\nVA 1\r\nv\r\n')
 })
 
-describe('where reads need no confirmation', () => {
-  test('they are answered at once', () => {
+describe('reads that need no confirmation', () => {
+  test('are answered at once', () => {
     const client = leasedWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\nget j\r\nmg k v\r\nge')
     expect(client.store.barriers).toHaveLength(0)
     expect(client.repliesAtOnce()).toBe('VALUE k 0 1\r\nv\r\nEND\r\nEND\r\nVA 1\r\nv\r\n')
   })
 
-  test('they wait for writes before them', () => {
+  test('wait for earlier writes', () => {
     const client = leasedWith('set k 0 0 1\r\nv\r\n')
     client.receive('set k 0 0 1\r\nw\r\nget k\r\n')
     expect(client.repliesAtOnce()).toBe('')
@@ -146,7 +146,7 @@ describe('where reads need no confirmation', () => {
     expect(client.replies()).toBe('STORED\r\nVALUE k 0 1\r\nw\r\nEND\r\n')
   })
 
-  test('one that changes something is logged, and those behind it are confirmed after it', () => {
+  test('are logged if they mutate, and later ones are confirmed afterwards', () => {
     const client = leasedWith('set k 0 0 1\r\nv\r\n')
     client.receive('gat 100 k\r\nget k\r\n')
     expect(client.repliesAtOnce()).toBe('')
@@ -156,7 +156,7 @@ describe('where reads need no confirmation', () => {
     expect(client.settle()).toBe('VALUE k 0 1\r\nv\r\nEND\r\n'.repeat(2))
   })
 
-  test('they are answered in order with all else, in whatever pieces they come', () => {
+  test('are answered in order with other requests, however they are chunked', () => {
     const value = (length: number) => `${length}\r\n${'v'.repeat(length)}\r\n`
     const requests = fc.constantFrom(
       ...['get k\r\n', 'gets k\r\n', 'get none\r\n', 'get k long none short k\r\n'],
@@ -189,7 +189,7 @@ describe('where reads need no confirmation', () => {
     )
   })
 
-  test('what closed meanwhile leaves nothing to those that come after it', () => {
+  test('of a closed connection leave no output for later connections', () => {
     const store = new ReplicaStore()
     store.apply('set k 0 0 1\r\nv\r\n')
     store.isLeased = true
@@ -204,7 +204,7 @@ describe('where reads need no confirmation', () => {
     expect(client.repliesAtOnce()).toBe('END\r\n')
   })
 
-  test('what is answered behind them does not overtake them', () => {
+  test('are not overtaken by later replies', () => {
     const store = new ReplicaStore()
     store.isLeased = true
     const shared = new Shared(STILL)
@@ -221,7 +221,7 @@ describe('where reads need no confirmation', () => {
     expect(client.repliesAtOnce()).toBe('END\r\nSERVER_ERROR not stored: no\r\n')
   })
 
-  test('they do not overtake one that is being confirmed', () => {
+  test('do not overtake a read that is being confirmed', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\n')
     client.store.isLeased = true
@@ -232,7 +232,7 @@ describe('where reads need no confirmation', () => {
     expect(client.replies()).toBe('VALUE k 0 1\r\nv\r\nEND\r\nEND\r\n')
   })
 
-  test('a client that takes no replies gets no more made', () => {
+  test('are not executed for a client that does not read its replies', () => {
     const client = leasedWith(`set k 0 0 600000\r\n${'v'.repeat(600_000)}\r\n`)
     client.isReading = false
     client.receive('get k\r\n'.repeat(100))
@@ -242,22 +242,22 @@ describe('where reads need no confirmation', () => {
   })
 })
 
-describe('reads of this server alone', () => {
-  test('a read here is refused where nothing is here yet', () => {
+describe('local reads', () => {
+  test('are refused while the server has no data yet', () => {
     const client = clientWith(K)
     client.store.whyNothingHere = 'this server is starting'
     client.receive('get-local k\r\nversion\r\n')
     expect(client.replies()).toMatch(/^SERVER_ERROR this server is starting\r\nVERSION /)
   })
 
-  test('are confirmed by nobody', () => {
+  test('need no confirmation', () => {
     const client = clientWith('set k 3 0 1\r\nv\r\n')
     client.receive('get-local k j\r\nget-local j\r\n')
     expect(client.store.barriers).toHaveLength(0)
     expect(client.replies()).toBe('VALUE k 3 1 1\r\nv\r\nEND\r\nEND\r\n')
   })
 
-  test('wait for the reads and writes in front of them', () => {
+  test('wait for earlier reads and writes', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\nget-local k\r\nget j\r\nset k 0 0 1\r\nw\r\nget-local k\r\n')
     expect(client.store.barriers).toHaveLength(2) // one before the local read, one behind it
@@ -270,7 +270,7 @@ describe('reads of this server alone', () => {
     expect(client.replies()).toBe(`STORED\r\nVALUE k 0 1 2${after}`)
   })
 
-  test('see what a read in front of them changes', () => {
+  test('see the changes of an earlier read', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('mg k v T100 t\r\nget-local k\r\n')
     client.store.confirm()
@@ -280,7 +280,7 @@ describe('reads of this server alone', () => {
     expect(client.store.barriers).toHaveLength(0)
   })
 
-  test('of a client that takes no replies are not made', () => {
+  test('are not executed for a client that reads no replies', () => {
     const client = clientWith(`set k 0 0 600000\r\n${'v'.repeat(600_000)}\r\n`)
     client.isReading = false
     client.receive('get-local k\r\n'.repeat(100))
@@ -306,7 +306,7 @@ test.each<[WriteOutcome, string]>([
   expect(client.replies()).toBe(`${line}\r\n`)
 })
 
-describe('plain sets that come together', () => {
+describe('a batch of plain sets', () => {
   const sets = (...keys: string[]) => keys.map((key) => `set ${key} 0 0 1\r\nv\r\n`).join('')
   const takingClient = () => {
     const client = new ConnectionHarness()
@@ -316,7 +316,7 @@ describe('plain sets that come together', () => {
   const written = (client: ConnectionHarness) =>
     client.store.writes.map(({ command }) => command.toString())
 
-  test('are one write, each with its reply', () => {
+  test('is one write, with a reply for each set', () => {
     const client = takingClient()
     client.receive(`${sets('a', 'b', 'c')}delete a\r\n${sets('d')}`)
     expect(written(client)).toEqual([sets('a', 'b', 'c'), 'delete a\r\n', sets('d')])
@@ -331,7 +331,7 @@ describe('plain sets that come together', () => {
   test.each([
     [NO, 'SERVER_ERROR not stored: no\r\n'],
     [LOST, 'SERVER_ERROR outcome unknown: lost\r\n'],
-  ])('each is told what became of them: %j', (outcome, line) => {
+  ])('reports the outcome to each set: %j', (outcome, line) => {
     const client = takingClient()
     client.receive(sets('a', 'b'))
     client.store.finishWrite(outcome)
@@ -339,7 +339,7 @@ describe('plain sets that come together', () => {
     expect(client.store.stats.counts).toMatchObject({ cmd_set: 0, total_items: 0 })
   })
 
-  test('are written one by one where they can not be one', () => {
+  test('is written one by one if it cannot be one write', () => {
     const client = new ConnectionHarness()
     client.receive(sets('a', 'b'))
     expect(written(client)).toEqual([sets('a'), sets('b')])
@@ -348,7 +348,7 @@ describe('plain sets that come together', () => {
     expect(client.replies()).toBe('STORED\r\nSERVER_ERROR not stored: no\r\n')
   })
 
-  test('are counted by their prefixes where that is wanted', () => {
+  test('is counted by prefix if that is enabled', () => {
     const client = takingClient()
     client.store.stats.isDetailed = true
     client.receive(sets('a:1', 'b:1', 'a:2'))
@@ -358,7 +358,7 @@ describe('plain sets that come together', () => {
     )
   })
 
-  test('wait for reads before them, and reads for them', () => {
+  test('waits for earlier reads, and later reads wait for it', () => {
     const client = takingClient()
     client.receive(`get a\r\n${sets('a', 'b')}get b\r\n`)
     expect(written(client)).toEqual([])
@@ -393,7 +393,7 @@ const LOST: WriteOutcome = { kind: 'unknown', why: 'lost' }
 
 const K = 'set k 7 100 1\r\nx\r\n'
 
-describe('reads that change something', () => {
+describe('mutating reads', () => {
   test.each([
     ['gat 100 k missing', 'VALUE k 7 1\r\nx\r\nEND\r\n', []],
     ['gat 50 k missing', 'VALUE k 7 1\r\nx\r\nEND\r\n', ['get k exptime=50']],
@@ -420,7 +420,7 @@ describe('reads that change something', () => {
     expect(client.store.log).toEqual(log.map((command) => `${command}\r\n`))
   })
 
-  test('the one who wins is logged, and nobody after', () => {
+  test('only the winning read is logged', () => {
     const client = clientWith(K, 'delete k stale\r\n')
     expect(client.say('mg k\r\nmg k\r\nget k\r\n')).toBe(
       'HD X W\r\nHD Z X\r\nVALUE k 7 1\r\nx\r\nEND\r\n',
@@ -428,7 +428,7 @@ describe('reads that change something', () => {
     expect(client.store.log).toEqual(['get k win\r\n'])
   })
 
-  test('writes and reads behind one wait for it, and it for those before', () => {
+  test('wait for earlier requests, and later requests wait for them', () => {
     const client = clientWith(K)
     const { store } = client
     client.receive('set a 0 0 1\r\n1\r\nmg k T50 t\r\nget k a\r\nset a 0 0 1\r\n2\r\nget a\r\n')
@@ -451,7 +451,7 @@ describe('reads that change something', () => {
     expect(store.log).toHaveLength(3)
   })
 
-  test('a write waits for one though nothing else does', () => {
+  test('block a later write even if nothing else does', () => {
     const client = clientWith(K)
     const { store } = client
     client.receive('mg k T50\r\nset k 0 0 1\r\ny\r\n')
@@ -461,7 +461,7 @@ describe('reads that change something', () => {
     expect(client.settle()).toBe('HD\r\nSTORED\r\n')
   })
 
-  test('a read behind one sees what others did up to its own confirmation', () => {
+  test('a later read sees writes of other clients up to its own confirmation', () => {
     const client = clientWith(K)
     const { store } = client
     client.receive('mg k T50\r\nget k\r\n')
@@ -486,7 +486,7 @@ describe('reads that change something', () => {
     expect(client.settle()).toBe(`SERVER_ERROR ${line}\r\nVALUE k 7 1\r\nx\r\nEND\r\n`)
   })
 
-  test('the answer is of the moment at which it was applied', () => {
+  test('are answered with the state at which they were applied', () => {
     const client = clientWith(K)
     const { store } = client
     client.receive('gats 50 k\r\n')
@@ -501,7 +501,7 @@ describe('reads that change something', () => {
     expect(client.replies()).toBe('END\r\n')
   })
 
-  test('somebody else was first: of two that would win one does', () => {
+  test('of two competing reads, only the first wins', () => {
     const store = clientWith(K, 'delete k stale\r\n').store
     const clients = [new ConnectionHarness(store), new ConnectionHarness(store)]
     for (const client of clients) client.receive('mg k\r\n')
@@ -520,7 +520,7 @@ describe('reads that change something', () => {
       { kind: 'notStored', why: 'out of memory storing object', lacks: 'memory' },
       'SERVER_ERROR out of memory storing object',
     ],
-  ])('one that could not be logged: %j', (outcome, line) => {
+  ])('a read that could not be logged: %j', (outcome, line) => {
     const client = clientWith(K)
     const { store } = client
     client.receive('gat 50 k k\r\nmg k T50\r\nget k\r\n')
@@ -533,7 +533,7 @@ describe('reads that change something', () => {
     expect(client.settle()).toBe(`${line}\r\nHD\r\nVALUE k 7 1\r\nx\r\nEND\r\n`)
   })
 
-  test('one that was not confirmed changes nothing', () => {
+  test('an unconfirmed read changes nothing', () => {
     const client = clientWith(K)
     client.receive('gat 50 k\r\n')
     client.store.confirm('no leader')
@@ -542,8 +542,8 @@ describe('reads that change something', () => {
   })
 })
 
-describe('how an item was used', () => {
-  test('is of before this read, and counted from it', () => {
+describe('the access record of an item', () => {
+  test('is reported as it was before the read, and then updated', () => {
     const client = clientWith(K)
     client.nowMs = 5_000
     expect(client.say('mg k h l u\r\nmg k h l\r\n')).toBe('HD h0 l5\r\nHD h0 l5\r\n')
@@ -554,7 +554,7 @@ describe('how an item was used', () => {
     expect(client.store.log).toEqual([])
   })
 
-  test('me and gat: one looks, the other reads', () => {
+  test('is not updated by me, but is by gat', () => {
     const client = clientWith(K)
     expect(client.say('me k\r\nmg k h\r\n')).toMatch(/^ME k .* fetch=no .*\r\nHD h0\r\n$/)
     expect(client.say('gat 100 k\r\nme k\r\n')).toMatch(/ fetch=yes /)
@@ -566,7 +566,7 @@ describe('how an item was used', () => {
     expect(client.say('touch k 100\r\nmg k h l u\r\n')).toBe('TOUCHED\r\nHD h1 l0\r\n')
   })
 
-  test('is forgotten where it becomes another item, and else not', () => {
+  test('is reset only when the item is replaced', () => {
     const client = new ConnectionHarness()
     client.say('set k 0 0 1\r\n8\r\nget k\r\nincr k 1\r\n')
     expect(client.say('mg k h u\r\n')).toBe('HD h1\r\n')
@@ -575,7 +575,7 @@ describe('how an item was used', () => {
     expect(client.say('md k x\r\nmg k h u\r\n')).toBe('HD\r\nHD h0\r\n')
   })
 
-  test('one that was made has been read by that', () => {
+  test('of an item created by a read counts that read', () => {
     const client = new ConnectionHarness()
     expect(client.say('mg k N30 h\r\nmg k h\r\n')).toBe('HD h0 W\r\nHD h1 Z\r\n')
     expect(client.say('mg other N30 u\r\nmg other h u\r\n')).toBe('HD W\r\nHD h0 Z\r\n')
@@ -583,7 +583,7 @@ describe('how an item was used', () => {
 })
 
 describe('replies to writes of meta commands', () => {
-  test('tell the cas unique and the length that came of them', () => {
+  test('report the resulting CAS unique and length', () => {
     const client = new ConnectionHarness()
     expect(client.say('ms k 2 c s k Ox\r\nab\r\n')).toBe('HD c1 s2 kk Ox\r\n')
     expect(client.say('ms k 2 MA c s\r\ncd\r\n')).toBe('HD c2 s4\r\n')
@@ -592,7 +592,7 @@ describe('replies to writes of meta commands', () => {
     expect(client.say('ma n value\r\n')).toBe('VA 1\r\n7\r\n')
   })
 
-  test('are errors as of any other', () => {
+  test('use the same errors as other writes', () => {
     const client = new ConnectionHarness()
     client.receive('ms k 2 q\r\nab\r\nmd k q\r\n')
     client.store.finishWrite({ kind: 'notStored', why: 'no' })
@@ -603,7 +603,7 @@ describe('replies to writes of meta commands', () => {
   })
 })
 
-test('noreply keeps every reply away, but not the write', () => {
+test('noreply suppresses every reply, but not the write', () => {
   const client = new ConnectionHarness()
   expect(
     client.say('set k 0 0 1 noreply\r\n1\r\nincr k 1 noreply\r\nadd k 0 0 1 noreply\r\nx\r\n'),
@@ -613,8 +613,8 @@ test('noreply keeps every reply away, but not the write', () => {
   )
 })
 
-describe("what is the server's", () => {
-  test('verbosity and the limit of memory', () => {
+describe('server commands', () => {
+  test('verbosity and the memory limit', () => {
     const client = new ConnectionHarness()
     const text =
       'verbosity 2\r\ncache_memlimit 64\r\ncache_memlimit 65 noreply\r\nitem-size-max 2048\r\n'
@@ -629,7 +629,7 @@ describe("what is the server's", () => {
   test.each([
     [null, 'removed a\r\nend\r\nOK\r\n'],
     ['no leader', 'waiting no leader\r\nend\r\nOK\r\n'],
-  ])('a change is said to be made only by a confirmed leader: %s', (failure, replies) => {
+  ])('only a confirmed leader reports a change as made: %s', (failure, replies) => {
     const client = new ConnectionHarness()
     client.store.remove = (server) => `removed ${server}\r\nend\r\n`
     client.receive('remove-server a\r\nverbosity 1\r\n')
@@ -638,21 +638,21 @@ describe("what is the server's", () => {
     expect(client.settle()).toBe(replies)
   })
 
-  test('stats wait for what came before them', () => {
+  test('stats wait for earlier requests', () => {
     const client = clientWith(K)
     client.receive('set k 0 0 1\r\nx\r\nstats items x\r\n')
     expect(client.replies()).toBe('')
     expect(client.settle()).toBe('STORED\r\nSTATS items x\r\n')
   })
 
-  test('long stats come in parts, and what is behind them waits', () => {
+  test('long stats are sent in parts, and later requests wait', () => {
     const client = new ConnectionHarness()
     expect(client.say('stats conns\r\nmn\r\nstats conns\r\n')).toBe(
       'STAT 1\r\nSTAT 2\r\nEND\r\nMN\r\nSTAT 1\r\nSTAT 2\r\nEND\r\n',
     )
   })
 
-  test('shutdown, where it is allowed, and not where it is not', () => {
+  test('shutdown, when allowed and when not', () => {
     const client = clientWith()
     expect(client.say('shutdown\r\nshutdown noreply\r\n')).toBe(
       'SERVER_ERROR: shutdown not enabled\r\n',
@@ -682,7 +682,7 @@ describe("what is the server's", () => {
   })
 })
 
-describe('who a client is', () => {
+describe('authentication', () => {
   function guarded(): ConnectionHarness {
     const store = new ReplicaStore()
     store.users = new Users([
@@ -694,7 +694,7 @@ describe('who a client is', () => {
   const auth = (token: string) => `set auth 0 0 ${token.length}\r\n${token}\r\n`
   const REFUSED = 'CLIENT_ERROR authentication failure\r\n'
 
-  test('has to be said before anything else', () => {
+  test('is required before any other command', () => {
     const client = guarded()
     expect(client.say('version\r\nget k\r\n')).toBe(
       'CLIENT_ERROR unauthenticated\r\nCLIENT_ERROR unauthenticated\r\n',
@@ -717,7 +717,7 @@ describe('who a client is', () => {
     ['too much', 'set a 0 0 16385\r\n', 'CLIENT_ERROR auth token too long\r\n'],
     ['no length', 'set a 0 0\r\n', 'CLIENT_ERROR unauthenticated\r\n'],
     ['another command', 'add a 0 0 2\r\n', 'CLIENT_ERROR unauthenticated\r\n'],
-  ])('with %s it is still to be said', (_, text, reply) => {
+  ])('is still required after %s', (_, text, reply) => {
     const client = guarded()
     const atOnce = client.say(text)
     client.pass(1, 0)
@@ -728,7 +728,7 @@ describe('who a client is', () => {
     expect(auth_errors).toBe(reply.includes('failure') ? 1 : 0)
   })
 
-  test('a wrong password is answered late, what comes behind it later, a right one at once', () => {
+  test('a wrong password delays its reply and later ones; a correct one is answered at once', () => {
     const client = guarded()
     expect(client.say(`${auth('me x')}version\r\n${auth('me pass word')}`)).toBe('')
     expect(client.isPaused).toBe(true)
@@ -739,7 +739,7 @@ describe('who a client is', () => {
     expect(client.store.calls).toEqual(['refused client:1'])
   })
 
-  test('after a few wrong passwords the connection ends, and takes no right one', () => {
+  test('after a few wrong passwords the connection closes, and a correct one is not accepted', () => {
     const client = guarded()
     client.receive(`${auth('me x').repeat(1_000)}${auth('me pass word')}`)
     client.end()
@@ -754,25 +754,25 @@ describe('who a client is', () => {
     expect(client.say(auth('me pass word'))).toBe('')
   })
 
-  test('comes in any pieces', () => {
+  test('may be split anywhere', () => {
     const client = guarded()
     const replies = [...auth('me pass word')].map((char) => client.say(char))
     expect(replies.join('')).toBe('STORED\r\n')
   })
 
-  test('a line too short for it closes the connection', () => {
+  test('a line too short for credentials closes the connection', () => {
     const client = guarded()
     expect(client.say('mn\r\n')).toBe('')
     expect(client.isEnded).toBe(true)
   })
 
-  test('no line before it may be long, not even a get', () => {
+  test('long lines are refused before login, even a get', () => {
     const client = guarded()
     client.say(`get ${'k'.repeat(3_000)}`)
     expect(client.isEnded).toBe(true)
   })
 
-  test('both may be empty', () => {
+  test('user and password may be empty', () => {
     expect(guarded().say(auth(' '))).toBe('STORED\r\n')
   })
 })
@@ -781,7 +781,7 @@ describe('bounds', () => {
   const MIB = 2 ** 20
   const big = `set big 0 0 ${MIB}\r\n${'x'.repeat(MIB)}\r\n`
 
-  test('of one that does not read few replies are made, and none of its requests are taken', () => {
+  test('a client that does not read gets few replies, and its requests are paused', () => {
     const client = clientWith(big)
     client.isReading = false
     client.say('get big\r\n'.repeat(100))
@@ -802,7 +802,7 @@ describe('bounds', () => {
     expect(text.endsWith('STORED\r\n')).toBe(true)
   })
 
-  test('few are made as well where all reads are confirmed at once', () => {
+  test('few replies are built even if all reads are confirmed at once', () => {
     const client = clientWith(big)
     client.isReading = false
     client.receive('get big\r\n'.repeat(100))
@@ -811,7 +811,7 @@ describe('bounds', () => {
     expect(client.replies().length).toBeLessThan(2.1 * MIB)
   })
 
-  test('one that takes nothing for a minute is closed', () => {
+  test('a client that reads nothing for a minute is closed', () => {
     const client = clientWith(big)
     client.isReading = false
     client.say('get big\r\n'.repeat(3))
@@ -824,7 +824,7 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(true)
   })
 
-  test('one that takes a backup may take as long as it wants', async () => {
+  test('a client that reads a backup has no time limit', async () => {
     const client = new ConnectionHarness()
     const end = { read: () => new Promise<Buffer>(() => {}), close: async () => {} }
     client.store.openBackup = async () => {
@@ -837,14 +837,14 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(false)
   })
 
-  test('one that has taken everything is not', () => {
+  test('a client that has read everything is not closed', () => {
     const client = clientWith(K)
     client.say('get k\r\n')
     for (const nowMs of [1e6, 2e6, 3e6]) client.connection.check(nowMs, 0)
     expect(client.isDestroyed).toBe(false)
   })
 
-  test('one that asks nothing any more is closed, where there is such a bound', () => {
+  test('an idle client is closed if an idle timeout is set', () => {
     const client = clientWith(K)
     client.nowMs = 1_000
     client.say('get k\r\n')
@@ -858,7 +858,7 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(true)
   })
 
-  test('one that takes a long reply is not idle, nor closed before it has it all', () => {
+  test('a client that reads a long reply is not idle, and is not closed before the end', () => {
     const client = clientWith(big)
     client.isReading = false
     client.receive('get big\r\n')
@@ -875,7 +875,7 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(true)
   })
 
-  test('one that has ended and takes nothing more is closed', () => {
+  test('a half-closed client that stops reading is closed', () => {
     const client = clientWith(K)
     client.isReading = false
     client.receive('get k\r\nquit\r\n')
@@ -887,7 +887,7 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(true)
   })
 
-  test('one that is still sending a value is not idle', () => {
+  test('a client that is still sending a value is not idle', () => {
     const client = new ConnectionHarness()
     client.receive('set k 0 0 3\r\nx')
     client.nowMs = 59_000
@@ -898,14 +898,14 @@ describe('bounds', () => {
     expect(client.isDestroyed).toBe(true)
   })
 
-  test('one that waits for an answer is not idle', () => {
+  test('a client that waits for a reply is not idle', () => {
     const client = clientWith(K)
     client.receive('get k\r\n')
     client.connection.check(100_000, 60_000)
     expect(client.isDestroyed).toBe(false)
   })
 
-  test('requests in flight, and those behind them in their turn', () => {
+  test('requests in flight are bounded, and later ones wait their turn', () => {
     const client = new ConnectionHarness()
     const { store } = client
     client.receive('incr n 1 \r\n'.repeat(2_000))
@@ -915,7 +915,7 @@ describe('bounds', () => {
     expect(client.isPaused).toBe(false)
   })
 
-  test('and so are plain sets that came together', () => {
+  test('batched plain sets in flight are bounded too', () => {
     const client = new ConnectionHarness()
     const { store } = client
     store.takesSets = true
@@ -943,7 +943,7 @@ describe('bounds', () => {
     expect(client.store.barriers.length).toBeLessThan(200)
   })
 
-  test('a long reply is made as the client takes it, and what is behind it waits', () => {
+  test('a long reply is built as the client reads it, and later requests wait', () => {
     const client = clientWith(big)
     client.isReading = false
     client.receive(`get${' big'.repeat(12)}\r\nget big\r\ndelete big\r\n`)
@@ -962,7 +962,7 @@ describe('bounds', () => {
     expect(reply.endsWith('\r\nEND\r\nDELETED\r\n')).toBe(true)
   })
 
-  test('while a get of many keys is answered others have their turn', () => {
+  test('a get of many keys does not starve other clients', () => {
     const client = clientWith(K)
     const keys = Array.from({ length: 5_000 }, (_, at) => `key${at}`)
     client.receive(`get ${keys.join(' ')} k\r\nmn\r\n`)
@@ -992,7 +992,7 @@ describe('bounds', () => {
     expect(client.store.log.filter((line) => line.startsWith('get big'))).toHaveLength(1)
   })
 
-  test('a read behind a long one is confirmed again after its last change', () => {
+  test('a read after a long read is confirmed again after its last change', () => {
     const client = new ConnectionHarness()
     const { store } = client
     const keys = Array.from({ length: 251 }, (_, at) => `k${at}`)
@@ -1010,13 +1010,13 @@ describe('bounds', () => {
     expect(client.replies()).toBe('END\r\n')
   })
 
-  test('a long one behind a get-local behind a get is answered', () => {
+  test('a long read after a get-local after a get is answered', () => {
     const client = clientWith(big)
     client.receive('get big\r\nget-local big\r\nget big big\r\nmn\r\n')
     expect(client.settle()).toMatch(/MN\r\n$/)
   })
 
-  test('one whose leader is lost in the middle ends with the reason', () => {
+  test('a long read that loses its leader midway ends with the reason', () => {
     const client = clientWith(big)
     client.store.apply('set j 0 0 1\r\nx\r\n')
     client.receive('gat 100 big big j\r\nget j\r\n')
@@ -1029,7 +1029,7 @@ describe('bounds', () => {
   })
 })
 
-test('what is counted', () => {
+test('statistics counters', () => {
   const client = clientWith(K)
   client.store.itemSizeMax = 3
   client.say('get k missing k\r\ngat 50 k missing\r\nmg k v\r\nmg k T5\r\nme k\r\n')

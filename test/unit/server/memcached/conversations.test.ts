@@ -1,11 +1,9 @@
 /**
- * Conversations with memcached 1.6.45, as they were measured, had with this store.
- *
- * test/testdata/protocol has them. A paragraph is a connection, the items stay for the
- * next one of its file. Lines that begin with `>` are sent at once, those with `<` are the
- * whole answer. Each ends with CRLF unless with a backslash, which stands for nothing.
- * `{k*250}` is 250 times k, and `{n}` in an answer any number: a cas unique or a size.
- * Where this store differs on purpose, a line beginning with `!` says so.
+ * Replays conversations recorded from memcached 1.6.45, in test/testdata/protocol. Each paragraph
+ * is a connection; items persist to the next one in the file. Lines that begin with `>` are sent at
+ * once, and those with `<` are the complete reply. Each ends with CRLF unless it ends with a
+ * backslash, which is dropped. `{k*250}` is k repeated 250 times, and `{n}` in a reply matches any
+ * number (a CAS unique or a size). A line that begins with `!` notes an intended difference.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'

@@ -1,4 +1,4 @@
-/** Lists of all keys, as clients ask for them and take them. */
+/** Key listings, as clients request and read them. */
 import { expect, test } from 'vitest'
 import { dumpReply, type ItemLists } from '../../../../src/server/service/dump-reply.ts'
 import { ConnectionHarness, START_MS } from '../../../support/server/memcached/client.ts'
@@ -23,7 +23,7 @@ test('metadump describes every item as memcached does', () => {
   ])
 })
 
-test('of classes without items nothing is listed', () => {
+test('classes without items list nothing', () => {
   const client = new ConnectionHarness()
   client.say('set a 0 0 1\r\nx\r\n')
   for (const classes of ['1', 'hash', '63,1']) {
@@ -37,7 +37,7 @@ test('of classes without items nothing is listed', () => {
   }
 })
 
-test('mgdump has the line that gets each item', () => {
+test('mgdump lists the command that gets each item', () => {
   const { store, say } = withSay()
   say('set a 0 0 1\r\nx\r\nms YSBi 1 b\r\nx\r\n')
   const [text, end] = wholeOf(dumpReply('mgdump', 'all', store))
@@ -60,7 +60,7 @@ test('a server that belongs to no cluster says so, and ends the list', () => {
   expect(reply).toEqual(['OK\r\nSERVER_ERROR this server belongs to no cluster\r\n', 'END\r\n'])
 })
 
-test('keys of other shards are waited for, and one that does not answer is named at the end', () => {
+test('keys of other shards are awaited, and an unresponsive shard is named at the end', () => {
   const asked: (string | null)[] = []
   const told: Parameters<NonNullable<ItemLists['ofAllShards']>>[1][] = []
   const store = {
@@ -86,7 +86,7 @@ test('keys of other shards are waited for, and one that does not answer is named
   expect(parts).toEqual(['OK\r\nmg a\r\n', 'SERVER_ERROR shard 1 did not answer\r\n', 'EN\r\n'])
 })
 
-test('a client that takes nothing stops the list, which then goes on while others write', () => {
+test('a client that does not read pauses the list, which resumes despite concurrent writes', () => {
   const client = new ConnectionHarness()
   const { store } = client
   const name = '\xff'.repeat(240)

@@ -1,10 +1,8 @@
 /**
- * What Prometheus' memcached_exporter makes of the replies to `stats`, done as it does it: it reads
- * each value by its name, logs an error where one is no number, and reports the server as down
- * then. Two metrics of one name and the same labels make it answer nothing at all.
- *
- * Source: pkg/exporter/exporter.go of prometheus/memcached_exporter, and the client it uses,
- * grobie/gomemcache.
+ * Parses the `stats` replies as Prometheus' memcached_exporter does. It reads each value by name;
+ * if one is not a number, it logs an error and reports the server as down. Two metrics with the
+ * same name and labels make it return nothing. Source: pkg/exporter/exporter.go in
+ * prometheus/memcached_exporter, and its client, grobie/gomemcache.
  */
 import { expect, test } from 'vitest'
 import { Stats } from '../../../../src/server/service/stats.ts'
@@ -84,7 +82,7 @@ function expectNumbers(values: Values, names: readonly string[]): void {
   for (const name of names) expect(values.get(name), name).toMatch(/^\d+$/)
 }
 
-test('has every value, as a number', () => {
+test('the exporter finds every value, as a number', () => {
   const { general, slabs, items } = read(new Stats(), FACTS)
   expectNumbers(general, GENERAL)
   for (const name of ['rusage_user', 'rusage_system']) {
@@ -104,20 +102,20 @@ test('has every value, as a number', () => {
   expect(slabs.get(1)?.has('mem_requested')).toBe(false)
 })
 
-test('of a server without items has no class', () => {
+test('a server without items reports no class', () => {
   const { general, slabs, items } = read(new Stats(), { ...FACTS, itemCount: 0, itemBytes: 0 })
   expectNumbers(general, GENERAL)
   expect([slabs.size, items.size]).toEqual([0, 0])
 })
 
-test('has settings that it can read', () => {
+test('the exporter can parse the settings', () => {
   const lines = linesOf(['settings'], new Stats(), FACTS)
   for (const line of lines) expect(line).toMatch(/^STAT \w+ [^ ]+$/)
   expect(lines).toContain('STAT maxconns 10000')
   expect(lines).toContain('STAT lru_crawler no') // with `yes` it would look for more
 })
 
-test('what it computes is never negative, and is what happened', () => {
+test('the values that the exporter derives are correct and never negative', () => {
   const stats = new Stats()
   const write = (verb: string, line: string) => stats.wrote({ verb, key: '' }, line)
   stats.set(3)

@@ -9,15 +9,15 @@ function freedAt(...held: number[]): number[] {
   return held.flatMap((mebibytes, at) => (garbage.check(mebibytes * MIB) ? [at] : []))
 }
 
-test('memory is freed once, a while after clients have given it back', () => {
+test('memory is collected once, a while after clients have released it', () => {
   expect(freedAt(0, 100, 100, 50, 5, 5, 5, 5, 5, 5, 5, 5)).toEqual([6])
 })
 
-test('not while they take it again and again, and not for little', () => {
+test('memory is not collected while it is being reused, or for small amounts', () => {
   expect(freedAt(100, 0, 0, 100, 0, 0, 100, 0, 0, 100)).toEqual([])
   expect(freedAt(30, 0, 0, 0, 0, 0)).toEqual([])
 })
 
-test('and again after the next time', () => {
+test('memory is collected again after the next release', () => {
   expect(freedAt(100, 0, 0, 0, 0, 100, 0, 0, 0)).toEqual([3, 8])
 })

@@ -1,4 +1,4 @@
-/** A key may leave for another shard after its read was confirmed, and before that is made. It is no miss then. */
+/** A key may migrate between the confirmation and the execution of its read. That is not a miss. */
 import { expect, test } from 'vitest'
 import { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 
@@ -10,7 +10,7 @@ test.each([
   ['mg b v\r\n', 1],
   ['get a b\r\n', 2],
   ['gat 0 a b\r\n', 2],
-])('%j asks for it again', (request, valueCount) => {
+])('%j reads the key again', (request, valueCount) => {
   const client = new ConnectionHarness()
   const { store } = client
   for (const key of ['a', 'b']) store.apply(`set ${key} 0 0 ${LONG.length}\r\n${LONG}\r\n`)

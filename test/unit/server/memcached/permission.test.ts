@@ -1,4 +1,4 @@
-/** What users may ask over a connection, and what becomes of it when they change. */
+/** Permissions of users on a connection, and the effect of changing them. */
 import { expect, test } from 'vitest'
 import { isCanonical } from '../../../../src/protocol/commands/commands.ts'
 import { OPCODE } from '../../../../src/protocol/memcached/binary-replies.ts'
@@ -85,14 +85,14 @@ test.each(['status', 'get-servers', 'stats', 'version'])('%j is for all', (reque
   expect(whoMay(request)).toBe('admin writer reader own')
 })
 
-test('of sets that come together each has its own answer, and noreply has none', () => {
+test('each set in a batch has its own reply, and noreply has none', () => {
   const client = as('own')
   const replies = client.say(`${set('a/1')}${set('b')}${set('a/2')}delete b noreply\r\n`)
   expect(replies).toMatch(/^STORED\r\nCLIENT_ERROR .* begin with a\/\r\nSTORED\r\n$/)
   expect(client.store.log).toEqual([set('a/1'), set('a/2')])
 })
 
-test('the binary protocol has the same rights', () => {
+test('the binary protocol has the same permissions', () => {
   const client = new ConnectionHarness(storeOf())
   const statusOf = (opcode: number, extrasBytes: number, key: string, value = '') => {
     const head = Buffer.alloc(24 + extrasBytes)
@@ -119,14 +119,14 @@ test("lists have only the user's keys", () => {
   expect(as('own', writer.store).say('lru_crawler mgdump all\r\n')).toBe('OK\r\nmg a/k\r\nEN\r\n')
 })
 
-test('who may only read is not told to fetch a stale value anew', () => {
+test('a read-only user is not told to recache a stale value', () => {
   const writer = as('writer')
   writer.say(`${set('k')}md k I\r\n`)
   expect(as('reader', writer.store).say('mg k\r\n')).toBe('HD X\r\n')
   expect(writer.say('mg k\r\n')).toBe('HD X W\r\n')
 })
 
-test("a user with a prefix can't use up the numbers of another one's session", () => {
+test("a user with a prefix cannot use up the sequence numbers of another user's session", () => {
   const writer = as('writer')
   const own = as('own', writer.store)
   const [other, mine] = [writer, own].map((client) => Number(client.say('session\r\n').slice(8)))
@@ -142,7 +142,7 @@ test("a user with a prefix can't use up the numbers of another one's session", (
   expect(restored.beginOnce({ session: mine ?? 0, number: 2, heard: 0, owner })).toBeNull()
 })
 
-test('a change counts for the next request of a connection that is open', async () => {
+test('a change applies to the next request on an open connection', async () => {
   const client = as('writer')
   const change = (line: string) => client.store.users?.replace(accountsOf('users 2', line))
   change('writer read * x')
@@ -156,7 +156,7 @@ test('a change counts for the next request of a connection that is open', async 
   expect(client.isDestroyed).toBe(true)
 })
 
-test('requests behind a login wait for its hash, also where the client has ended', async () => {
+test('requests after a login wait for its hash, even if the client has half-closed', async () => {
   const client = new ConnectionHarness(storeOf(['users 2', `writer write * ${cheapHash('x')}`]))
   client.receive(loginOf('writer') + set('k'))
   client.end()
@@ -174,7 +174,7 @@ test("a list that waits while its user is removed has only that user's keys", ()
 })
 
 test.each(['writer', 'admin'])(
-  'the session of a user (%s) goes on when it gets a prefix',
+  'the session of a user (%s) continues when the user gets a prefix',
   (user) => {
     const client = as(user)
     const write = `once ${Number(client.say('session\r\n').slice(8))} 1 0\r\nadd a/k 0 0 1\r\n1\r\n`

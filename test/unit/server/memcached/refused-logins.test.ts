@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { RefusedLogins } from '../../../../src/server/service/refused-logins.ts'
 import { ManualTimers } from '../../../support/io/manual-timers.ts'
 
-test('of many wrong passwords a line is logged now and then, with their number', () => {
+test('repeated wrong passwords are logged periodically, with their count', () => {
   const timers = new ManualTimers()
   const lines: string[] = []
   const warn = (_: object, line: string) => void lines.push(line)

@@ -20,7 +20,7 @@ function charOf(code: number): string {
   return String.fromCharCode(code)
 }
 
-test('an item stands in it as a get answers it', () => {
+test('an item is encoded as a get reply', () => {
   fc.assert(
     fc.property(fc.array(items, { maxLength: 40 }), (added) => {
       const store = new ItemStore()
@@ -44,7 +44,7 @@ test('an item stands in it as a get answers it', () => {
   )
 })
 
-test('an item for which there is room fits, whatever its numbers', () => {
+test('an item fits in its computed space, whatever its numbers', () => {
   const store = new ItemStore()
   const key = 'k'.repeat(250)
   const fields = { expiresAtMs: 0, marks: 0, isFetched: false, accessedS: 0 }
@@ -61,7 +61,7 @@ test('an item for which there is room fits, whatever its numbers', () => {
   }
 })
 
-describe('what is written', () => {
+describe('written data', () => {
   /** @param takes Whether it takes what is written at once. */
   function streamThat(takes: boolean): { stream: Stream; chunks: Buffer[] } {
     const chunks: Buffer[] = []
@@ -77,7 +77,7 @@ describe('what is written', () => {
     return { stream: stream as unknown as Stream, chunks }
   }
 
-  test.each([true, false])('stays as it was, whether it is taken at once or not: %s', (takes) => {
+  test.each([true, false])('stays intact, whether it is sent at once or not: %s', (takes) => {
     const buffer = new ReplyBuffer()
     const { stream, chunks } = streamThat(takes)
     for (const text of ['one', 'two', 'and three', 'siX']) {
@@ -90,7 +90,7 @@ describe('what is written', () => {
     expect(chunks).toHaveLength(5)
   })
 
-  test('keeps no more memory than it needs while it waits, but for the first of it', () => {
+  test('retains no excess memory while it waits, except for its first part', () => {
     const buffer = new ReplyBuffer()
     const { stream, chunks } = streamThat(false)
     for (let count = 0; count < 1_000; count++) {

@@ -70,7 +70,7 @@ describe('stats', () => {
     for (const name of names.split(' ')) expect(list.has(name), name).toBe(true)
   })
 
-  test('says what is so', () => {
+  test('reports the actual values', () => {
     const stats = new Stats()
     stats.read('k', true)
     stats.bytesRead = 77
@@ -93,7 +93,7 @@ describe('stats', () => {
     expect(listOf(reply('', { disk: null })).get('log_bytes')).toBe(undefined)
   })
 
-  test('of no limit', () => {
+  test('without a limit', () => {
     const list = listOf(reply('', { memoryLimitBytes: Number.POSITIVE_INFINITY }))
     expect(list.get('limit_maxbytes')).toBe('0')
   })
@@ -127,7 +127,7 @@ describe('stats settings', () => {
     }
   })
 
-  test('says what is so', () => {
+  test('reports the actual settings', () => {
     const facts = { isAuthNeeded: true, mayShutDown: true, itemSizeMax: 2_048, idleTimeoutS: 60 }
     expect(Object.fromEntries(listOf(reply('settings', facts)))).toMatchObject({
       ...{ auth_enabled_ascii: 'yes', shutdown_command: 'yes' },
@@ -135,7 +135,7 @@ describe('stats settings', () => {
     })
   })
 
-  test('of a Unix socket, and of none', () => {
+  test('with and without a Unix socket', () => {
     const socket = { path: '/run/käse', mode: 0o770 }
     const [domain_socket, umask] = [Buffer.from(socket.path).toString('latin1'), '770']
     const list = Object.fromEntries(listOf(reply('settings', { socket })))
@@ -218,6 +218,6 @@ test.each([
   expect(reply(words)).toBe(text)
 })
 
-test('a subcommand cut short', () => {
+test('an abbreviated subcommand', () => {
   expect(reply('set')).toBe(reply('settings'))
 })

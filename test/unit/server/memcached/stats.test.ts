@@ -56,8 +56,8 @@ test('reads count their keys', () => {
   expect([stats.bytesRead, stats.bytesWritten]).toEqual([0, 0])
 })
 
-describe('what stands before the first colon of keys', () => {
-  test('is counted while that is asked for', () => {
+describe('key prefixes before the first colon', () => {
+  test('are counted while that is enabled', () => {
     const stats = wrote(
       ['set a:1 0 0 1', 'STORED'],
       ['cas a:2:3 0 0 1 5', 'EXISTS'],
@@ -77,7 +77,7 @@ describe('what stands before the first colon of keys', () => {
     expect(stats.detail).toBe('END\r\n')
   })
 
-  test('has a bound', () => {
+  test('are bounded in number', () => {
     const stats = new Stats()
     stats.isDetailed = true
     for (let at = 0; at < 10_010; at++) stats.read(`${at}:k`, true)

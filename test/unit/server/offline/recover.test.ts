@@ -89,7 +89,7 @@ async function expectRecovered(disk: MemoryDisk): Promise<void> {
   await restored.store.close()
 }
 
-test('without force nothing is changed, and it says what there is', async () => {
+test('without force, nothing changes and the current state is reported', async () => {
   const disk = await survivor()
   const { mutationCount } = disk
   expect(await recover(ioOf(disk), QUIET, DATA, false)).toMatchObject({
@@ -99,13 +99,13 @@ test('without force nothing is changed, and it says what there is', async () => 
   expect(await clusterOf(disk)).toBe('old')
 })
 
-test('with force the log goes on under the next epoch, with this server alone', async () => {
+test('with force, the log continues in the next epoch with only this server', async () => {
   const disk = await survivor()
   await recover(ioOf(disk), QUIET, DATA, true)
   await expectRecovered(disk)
 })
 
-test('whenever power is lost it is as before or done, and can be done again', async () => {
+test('a power loss leaves the recovery unstarted or complete, and it can be repeated', async () => {
   for (let at = 1; ; at++) {
     const disk = await survivor()
     disk.haltAt = disk.mutationCount + at
@@ -120,7 +120,7 @@ test('whenever power is lost it is as before or done, and can be done again', as
   }
 })
 
-test('what it leaves is whole, also where the vote was damaged', async () => {
+test('the result is intact, even if the vote file was corrupt', async () => {
   for (const isDamaged of [false, true]) {
     const disk = await survivor()
     if (isDamaged) for (const offset of [0, 4096]) disk.flipBit(`${DATA}/vote`, offset)
@@ -130,7 +130,7 @@ test('what it leaves is whole, also where the vote was damaged', async () => {
   }
 })
 
-test('what a client has read of what is lost is no unique that comes again', async () => {
+test('CAS uniques of lost writes that a client has read are not reused', async () => {
   const disk = await survivor()
   // What the others have, and the survivor has not, up to the end of a long day.
   const lostUniques = [5, 6, 100_000_000]
@@ -152,7 +152,7 @@ test('what a client has read of what is lost is no unique that comes again', asy
   await store.close()
 })
 
-test('limits and modes stay as they were last, also where this server is no member any more', async () => {
+test('limits and modes keep their last values, even if this server is no longer a member', async () => {
   const disk = await survivor()
   const { log } = await openLog(disk, 'old')
   const members = CONFIG.members.filter(({ id }) => id !== 'a')
@@ -170,7 +170,7 @@ test('limits and modes stay as they were last, also where this server is no memb
   await store.close()
 })
 
-test('a vote file that is gone is made anew', async () => {
+test('a missing vote file is re-created', async () => {
   const disk = await survivor()
   await disk.remove(`${DATA}/vote`)
   await recover(ioOf(disk), QUIET, DATA, true)
@@ -179,7 +179,7 @@ test('a vote file that is gone is made anew', async () => {
   await file.close()
 })
 
-test("a directory that is no member's data is refused", async () => {
+test('a directory without member data is refused', async () => {
   const disk = new MemoryDisk()
   await disk.makeDirectory(DATA)
   await expect(recover(ioOf(disk), QUIET, DATA, true)).rejects.toThrow("is no server's data")

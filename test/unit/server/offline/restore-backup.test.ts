@@ -1,4 +1,4 @@
-/** A backup that becomes a server's data: whole, or not at all. */
+/** Restoring a backup into a data directory is atomic. */
 import { describe, expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { shardOfKey } from '../../../../src/protocol/cluster/shard-map.ts'
@@ -87,7 +87,7 @@ async function expectRestored(disk: MemoryDisk): Promise<void> {
   await restored.store.close()
 }
 
-test('a backup is the beginning of a new cluster with one server', async () => {
+test('a backup starts a new cluster with one server', async () => {
   const disk = await withBackup()
   const restored = await restoreBackup(ioOf(disk), FILE, SERVERS)
   expect(restored).toMatchObject({ from: 'c1', index: 4, servers: [{ itemCount: 2 }] })
@@ -95,7 +95,7 @@ test('a backup is the beginning of a new cluster with one server', async () => {
   await expectRestored(disk)
 })
 
-test('whenever power is lost it is not begun, unfinished, or done', async () => {
+test('a power loss leaves the restore unstarted, marked unfinished, or complete', async () => {
   const found = { unfinished: 0, done: 0 }
   for (let at = 1; ; at++) {
     const disk = await withBackup()
@@ -131,7 +131,7 @@ test('whenever power is lost it is not begun, unfinished, or done', async () => 
   expect(found.done).toBeGreaterThan(0)
 })
 
-describe('a backup is the beginning of a cluster of several shards', () => {
+describe('restoring a backup into several shards', () => {
   const SHARDS = [0, 1].map((at) => {
     return { directory: `${DATA}${at}`, address: { ...ADDRESS, cport: 7001 + at } }
   })
@@ -177,7 +177,7 @@ describe('a backup is the beginning of a cluster of several shards', () => {
     expect(groups[1]).toBe(`${groups[0]}-1`)
   }
 
-  test('each has its part of the keys', async () => {
+  test('gives each shard its part of the keys', async () => {
     const disk = await withManyItems()
     const { servers } = await restoreBackup(ioOf(disk), FILE, SHARDS)
     const counts = servers.map(({ itemCount }) => itemCount)
@@ -185,7 +185,7 @@ describe('a backup is the beginning of a cluster of several shards', () => {
     await expectShards(disk)
   })
 
-  test('power that is lost leaves nothing that a server takes for its own, until all are there', async () => {
+  test('leaves nothing that a server would use after a power loss, until all shards are complete', async () => {
     let unfinished = 0
     for (let at = 1; ; at += 3) {
       const disk = await withManyItems()
@@ -204,7 +204,7 @@ describe('a backup is the beginning of a cluster of several shards', () => {
     expect(unfinished).toBeGreaterThan(10)
   })
 
-  test('one directory that is in use is enough to change nothing', async () => {
+  test('changes nothing if any directory is in use', async () => {
     const disk = await withManyItems()
     await disk.makeDirectory(`${DATA}1`)
     disk.put(`${DATA}1/notes`, Buffer.from('x'))
@@ -213,7 +213,7 @@ describe('a backup is the beginning of a cluster of several shards', () => {
   })
 })
 
-test('a fresh volume, mounted as the directory, is as good as an empty one', async () => {
+test('a freshly mounted volume counts as an empty directory', async () => {
   const disk = await withBackup()
   await disk.makeDirectory(DATA)
   for (const name of ['.Trash-1000', 'aquota.user', 'lost+found']) {
@@ -223,7 +223,7 @@ test('a fresh volume, mounted as the directory, is as good as an empty one', asy
   await expectRestored(disk)
 })
 
-test('nothing is written over', async () => {
+test('existing data is never overwritten', async () => {
   const disk = await withBackup()
   await restoreBackup(ioOf(disk), FILE, SERVERS)
   await disk.makeDirectory('other')
@@ -236,7 +236,7 @@ test('nothing is written over', async () => {
   expect(disk.mutationCount).toBe(before)
 })
 
-test('nor is what another restore has finished while this one was about to read its backup', async () => {
+test('data of a concurrent restore that finished first is not overwritten', async () => {
   const disk = await withBackup()
   const open = disk.open.bind(disk)
   let first = ''
@@ -253,7 +253,7 @@ test('nor is what another restore has finished while this one was about to read 
   expect(await disk.lock(`${DATA}/lock`)).not.toBeNull()
 })
 
-test('a damaged backup, or none, is refused with file and byte, and nothing is made', async () => {
+test('a corrupt or missing backup is refused with file and offset, and nothing is created', async () => {
   const disk = await withBackup()
   const whole = disk.bytes(FILE)
   const refused = () =>
@@ -271,7 +271,7 @@ test('a damaged backup, or none, is refused with file and byte, and nothing is m
   )
 })
 
-test('what is left of a lifetime is left, though log time was not that of people', async () => {
+test('remaining TTLs are preserved, even if log time differed from the wall clock', async () => {
   const HOUR_MS = 3_600_000
   const io = ioOf(new MemoryDisk())
   const { disk } = io

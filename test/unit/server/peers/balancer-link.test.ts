@@ -1,4 +1,4 @@
-/** A server between two load balancers. */
+/** A server that reports to two load balancers. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import type { Registration, Report, ToBalancer } from '../../../../src/protocol/cluster/balancer.ts'
@@ -64,7 +64,7 @@ function start() {
   }
 }
 
-test('registers with each under its place', () => {
+test('registers with each under its position in the list', () => {
   const { after, sent } = start()
   after(0)
   expect(sent).toMatchObject([
@@ -73,7 +73,7 @@ test('registers with each under its place', () => {
   ])
 })
 
-test('of a server that both know, the freshest news counts, and ages', () => {
+test('uses the freshest report about a server that both know, and ages it', () => {
   const { after, hear, servers } = start()
   hear(0, known('a', 'old', 500), known('b', 'there', 0))
   hear(1, known('a', 'new', 100))
@@ -83,7 +83,7 @@ test('of a server that both know, the freshest news counts, and ages', () => {
   expect(servers.sort()).toEqual(['a newest', 'b there'])
 })
 
-test('says which one is silent, and that they all are, once', () => {
+test('logs once which one is unreachable, and once that all are', () => {
   const { after, hear, said } = start()
   after(2_000)
   hear(1)
@@ -97,7 +97,7 @@ test('says which one is silent, and that they all are, once', () => {
   expect(said.at(-1)).toBe('load balancer second:5001 answers again')
 })
 
-test('news under a place that is not in the list is ignored', () => {
+test('ignores messages for a position that is not in the list', () => {
   const { hear, servers } = start()
   hear(7, known('x', 'x', 0))
   expect(servers).toEqual([])
@@ -113,7 +113,7 @@ test('a server whose cluster was recovered without it is told, one of another cl
   expect(said).toEqual([refusal, 'superseded: moved on'])
 })
 
-test('a process that is refused as a copy ends; one that came to its address meanwhile does not', () => {
+test('a process refused as a duplicate exits, but a newer one at its address does not', () => {
   const { refuseCopy, said } = start()
   refuseCopy(0, 'before')
   expect(said.filter((text) => text.startsWith('superseded'))).toEqual([])
@@ -121,7 +121,7 @@ test('a process that is refused as a copy ends; one that came to its address mea
   expect(said.at(-1)).toBe('copy: a copy')
 })
 
-test('of several load balancers the first that answers says who is a copy', () => {
+test('the first load balancer that answers decides which process is the duplicate', () => {
   const { refuseCopy, said, after, hear } = start()
   refuseCopy(1, 'this')
   after(4_000)

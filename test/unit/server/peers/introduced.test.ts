@@ -1,4 +1,4 @@
-/** A server that has just joined another shard says itself where it is, and is named by others a moment later. */
+/** A server that has just joined another shard announces its address before its peers report it. */
 import { expect, test } from 'vitest'
 import { Gate } from '../../../../src/auth/peer-transport.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
@@ -35,7 +35,7 @@ async function start() {
 
 // An answer that does not leave is asked for again when its client's time is over.
 
-test('the stream to a server stays when others tell the address that it has told itself', async () => {
+test('the stream to a server stays open when peers report the address that it announced', async () => {
   const { world, a, b } = await start()
   a.join('c', 0)
   a.send({ ...ack, from: 'a', to: 'b' })
@@ -45,7 +45,7 @@ test('the stream to a server stays when others tell the address that it has told
   expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
 })
 
-test('a server is answered at once, though it took no stream a moment ago', async () => {
+test('a server is answered at once, although it refused a stream a moment ago', async () => {
   const { world, a, b } = await start()
   b.setAddresses(addressOf('a'))
   b.send({ ...ack, from: 'b', to: 'a' })

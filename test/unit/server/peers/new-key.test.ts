@@ -3,7 +3,7 @@ import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import { Keyring } from '../../../simulation/keyring.ts'
 import { SmallCluster } from '../../../simulation/small-cluster.ts'
 
-test('no request fails whose answer is on its way when another key becomes the first', async () => {
+test('no request in flight fails when another key becomes the primary', async () => {
   const keys = new Map<object, ClusterKeys>()
   const giveKeys = ({ world, network }: SmallCluster) => {
     const keyring = new Keyring(world, network, true)

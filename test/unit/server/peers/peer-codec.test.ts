@@ -168,7 +168,7 @@ const FRAMES: readonly PeerMessage[] = [
   },
 ]
 
-test('runs of a session, and the answers to them', () => {
+test('batches of a session, and their replies', () => {
   const session = { id: 25_600, heard: 3, isAgain: true, needsValues: true, epoch: 7 }
   const requests = [{ id: 1_024, command: SET }]
   const results = [{ id: 1_024, outcome: { kind: 'applied', reply: 'STORED', index: 42 } as const }]
@@ -246,7 +246,7 @@ describe.each([
     })
   })
 
-  describe('outcomes that tell of items', () => {
+  describe('outcomes that describe items', () => {
     const seconds = fc.oneof(fc.constant(-1), fc.nat())
     const item: fc.Arbitrary<ItemReply> = fc.record({
       flags: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
@@ -298,7 +298,7 @@ describe.each([
       expect(decode(frame([good, item]))).toBeNull()
     })
 
-    test('a value comes along, for servers of other shards, which know lines', () => {
+    test('include the value for servers of other shards, which support lines', () => {
       const item: ItemReply = { ...good, casUnique: 7, value: Buffer.from('ab') }
       const outcome = { kind: 'applied', reply: 'VALUE', index: 1, item } as const
       const results = [{ id: 1, outcome }]
@@ -316,7 +316,7 @@ describe.each([
     })
   })
 
-  describe('what belongs elsewhere is null', () => {
+  describe('misaddressed messages decode as null', () => {
     const isLine = (message: PeerMessage) => hasLines && lineOf(message) !== null
     const others: readonly [string, TestCodec][] = [
       ['another cluster', new TestCodec('decaf', GROUP)],
@@ -342,16 +342,16 @@ describe.each([
       expect(decodeFrame(codec.frameOf(append([entry], 41), hasLines))).toBeNull()
     })
 
-    test.each(DATAGRAMS)('a datagram is no frame: $type', (message) => {
+    test.each(DATAGRAMS)('a datagram is not a frame: $type', (message) => {
       expect(decodeFrame(codec.frameOf(message, hasLines))).toBeNull()
     })
 
-    test.each(FRAMES)('a frame is no datagram: $type', (message) => {
+    test.each(FRAMES)('a frame is not a datagram: $type', (message) => {
       expect(decodeDatagram(codec.encodeDatagram(message, hasLines))).toBeNull()
     })
   })
 
-  describe('damage is null', () => {
+  describe('corrupt messages decode as null', () => {
     test('a record with any byte changed', () => {
       const entries = entriesFrom(42, 2)
       const bytes = Buffer.concat(entries.map(({ record }) => record))
@@ -364,7 +364,7 @@ describe.each([
       }
     })
 
-    test('a payload cut inside a record', () => {
+    test('a payload truncated inside a record', () => {
       const entries = entriesFrom(42, 2)
       const bytes = Buffer.concat(entries.map(({ record }) => record))
       const firstEnd = entries[0]?.record.length ?? 0
@@ -376,7 +376,7 @@ describe.each([
       }
     })
 
-    test('bytes behind the last record', () => {
+    test('bytes after the last record', () => {
       const header = headerOf(append([], 41), hasLines)
       expect(decode({ header, payload: Buffer.from('x') })).toBeNull()
       expect(decode({ header, payload: Buffer.from('\n') })).toBeNull()
@@ -400,13 +400,13 @@ describe.each([
       expect(decodeFrame(codec.frameOf(append(entries, 41), hasLines))).toBeNull()
     })
 
-    test('an entry twice, and entries the wrong way round', () => {
+    test('a duplicate entry, and entries out of order', () => {
       const [first, second] = entriesFrom(42, 2) as [LogEntry, LogEntry]
       expect(decodeFrame(codec.frameOf(append([first, first], 41), hasLines))).toBeNull()
       expect(decodeFrame(codec.frameOf(append([second, first], 41), hasLines))).toBeNull()
     })
 
-    test('forwarded commands that are more or less than announced', () => {
+    test('more or fewer forwarded commands than announced', () => {
       const message: PeerMessage = {
         type: 'forward',
         term: 3,
@@ -426,7 +426,7 @@ describe.each([
 describe('lines', () => {
   const lined = [...DATAGRAMS, ...FRAMES].filter((message) => lineOf(message) !== null)
 
-  test('are what most messages go as', () => {
+  test('encode most messages', () => {
     const types = new Set(lined.map(({ type }) => type))
     expect([...types].sort()).toEqual(
       ['append', 'appendResp', 'confirm', 'confirmResp', 'forward', 'forwardResp'].concat([
@@ -439,7 +439,7 @@ describe('lines', () => {
     for (const message of lined) expect(lineOf(message)).not.toContain('{"from')
   })
 
-  test('a frame is read as one only behind the hello', () => {
+  test('a frame is read as a line only after the hello', () => {
     const frame = { header: 'readIndex 7 9', payload: Buffer.alloc(0) }
     expect(codec.decodeFrame(frame, { from: 'a', to: 'b' })).toEqual({
       ...{ type: 'readIndex', from: 'a', to: 'b', term: 7, id: 9 },
@@ -447,7 +447,7 @@ describe('lines', () => {
     expect(codec.decodeFrame(frame, null)).toBeNull()
   })
 
-  test.each(lined)('$type with a word more, less, or of a wrong kind', (message) => {
+  test.each(lined)('$type with an extra, missing or mistyped word', (message) => {
     const isDatagramLine = isDatagram(message)
     const text = isDatagramLine
       ? codec.encodeDatagram(message, true).toString()
@@ -474,7 +474,7 @@ describe('lines', () => {
   test.each([
     ...['1 2', '1', '', '1 ', 'x 2 STORED', '1 x STORED', '1 {}', '1 {"kind":"refused"}'],
     ...['-1 2 STORED', '1 {"kind":"applied","reply":"x"}'],
-  ])('an outcome that is none: %j', (outcome) => {
+  ])('an invalid outcome in a line: %j', (outcome) => {
     const good = '1 2 STORED\n2 {"kind":"refused","why":"x"}\n3 4 CLIENT_ERROR of several words'
     const header = (more: string) => ({ header: `forwardResp\n${more}`, payload: Buffer.alloc(0) })
     expect(decode(header(good))).toMatchObject({ results: [{ id: 1 }, { id: 2 }, { id: 3 }] })
@@ -494,7 +494,7 @@ describe('lines', () => {
   })
 })
 
-describe('junk is null', () => {
+describe('invalid messages decode as null', () => {
   const hasLines = false
 
   for (const message of DATAGRAMS) {
@@ -502,7 +502,7 @@ describe('junk is null', () => {
     test.each(Object.keys(object))(`datagram ${message.type} without %s`, (field) => {
       expect(codec.decodeDatagram(JSON.stringify(without(object, field)))).toBeNull()
     })
-    test.each(Object.keys(object))(`datagram ${message.type}, %s of a wrong kind`, (field) => {
+    test.each(Object.keys(object))(`datagram ${message.type}, %s of a wrong type`, (field) => {
       for (const value of [null, -1, 1.5, [], {}, '', 'a b', 'other']) {
         // `other` is as good a name as any.
         if (value === 'other' && (field === 'from' || field === 'to')) continue
@@ -532,7 +532,7 @@ describe('junk is null', () => {
     { id: 1, outcome: { kind: 'applied', reply: 'STORED' } },
     { id: 1, outcome: { kind: 'applied', reply: 7, index: 1 } },
     { id: 1, outcome: { kind: 'applied', reply: 'STORED', index: -1 } },
-  ])('an outcome that is none: %j', (result) => {
+  ])('an invalid outcome: %j', (result) => {
     const good = { id: 1, outcome: { kind: 'applied', reply: 'STORED', index: 1 } }
     const frame = (results: unknown[]) => ({
       header: JSON.stringify({ ...forwardResp, results }),
@@ -549,7 +549,7 @@ describe('junk is null', () => {
     { index: 1 },
     { index: 1, hint: { term: 1 } },
     { index: -1, hint: last },
-  ])('a rejection that is none: %j', (reject) => {
+  ])('an invalid rejection: %j', (reject) => {
     const object = {
       ...parseObject(headerOf({ type: 'appendResp', ...route, matchIndex: 1 }, hasLines)),
     }
@@ -559,7 +559,7 @@ describe('junk is null', () => {
     expect(decode({ header, payload })).toBeNull()
   })
 
-  test('types that are none', () => {
+  test('unknown types', () => {
     const envelope = { cluster: CLUSTER, group: GROUP, ...route }
     for (const type of ['', 'bogus', 'toString', '__proto__', 'constructor', 7, null, ['vote']]) {
       const payload = Buffer.alloc(0)

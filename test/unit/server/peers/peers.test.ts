@@ -1,4 +1,4 @@
-/** Two servers' network, simulated: streams between them, and what becomes of them. */
+/** The life cycle of streams between two servers, on a simulated network. */
 
 import { expect, test } from 'vitest'
 import { Gate } from '../../../../src/auth/peer-transport.ts'
@@ -76,7 +76,7 @@ const beat = (from: string, to: string): PeerMessage => {
   return { type: 'heartbeatResp', from, to, term: 1, round: 0 }
 }
 
-test('a stream that nothing passes any more is replaced when its peer is heard again', async () => {
+test('a stalled stream is replaced when its peer responds again', async () => {
   const { network, a, b, run, take, closed } = await start()
   b.send(beat('b', 'a'))
   a.send(ack)
@@ -110,7 +110,7 @@ test('a server whose peer has replaced its stream is told that answers may be lo
   expect(lost.sort()).toEqual(['a b', 'b a'])
 })
 
-test('a message that takes long to come in is told of meanwhile, and no short ones', async () => {
+test('progress is reported while a slow message arrives, but not for short ones', async () => {
   const { network, a, run, take, receiving } = await start()
   a.send(ack)
   await run(100)
@@ -143,7 +143,7 @@ test('a peer that was only quiet keeps its stream', async () => {
   expect([...network.streams]).toEqual(before)
 })
 
-test('a stream whose hello comes later than that of a newer one is not taken', async () => {
+test('a stream whose hello arrives after that of a newer stream is rejected', async () => {
   const { world, network, b, run, take, closed } = await start()
   const codec = new PeerCodec('c', 0, new RecordReader('c'))
   const io = new Host(world, network, 'x').boot()
@@ -177,7 +177,7 @@ test.each([
   [6, PROTOCOL],
   [PROTOCOL, 6],
 ])(
-  'what the older of two peers does not know is not sent, by either: %d and %d',
+  'neither peer sends messages that the older one does not support: %d and %d',
   async (...protocols) => {
     const { a, b, run, take } = await start(...protocols)
     a.send(ack)
@@ -189,7 +189,7 @@ test.each([
   },
 )
 
-test('a message of a later version leaves once the peer has said that it knows it', async () => {
+test('a message of a later version is sent once the peer has announced support', async () => {
   const { a, b, run, take } = await start(PROTOCOL, 10)
   expect(a.send({ ...pull, from: 'a', to: 'b' })).toBe(null)
   b.send({ ...ack, from: 'b', to: 'a' })
@@ -214,7 +214,7 @@ test.each([2, 3, 4, 5, 7, 8, 9])(
   },
 )
 
-test('a server that knows nobody can answer who speaks to it', async () => {
+test('a server that knows no peers can reply to one that contacts it', async () => {
   const { a, b, run, take } = await start()
   b.setAddresses(new Map())
   expect(b.send(beat('b', 'a'))).toBe(null)
@@ -225,7 +225,7 @@ test('a server that knows nobody can answer who speaks to it', async () => {
   expect(take()).toEqual(['b heartbeatResp', 'a heartbeatResp'])
 })
 
-test('what waits in a stream has not left, nor what waits in one that was replaced', async () => {
+test('data queued in a stream counts as unsent, even after the stream is replaced', async () => {
   const { network, a, b, run } = await start()
   expect(a.isDrained).toBe(true)
   b.send(beat('b', 'a'))

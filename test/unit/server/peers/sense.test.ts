@@ -1,4 +1,4 @@
-/** A follower of a simulated cluster is broken, and sends what no sound member would. */
+/** A faulty follower in a simulated cluster sends messages that no correct member would. */
 import { expect, test } from 'vitest'
 import { encodeFrame } from '../../../../src/protocol/cluster/frames.ts'
 import { RecordWriter } from '../../../../src/server/log/record.ts'
@@ -51,7 +51,7 @@ async function start() {
   return { cluster, leader, other, datagram, frame, open }
 }
 
-test('a term that would leave no further one is dropped', async () => {
+test('a term that would exhaust the term counter is dropped', async () => {
   const { cluster, leader, datagram } = await start()
   const term = termOf(leader)
   await datagram(leader, { type: 'heartbeatResp', term: Number.MAX_SAFE_INTEGER, round: 1 })
@@ -59,7 +59,7 @@ test('a term that would leave no further one is dropped', async () => {
   expect(await cluster.ask(SET, leader)).toBe('STORED\r\n')
 })
 
-test('a server that is behind by more terms than are allowed comes back', async () => {
+test('a server that is behind by more than the allowed number of terms recovers', async () => {
   const { cluster, leader, other, datagram } = await start()
   other.kill(1_000)
   for (let jump = 0; jump < 3; jump++) {
@@ -70,7 +70,7 @@ test('a server that is behind by more terms than are allowed comes back', async 
   expect(termOf(other)).toBeGreaterThan(3 * TERMS_AHEAD)
 })
 
-test('only the leader sends a server away', async () => {
+test('only the leader can tell a server that it was removed', async () => {
   const { cluster, leader, other, frame } = await start()
   const before = [leader, other].map(({ id, host }) => [id, host.epoch])
   for (const to of [leader, other]) {
@@ -83,7 +83,7 @@ test('only the leader sends a server away', async () => {
   expect([leader, other].map(({ id, host }) => [id, host.epoch])).toEqual(before)
 })
 
-test('a message without sense closes its stream, and does nothing', async () => {
+test('an invalid message closes its stream and has no effect', async () => {
   const { cluster, leader, other, frame } = await start()
   const term = termOf(leader)
   const writer = new RecordWriter(leader.group ?? '')
@@ -99,7 +99,7 @@ test('a message without sense closes its stream, and does nothing', async () => 
   expect([await cluster.ask(SET, other), termOf(other)]).toEqual(['STORED\r\n', term])
 })
 
-test('ever new ids take a bounded number of streams', async () => {
+test('an endless series of new IDs uses a bounded number of streams', async () => {
   const { cluster, leader, other, open } = await start()
   const streams = []
   for (let at = 0; at < 1_000; at++) {
@@ -113,18 +113,18 @@ test('ever new ids take a bounded number of streams', async () => {
 const ROUTE = { from: 'a', to: 'b' }
 const inTerm5 = (role: string, leaderId: string | null) => ({ term: 5, role, leaderId }) as never
 
-test('a leader that was cut off is sent away by a later one', () => {
+test('a partitioned leader is removed by a later leader', () => {
   const leave = { type: 'leave', ...ROUTE, term: 6 } as const
   expect(new Sense().refusalOf(leave, inTerm5('leader', 'b'), 10)).toBeNull()
 })
 
-test('a leader of 0.1.0, which names no term, sends away a server that has not heard of it', () => {
+test('a 0.1.0 leader, which sends no term, can remove a server that does not know it', () => {
   const leave = { type: 'leave', ...ROUTE } as const
   expect(new Sense().refusalOf(leave, inTerm5('follower', null), 6)).toBeNull()
   expect(new Sense().refusalOf(leave, inTerm5('follower', null), 10)).not.toBeNull()
 })
 
-test('a last piece of a snapshot may have the term in which its sender was deposed', () => {
+test('the last chunk of a snapshot may have the term in which its sender was deposed', () => {
   const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
   const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
   expect(new Sense().refusalOf(snap, inTerm5('follower', 'c'), 10)).toBeNull()

@@ -1,4 +1,4 @@
-/** Two processes under one id, and what only looks like it. */
+/** Detection of two processes with one server ID, and cases that only resemble it. */
 import { expect, test } from 'vitest'
 import { Twins } from '../../../../src/server/peers/duplicates.ts'
 
@@ -9,7 +9,7 @@ function greeter(twins = new Twins(TIMEOUT_MS)) {
     twins.greet('a', { life, stream, settledMs })
 }
 
-test('of two that open streams in turn the later one has to stop', () => {
+test('of two processes that open streams in turn, the later must stop', () => {
   const greet = greeter()
   const stops = [1, 2, 3, 4, 5].flatMap((n) => [greet('old', n).stop, greet('new', n).stop])
   expect(stops.slice(0, 6)).toEqual([null, null, null, null, null, null])
@@ -18,7 +18,7 @@ test('of two that open streams in turn the later one has to stop', () => {
   expect(greet('old', 9).isWelcome).toBe(true)
 })
 
-test('a server that starts again and again is one, also where what it said before comes late', () => {
+test('a server that restarts repeatedly is no duplicate, even if its old messages arrive late', () => {
   const greet = greeter()
   for (let life = 1; life < 20; life++) {
     expect(greet(`life ${life}`, 1)).toEqual({ isWelcome: true, stop: null })
@@ -29,7 +29,7 @@ test('a server that starts again and again is one, also where what it said befor
   }
 })
 
-test('whoever was confirmed later is the server', () => {
+test('the process that was confirmed later keeps the ID', () => {
   const twins = new Twins(TIMEOUT_MS)
   const greet = greeter(twins)
   greet('old', 1)
@@ -50,7 +50,7 @@ function ask(twins: Twins, isHeardAt: (ms: number) => boolean, untilMs = 5_000) 
   return 'listening'
 }
 
-test('whoever asks is alone where nobody else speaks for a while', () => {
+test('a process that asks is the only one if no other is seen for a while', () => {
   expect(ask(new Twins(TIMEOUT_MS), () => false)).toBe('alone at 1200')
   // The last words of the process before, and what came late.
   expect(ask(new Twins(TIMEOUT_MS), (ms) => ms < 200)).toBe('alone at 1200')
@@ -58,7 +58,7 @@ test('whoever asks is alone where nobody else speaks for a while', () => {
   expect(ask(new Twins(TIMEOUT_MS), (ms) => ms % 300 === 0)).toBe('another at 900')
 })
 
-test('of two that ask the first is alone', () => {
+test('of two processes that ask, the first counts as the only one', () => {
   const twins = new Twins(TIMEOUT_MS)
   const verdicts = new Map<string, string>()
   for (let nowMs = 0; nowMs <= 1_500; nowMs += 100) {

@@ -1,5 +1,4 @@
-// Goal: commands that are proposed before anybody has seen the newest entry join it, and none
-// joins one that somebody has seen.
+/** Proposed commands join the newest entry only until it has been handed out. */
 import { expect, test } from 'vitest'
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
 import type { Entry, Ready } from '../../../../src/server/raft/types.ts'
@@ -89,7 +88,7 @@ function match(raft: Raft<Joinable>, peers: readonly string[], matchIndex: numbe
 const commandsOf = (readies: readonly Ready<Joinable>[], what: 'entries' | 'committed') =>
   readies.flatMap((ready) => ready[what].map(({ index, commands }) => [index, ...commands]))
 
-test('commands of one turn are one entry, and are committed together', () => {
+test('commands of one tick are one entry, and are committed together', () => {
   const { raft, propose } = start(['a'])
   raft.campaign()
   takeAll(raft)
@@ -103,7 +102,7 @@ test('commands of one turn are one entry, and are committed together', () => {
   expect(propose('z')).toBe(4)
 })
 
-test('where there is no room the next entry begins, and nothing joins one that is not the last', () => {
+test('a full entry starts the next, and only the last entry can be joined', () => {
   const { raft, propose } = start(['a'])
   raft.campaign()
   takeAll(raft)
@@ -118,7 +117,7 @@ test('where there is no room the next entry begins, and nothing joins one that i
   ])
 })
 
-test('an entry that was sent takes no more, whoever it was sent to', () => {
+test('an entry that was sent to any peer accepts no more commands', () => {
   const { raft, propose } = start(['a', 'b', 'c'], ['d'])
   lead(raft, 'b')
   match(raft, ['b', 'c'], 2)
@@ -140,7 +139,7 @@ test('an entry that was sent takes no more, whoever it was sent to', () => {
   ])
 })
 
-test('one that waits for more commands takes them', () => {
+test('an entry that waits for more commands accepts them', () => {
   const { raft, propose } = start(['a', 'b', 'c'])
   lead(raft, 'b')
   match(raft, ['b', 'c'], 2)
@@ -152,7 +151,7 @@ test('one that waits for more commands takes them', () => {
   expect(commandsOf(takeAll(raft), 'entries')).toEqual([[3, 'x', 'y']])
 })
 
-test('one that comes much later has a time of its own', () => {
+test('a much later command gets its own time', () => {
   const { raft, propose } = start(['a', 'b', 'c'])
   lead(raft, 'b')
   expect(propose('x')).toBe(3)
@@ -168,7 +167,7 @@ test('one that comes much later has a time of its own', () => {
   ).toEqual([0, 11, 11])
 })
 
-test('nothing joins an entry of a term that is over', () => {
+test('no command joins an entry of a past term', () => {
   const { raft, propose } = start(['a', 'b', 'c'])
   lead(raft, 'b')
   match(raft, ['b', 'c'], 2)

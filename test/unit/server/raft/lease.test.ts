@@ -13,14 +13,14 @@ function createLease() {
   }
 }
 
-test('there is none before a round is answered', () => {
+test('there is no lease before a round is answered', () => {
   const { sent, holds } = createLease()
   expect(holds(0)).toBe(false)
   sent(1, 0)
   expect(holds(0)).toBe(false)
 })
 
-test('it lasts for the promise less the margin, from the sending of the newest round answered', () => {
+test('the lease lasts for the promise minus the margin, from when the newest answered round was sent', () => {
   const { lease, sent, holds } = createLease()
   sent(1, 100)
   sent(2, 200)
@@ -34,7 +34,7 @@ test('it lasts for the promise less the margin, from the sending of the newest r
   expect(holds(1_199)).toBe(true)
 })
 
-test('both clocks have to agree that it holds', () => {
+test('both clocks must agree that the lease holds', () => {
   const { lease, sent } = createLease()
   sent(1, 100)
   lease.confirmed(1)
@@ -50,7 +50,7 @@ test('both clocks have to agree that it holds', () => {
   }
 })
 
-test('answers to what was sent before its end count no more', () => {
+test('replies to rounds sent before the lease was ended are ignored', () => {
   const { lease, sent, holds } = createLease()
   sent(1, 100)
   lease.confirmed(1)

@@ -21,7 +21,7 @@ test('a probe waits for its answer', () => {
 })
 
 describe('pipeline', () => {
-  test('goes on to the entry after the last that was sent', () => {
+  test('advances to the entry after the last one sent', () => {
     const progress = createReplicating()
     progress.sent(12, 100, 0)
     progress.sent(13, 100, 0)
@@ -65,20 +65,20 @@ describe('pipeline', () => {
   })
 })
 
-test('an old acknowledgement takes nothing back', () => {
+test('an old acknowledgement does not regress progress', () => {
   const progress = createReplicating()
   progress.sent(12, 100, 0)
   expect(progress.maybeMatch(9)).toBe(false)
   expect(progress).toMatchObject({ matchIndex: 10, nextIndex: 13, inflightCount: 1 })
 })
 
-test('what waits for the log of this server waits alone', () => {
+test('an append that waits for the local log is the only one that waits', () => {
   const progress = createReplicating()
   progress.logRead = { to: 'b', firstIndex: 1, bytesMax: 1 }
   expect(progress.isPaused).toBe(true)
 })
 
-test('a loss makes it probe from what was acknowledged, with nothing on its way', () => {
+test('a loss restarts probing from the acknowledged index, with nothing in flight', () => {
   const progress = createReplicating()
   progress.sent(12, 17 * MEBIBYTE, 0)
   progress.logRead = { to: 'b', firstIndex: 1, bytesMax: 1 }

@@ -109,14 +109,14 @@ describe('truncateFrom', () => {
     expect(log.termAt(from)).toBe(0)
   })
 
-  test('does not touch what is committed', () => {
+  test('does not touch committed entries', () => {
     const log = createLog(ENTRIES, 3)
     expect(() => log.truncateFrom(3)).toThrow('committed')
     log.truncateFrom(4)
     expect(describeId(log.last)).toBe('3/3')
   })
 
-  test('makes room for other entries, of which nothing is durable yet', () => {
+  test('allows new entries, none of which is durable yet', () => {
     const log = createLog()
     log.truncateFrom(4)
     log.append(parseEntry('6/4 "x"'))
@@ -127,7 +127,7 @@ describe('truncateFrom', () => {
     expect(log.stableIndex).toBe(3)
   })
 
-  test('goes back to the time of the entry before, or to none that is too early', () => {
+  test('resets the time to that of the previous entry, and never too early', () => {
     const log = createLog(ENTRIES, 6)
     log.append(parseEntry('5/7 "d"', 2_000))
     log.append(parseEntry('5/8 "e"', 3_000))

@@ -1,6 +1,7 @@
-// Goal: each rule of Raft that this core keeps has a script that shows it kept.
-// Method: a cluster of cores over a network, disks and clocks that the script
-// moves by hand (see cluster.ts); the answers are golden text.
+/**
+ * One script for each Raft rule that the core implements. A script drives the network, disks and
+ * clocks of a cluster of cores (see cluster.ts), and compares the output with golden text.
+ */
 import { join } from 'node:path'
 import { ROOT } from '../../../support/root.ts'
 import { RaftCluster } from '../../../support/server/raft/cluster.ts'

@@ -36,7 +36,7 @@ test('a read that comes during a round waits for the next', () => {
   expect(rounds.confirm(2)).toMatchObject({ index: 7, reads: [B, C] })
 })
 
-test('a later round confirms reads as well, one that was begun for nobody too', () => {
+test('a later round also confirms reads, even one started for no read', () => {
   const rounds = new ReadRounds()
   expect(rounds.begin()).toBe(1)
   rounds.add(A)
@@ -46,7 +46,7 @@ test('a later round confirms reads as well, one that was begun for nobody too', 
   expect(rounds.confirm(3)).toMatchObject({ index: 5, reads: [A] })
 })
 
-test('reads that no round was started for can be taken back', () => {
+test('reads whose round has not started can be withdrawn', () => {
   const rounds = new ReadRounds()
   rounds.add(A)
   rounds.maybeStart(5)
@@ -57,7 +57,7 @@ test('reads that no round was started for can be taken back', () => {
   expect(rounds.maybeStart(6)).toBe(false)
 })
 
-test('what is cleared is never served', () => {
+test('cleared reads are never served', () => {
   const rounds = new ReadRounds()
   rounds.add(A)
   rounds.maybeStart(5)

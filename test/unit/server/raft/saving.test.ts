@@ -1,4 +1,4 @@
-// Goal: a disk that took very long for one vote does not keep its server from standing for long after.
+/** One very slow vote write must not keep a server from campaigning for long afterwards. */
 import { expect, test } from 'vitest'
 import { Raft } from '../../../../src/server/raft/raft.ts'
 import type { Entry } from '../../../../src/server/raft/types.ts'
@@ -50,7 +50,7 @@ test.each([
     },
   ],
 ])(
-  'one that waited an hour for disk space with %s stands again within half a minute',
+  'a server that waited an hour for disk space with %s campaigns again within half a minute',
   (_, vote) => {
     const raft = startVoter()
     vote(raft)

@@ -16,7 +16,7 @@ function termsOf(terms: TermRuns, first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, at) => terms.termAt(first + at))
 }
 
-describe('which of two logs is further', () => {
+describe('which of two logs is more up to date', () => {
   test.each([
     [id(1, 1), id(1, 1), true],
     [id(1, 2), id(1, 1), true],
@@ -32,7 +32,7 @@ describe('which of two logs is further', () => {
 })
 
 describe('terms', () => {
-  test('of none', () => {
+  test('of an empty log', () => {
     const terms = new TermRuns()
     expect(terms.base).toEqual(NO_ENTRY)
     expect(terms.lastTerm).toBe(0)
@@ -54,7 +54,7 @@ describe('terms', () => {
     expect(runs).toEqual([id(1, 1)])
   })
 
-  test('behind a base: its own is known, none before it', () => {
+  test('the term of the base is known, but none before it', () => {
     const terms = new TermRuns(id(3, 5))
     expect(terms.lastTerm).toBe(3)
     terms.add(id(3, 6))
@@ -64,7 +64,7 @@ describe('terms', () => {
 })
 
 describe('truncation', () => {
-  test('at any entry, and going on with another term', () => {
+  test('at any entry, then continuing with another term', () => {
     for (let index = 1; index <= 6; index++) {
       const terms = sixEntries()
       terms.truncateFrom(index)
@@ -83,8 +83,8 @@ describe('truncation', () => {
   })
 })
 
-describe('cutting', () => {
-  test('at any entry: what is behind it stays', () => {
+describe('compaction', () => {
+  test('at any entry keeps the later entries', () => {
     for (let index = 0; index <= 6; index++) {
       const terms = sixEntries()
       terms.cutTo(index)
@@ -97,14 +97,14 @@ describe('cutting', () => {
     }
   })
 
-  test('again and again', () => {
+  test('repeated', () => {
     const terms = sixEntries()
     for (const index of [2, 2, 4, 6]) terms.cutTo(index)
     expect(terms.base).toEqual(id(4, 6))
     expect(terms.runs.length).toBeLessThan(2)
   })
 
-  test('everything, then truncating what comes after', () => {
+  test('of everything, then truncation of later entries', () => {
     const terms = sixEntries()
     terms.cutTo(6)
     terms.add(id(5, 7))
@@ -114,7 +114,7 @@ describe('cutting', () => {
   })
 })
 
-describe('the hint for a log that differs', () => {
+describe('the hint for a diverging log', () => {
   test.each([
     [9, 6, id(4, 6)],
     [4, 6, id(4, 6)],

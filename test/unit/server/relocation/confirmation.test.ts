@@ -1,4 +1,6 @@
-/** Who has to say what before a copy may take part, and with what it goes on. */
+/**
+ * Which confirmations a copied directory needs before it may take part, and its state afterwards.
+ */
 import { expect, test } from 'vitest'
 import type { InquiryResp } from '../../../../src/server/peers/peer-messages.ts'
 import { Confirmation, type Position } from '../../../../src/server/relocation/confirmation.ts'
@@ -34,7 +36,7 @@ class Copy {
   }
 }
 
-test('every other voter has to hear nobody else, and then to know that this one counts', () => {
+test('every other voter must see no duplicate, and then acknowledge this process', () => {
   const three = position('a b c')
   const copy = new Copy(three)
   expect(copy.hear('b', three, { verdict: 'listening' })).toEqual({
@@ -54,7 +56,7 @@ test('every other voter has to hear nobody else, and then to know that this one 
   })
 })
 
-test('one that hears another one is enough', () => {
+test('one voter that sees a duplicate blocks the confirmation', () => {
   const copy = new Copy(position('a b c'))
   copy.hear('b', position('a b c'))
   const answer = { verdict: 'another', at: 'there:1' } as const
@@ -65,7 +67,7 @@ test('one that hears another one is enough', () => {
   })
 })
 
-test('who the voters are says the furthest log', () => {
+test('the most up-to-date log determines the voters', () => {
   const copy = new Copy(position('a b c'))
   const now = position('a b d e', 4)
   expect(copy.hear('b', now)).toEqual({ kind: 'asking', missing: ['d', 'e'] })
@@ -74,16 +76,16 @@ test('who the voters are says the furthest log', () => {
   expect(copy.confirmation.settledMs).toBe(NOW_MS)
 })
 
-test('of two voters one may have made a learner the third', () => {
+test('one of two voters may have promoted a learner to be the third', () => {
   const copy = new Copy(position('a b (c)'))
   expect(copy.hear('b', position('a b (c)'))).toEqual({ kind: 'asking', missing: ['c'] })
 })
 
-test('where nobody else is known a person has to say it', () => {
+test('if no peer is known, an operator must confirm', () => {
   expect(new Copy(position('a')).confirmation.progress).toEqual({ kind: 'nobody' })
 })
 
-test('it is confirmed later than any directory of that server before, whatever the clocks say', () => {
+test('a confirmation is later than all earlier ones of that server, whatever the clocks say', () => {
   const copy = new Copy(position('a b'), 5_000)
   copy.hear('b', position('a b'), { knownMs: 7_000 })
   expect(copy.confirmation.settledMs).toBe(7_001)

@@ -1,4 +1,4 @@
-/** What a data directory remembers of where it is, and what counts as elsewhere. */
+/** The location fingerprint of a data directory, and what counts as a move. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
@@ -51,7 +51,7 @@ async function begun(): Promise<MemoryDisk> {
   return disk
 }
 
-test('a directory that has never remembered it is trusted, and copies of it are told from then on', async () => {
+test('a directory without a fingerprint is trusted, and later copies are detected', async () => {
   const disk = await begun()
   const io = ioOf(disk)
   expect((await arrive(io, DATA)).why).toBe(null)
@@ -62,7 +62,7 @@ test('a directory that has never remembered it is trusted, and copies of it are 
   expect((await copied(true)).why).toBe('it is on another device')
 })
 
-test('a full disk keeps no server from starting', async () => {
+test('a full disk does not prevent startup', async () => {
   const disk = await begun()
   disk.isFull = true
   expect((await arrive(ioOf(disk), DATA)).why).toBe(null)
@@ -72,7 +72,7 @@ test('a full disk keeps no server from starting', async () => {
   expect((await arrive(ioOf(disk, { boot: 'second' }), DATA)).why).toBe(null)
 })
 
-test('after a start of the machine the device counts anew', async () => {
+test('after a reboot, the device number is recorded again', async () => {
   const disk = await begun()
   await arrive(ioOf(disk), DATA)
   const clone = disk.copied({}, true)
@@ -82,7 +82,7 @@ test('after a start of the machine the device counts anew', async () => {
   expect((await arrive(again, DATA)).why).toBe('it is on another device')
 })
 
-test('a container that is made anew names another machine, also after the next start', async () => {
+test('a re-created container counts as another machine, also after the next start', async () => {
   const disk = await begun()
   await arrive(ioOf(disk, { boot: 'first', machine: 'old image' }), DATA)
   for (const boot of ['first', 'second']) {
@@ -90,7 +90,7 @@ test('a container that is made anew names another machine, also after the next s
   }
 })
 
-test('what others had is kept, one bit does no harm, and a damaged file is no proof', async () => {
+test('other records are kept, one flipped bit is tolerated, and a corrupt file proves nothing', async () => {
   const disk = await begun()
   const io = ioOf(disk)
   const settlement = { settledMs: 17, owed: OWED }
@@ -109,7 +109,7 @@ test('what others had is kept, one bit does no harm, and a damaged file is no pr
   expect((await arrive(io, DATA)).why).toContain('is damaged')
 })
 
-test('a person confirms a copy, which then has no vote left in its term', async () => {
+test('a copy confirmed by an operator cannot vote again in its term', async () => {
   const disk = await begun()
   const io = ioOf(disk)
   await loadIdentity(disk, DATA, io.random)

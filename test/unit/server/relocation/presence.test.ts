@@ -1,4 +1,4 @@
-/** What a server makes of what others say about its id. */
+/** How a server reacts to peer reports about its ID. */
 import { expect, test } from 'vitest'
 import { Twins } from '../../../../src/server/peers/duplicates.ts'
 import type { InquiryResp, Notice } from '../../../../src/server/peers/peer-messages.ts'
@@ -8,7 +8,7 @@ import { Machine, SELF } from '../../../support/server/node-harness.ts'
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
 const AT = { host: 'b', port: 6001 }
 
-test('one that was just confirmed is not taken for its original, which has to end', async () => {
+test('a newly confirmed copy is not mistaken for its original, which must exit', async () => {
   const { io } = new Machine()
   const ends: string[] = []
   const sent: Notice[] = []

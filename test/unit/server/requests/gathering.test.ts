@@ -14,7 +14,7 @@ function prompt(): ClientPace {
   return { ...new ClientPace(), promptCount: 8 }
 }
 
-test('a turn that brought anything is followed by another before a batch leaves', () => {
+test('a tick that added requests is followed by another before the batch is sent', () => {
   const gathering = new Gathering()
   gathering.came(new ClientPace(), 0)
   expect(gathering.turn(0, false)).toBe('turn')
@@ -23,7 +23,7 @@ test('a turn that brought anything is followed by another before a batch leaves'
   expect(gathering.turn(0.2, true)).toBe(null)
 })
 
-test('turns that never cease to bring something hold a batch for 2 ms', () => {
+test('a continuous flow of requests delays a batch for 2 ms', () => {
   const gathering = new Gathering()
   for (let nowMs = 0; nowMs < 2; nowMs += 0.5) {
     gathering.came(new ClientPace(), nowMs)
@@ -33,7 +33,7 @@ test('turns that never cease to bring something hold a batch for 2 ms', () => {
   expect(gathering.turn(2, true)).toBe(null)
 })
 
-test('clients that came back promptly are awaited once they are answered again, all of them', () => {
+test('all clients that returned promptly are awaited after their next reply', () => {
   const clients = Array.from({ length: 10 }, prompt)
   const gathering = answered(...clients)
   for (const [at, pace] of clients.entries()) {
@@ -45,7 +45,7 @@ test('clients that came back promptly are awaited once they are answered again, 
   expect(gathering.isAwaitingAt(0.1)).toBe(false)
 })
 
-test('they are awaited for 2 ms after they were answered, and no longer', () => {
+test('clients are awaited for at most 2 ms after their reply', () => {
   const [first, second] = [prompt(), prompt()]
   const gathering = answered(first, second)
   gathering.came(first, 0.5)
@@ -60,7 +60,7 @@ test('they are awaited for 2 ms after they were answered, and no longer', () => 
   expect(gathering.turn(2.2, true)).toBe(null)
 })
 
-test('followers are awaited for 4 ms, and are prompt if they are back within that', () => {
+test('followers are awaited for 4 ms, and count as prompt if they return within that', () => {
   const [follower, own] = [new ClientPace(true), new ClientPace()]
   const gathering = new Gathering()
   for (let nowMs = 0; nowMs < 40; nowMs += 4) {
@@ -75,7 +75,7 @@ test('followers are awaited for 4 ms, and are prompt if they are back within tha
   expect(gathering.turn(44, true)).toBe(null)
 })
 
-test('what waits does so for 2 ms, however often clients are answered meanwhile', () => {
+test('a batch waits for 2 ms, however often clients are answered meanwhile', () => {
   const [early, late] = [new ClientPace(), prompt()]
   const gathering = new Gathering()
   gathering.came(early, 0)
@@ -85,7 +85,7 @@ test('what waits does so for 2 ms, however often clients are answered meanwhile'
   expect(gathering.turn(2, true)).toBe(null)
 })
 
-test('nobody waits for a client that mostly takes its time, until it was prompt again and again', () => {
+test('a usually slow client is not awaited until it has been prompt repeatedly', () => {
   const [client, other] = [new ClientPace(), new ClientPace()]
   const gathering = new Gathering()
   /** Whether `other` has to wait for the client, which comes back after so long. */
@@ -108,7 +108,7 @@ test('nobody waits for a client that mostly takes its time, until it was prompt 
   expect(isAwaited(21_100, 0.5)).toBe(true)
 })
 
-test('a client with several requests on the way is awaited once', () => {
+test('a client with several requests in flight is awaited once', () => {
   const [busy, other] = [prompt(), prompt()]
   const gathering = answered(busy, busy, busy, other)
   gathering.came(other, 0.1)
@@ -117,7 +117,7 @@ test('a client with several requests on the way is awaited once', () => {
   expect(gathering.turn(0.2, true)).toBe(null)
 })
 
-test('reads wait for clients, and no longer for followers that are not back', () => {
+test('reads wait for clients, but no longer for followers that have not returned', () => {
   const [client, follower] = [prompt(), { ...new ClientPace(true), promptCount: 8 }]
   const gathering = answered(client, follower)
   expect(gathering.turn(0.1, true)).toBe('clients')
@@ -131,7 +131,7 @@ test('reads wait for clients, and no longer for followers that are not back', ()
   expect(gathering.mayReadsLeave()).toBe(false)
 })
 
-test('a client alone waits for nobody, and for no other turn once it is known to be prompt', () => {
+test('a single client waits for no other, and for no extra tick once it is known to be prompt', () => {
   const client = prompt()
   const gathering = answered(client)
   for (let nowMs = 1; nowMs < 10; nowMs++) {

@@ -3,7 +3,7 @@ import { GetValues } from '../../../../src/server/requests/get-values.ts'
 
 const kept = (values: GetValues) => [1, 2, 3, 4].filter((place) => values.get(place))
 
-test('values are kept by their place until those before it are forgotten', () => {
+test('values are kept by sequence number until earlier ones are discarded', () => {
   const values = new GetValues(100)
   for (const place of [1, 2, 4]) values.add(place, Buffer.from(`${place}`))
   expect(`${values.get(2)}`).toBe('2')
@@ -13,7 +13,7 @@ test('values are kept by their place until those before it are forgotten', () =>
   expect(kept(values)).toEqual([])
 })
 
-test('no more bytes are kept than may be: the oldest go', () => {
+test('retained bytes are bounded, and the oldest values are evicted', () => {
   const values = new GetValues(100)
   for (const place of [1, 2, 3]) values.add(place, Buffer.alloc(40))
   expect(kept(values)).toEqual([2, 3])

@@ -1,4 +1,4 @@
-/** Reads that wait for a read index, without a node around them. */
+/** Reads that wait for a read index, without a replica. */
 import { expect, test } from 'vitest'
 import { Reads, readerOf } from '../../../../src/server/requests/reads.ts'
 
@@ -30,7 +30,7 @@ function setUp() {
   return { reads, asked, outcomes, add, setLeader }
 }
 
-test('one question serves all that came before it, and what comes meanwhile waits for the next', () => {
+test('one request serves all earlier reads, and later reads wait for the next', () => {
   const { reads, asked, outcomes, add } = setUp()
   add('a', 0)
   add('b', 0)
@@ -49,7 +49,7 @@ test('one question serves all that came before it, and what comes meanwhile wait
   expect(asked).toEqual([100, 101])
 })
 
-test('is asked again where the answer seems lost, and either answer will do', () => {
+test('a request is repeated if its reply seems lost, and either reply is accepted', () => {
   const { reads, asked, outcomes, add } = setUp()
   add('a', 0)
   reads.ask(0)
@@ -64,7 +64,7 @@ test('is asked again where the answer seems lost, and either answer will do', ()
   expect(reads.dueMs).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('who has waited too long may wait again at once', () => {
+test('a reader that timed out can wait again at once', () => {
   const { reads, outcomes, add } = setUp()
   const again = readerOf(() => {
     again.deadlineMs = 2 * TIMEOUT_MS
@@ -78,7 +78,7 @@ test('who has waited too long may wait again at once', () => {
   expect(outcomes).toEqual({ b: 'late' })
 })
 
-test('another leader is asked anew, for the oldest first', () => {
+test('requests are repeated to a new leader, oldest first', () => {
   const { reads, asked, outcomes, add } = setUp()
   add('a', 0)
   reads.ask(0)
@@ -96,7 +96,7 @@ test('another leader is asked anew, for the oldest first', () => {
   expect(outcomes).toEqual({ a: null, b: null })
 })
 
-test('fail when their time is over, wherever they wait', () => {
+test('reads fail at their timeout, wherever they wait', () => {
   const { reads, outcomes, add, setLeader } = setUp()
   add('unapplied', 0)
   reads.ask(0)

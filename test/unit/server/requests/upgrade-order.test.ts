@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { ClientState } from '../../../../src/server/requests/writes.ts'
 import { Member, SELF } from '../../../support/server/node-harness.ts'
 
-test('a write does not overtake one that waits for a session which the next leader knows nothing of', async () => {
+test('a write does not overtake one that waits for a session unknown to the next leader', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 1, 6)
   const members = [SELF, 'b', 'c'].map((id) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { InOrder } from '../../../../src/server/shards/routing/in-order.ts'
 
-test('who has a lower turn comes first, and the others learn that they were overtaken', () => {
+test('a lower turn goes first, and the others learn that they were overtaken', () => {
   const order = new InOrder()
   const ran: string[] = []
   const add = (name: string, turn: number) => {

@@ -1,4 +1,4 @@
-/** Lists of the keys of all shards, among three servers of which a test carries the messages. */
+/** Key listings across all shards, among three servers whose messages the test delivers. */
 import { beforeEach, expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { rangeOf, shardOfHash, shardOfKey } from '../../../../src/protocol/cluster/shard-map.ts'
@@ -118,7 +118,7 @@ test.each([1, 7, 100, 150, 1_000])('%d at a time, each part from another server'
   expect(timers.waitingCount).toBe(0)
 })
 
-test('what is said of an item is the same everywhere, and its time is that of the server asked', () => {
+test('an item is described the same everywhere, in the time of the queried server', () => {
   const own = shardOfKey(KEYS[0] as string, COUNT)
   for (let at = 0; at < COUNT; at++) {
     const [part] = ask(`s${at}`, null, 1_000)
@@ -129,7 +129,7 @@ test('what is said of an item is the same everywhere, and its time is that of th
   }
 })
 
-test('who does not answer is passed over, and members without a vote are not asked', () => {
+test('unresponsive servers are skipped, and non-voters are not asked', () => {
   silent.add('s1')
   servers.set('t1', servers.get('s1') as Lists)
   const told = ask('s0', null, 1_000)
@@ -146,7 +146,7 @@ test('a shard that does not answer at all is named, once', () => {
   expect(timers.waitingCount).toBe(0)
 })
 
-test('what must be the newest is not listed where that is not known', () => {
+test('a listing that must be current fails if that cannot be confirmed', () => {
   failures.set(1, 'no leader is known, waited 2000 ms')
   const told = ask('s0', null, 1_000, false)
   expect(told).toEqual([])
@@ -163,7 +163,7 @@ test('a server that has just started, and applied nothing, does not list its sha
   expect((told[0] as ListedPart).items).toHaveLength(KEYS.length)
 })
 
-test('a server that stops leaves nobody waiting', () => {
+test('a stopping server leaves no request waiting', () => {
   silent.add('s1')
   const told = ask('s0', null, 1_000)
   servers.get('s0')?.stop()

@@ -1,4 +1,4 @@
-/** How keys move between shards: several of them, whose leaders take their steps in any order. */
+/** Key migration among several shards, whose leaders take their steps in any order. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { nextEpoch } from '../../../../src/protocol/cluster/cluster-id.ts'
@@ -99,7 +99,7 @@ const firsts = fc
   .array(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { minLength: COUNT - 1, maxLength: COUNT - 1 })
   .map((drawn) => [0, ...drawn.sort((a, b) => a - b)])
 
-test('no hash ever has two shards, and in the end each has the one that is planned', () => {
+test('no hash ever has two owners, and each ends with its planned owner', () => {
   const turn = fc.tuple(fc.nat(COUNT - 1), fc.constantFrom('step', 'tell', 'decline'))
   fc.assert(
     fc.property(fc.array(fc.tuple(firsts, fc.array(turn)), { maxLength: 4 }), (plans) => {
@@ -128,7 +128,7 @@ test('no hash ever has two shards, and in the end each has the one that is plann
   )
 })
 
-test('nor if shards are recovered from any earlier state, while news of each comes late to each', () => {
+test('ownership stays unique if shards are recovered from any earlier state and gossip is late', () => {
   for (let seed = 1; seed <= (process.env.LONG ? 5_000 : 40); seed++) {
     const world = new World(seed)
     const shards = new Shards()
@@ -169,7 +169,7 @@ test('nor if shards are recovered from any earlier state, while news of each com
   }
 }, 600_000)
 
-test('what was sent before a piece left does not belong to a shard once the piece is back', () => {
+test('a write sent before a range migrated away is not accepted once the range is back', () => {
   const shards = new Shards()
   shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)
   const run = () => {
@@ -188,7 +188,7 @@ test('what was sent before a piece left does not belong to a shard once the piec
   expect([takesHash(back, 500, 0), takesHash(back, 500, epoch)]).toEqual([false, true])
 })
 
-test('a shard that was recovered has what it remembers, less what others got, and what nobody has', () => {
+test('a recovered shard owns its recorded ranges, minus those others own, plus unowned ones', () => {
   const shards = new Shards()
   const old = shards.states.map((state) => state)
   shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)

@@ -1,4 +1,4 @@
-/** Shards hear of each other late, or were recovered from old data. */
+/** Shards that get late gossip about each other, or were recovered from old data. */
 import { expect, test } from 'vitest'
 import { overlap, widthOf } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import {
@@ -57,7 +57,7 @@ class Pair {
 }
 
 test.each([0, 5])(
-  'a shard that was recovered from data of step %i has what the other lacks',
+  'a shard recovered from data of step %i owns the ranges that the other lacks',
   (steps) => {
     const pair = new Pair()
     const before = pair.states[0] as ShardState
@@ -72,7 +72,7 @@ test.each([0, 5])(
   },
 )
 
-test('a gift that is older than the last one is not taken again', () => {
+test('a migration older than the last one is not accepted again', () => {
   const own = { index: 1, count: 2 }
   const moves = { ...movesOf(own), epoch: 10, taken: { c: { id: 9, isTaken: true } } }
   const gift = { id: 5, range: [2 ** 31, 2 ** 31 + 99] as const, to: 'c-1' }
@@ -87,7 +87,7 @@ test('a gift that is older than the last one is not taken again', () => {
   expect(step).toBe(null)
 })
 
-test('another group takes the place of one whose founder was only heard of, and is gone', () => {
+test('another group replaces one whose bootstrap server was only reported and is gone', () => {
   const address = (id: string) => ({ id, cip: id, cport: 7001, sip: id, sport: 6001 })
   const table = new ShardTable(0)
   table.setPlan({ groups: ['c', null], ended: [] })
@@ -99,7 +99,7 @@ test('another group takes the place of one whose founder was only heard of, and 
   expect(table.view(1)).toMatchObject({ group: 'c-1-bbbb', leader: 'y' })
 })
 
-test('a group that was founded for an earlier plan ends, once it knows the present one', () => {
+test('a group bootstrapped for an earlier plan retires once it learns the current plan', () => {
   const own = planned({ index: 0, count: 1 }, [0], 'c', 0)
   const endedWith = (known: object) => {
     const moves = { ...movesOf(own), ranges: [], had: [], ...known }

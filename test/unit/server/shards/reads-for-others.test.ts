@@ -4,7 +4,7 @@ import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { ReadsAnswer } from '../../../../src/server/shards/routing/reads-for-others.ts'
 import { ReadsForOthers } from '../../../../src/server/shards/routing/reads-for-others.ts'
 
-test('a question that came later is not answered from an older state', () => {
+test('a later request is not answered from an older state', () => {
   const waiting: Reader[] = []
   let casUnique = 1
   let isLeased = false

@@ -35,7 +35,7 @@ function answer(id: number, count: number, failure: string | null = null, nowMs 
   return reads.answered(response, nowMs)
 }
 
-test('all that waits is asked for at once, and each read gets its part', () => {
+test('all waiting reads are sent in one request, and each gets its part', () => {
   read('k1')
   read('k2', 'k3')
   expect(reads.ask('a', 0)).toBe(true)
@@ -44,7 +44,7 @@ test('all that waits is asked for at once, and each read gets its part', () => {
   expect(ended).toEqual(['k1: k1', 'k2 k3: k2+k3'])
 })
 
-test('where the answer had no room, the rest is asked for again, with all behind it', () => {
+test('keys that did not fit in the reply are requested again, with all later ones', () => {
   read('k1', 'k2', 'k3')
   read('k4')
   reads.ask('a', 0)
@@ -59,7 +59,7 @@ test('where the answer had no room, the rest is asked for again, with all behind
   expect(ended.slice(1)).toEqual(['k4: k4', 'k5: k5'])
 })
 
-test('answers that come in another order wait for each other', () => {
+test('replies that arrive out of order wait for each other', () => {
   for (const key of ['k1', 'k2']) {
     read(key)
     reads.ask('a', 0)
@@ -70,7 +70,7 @@ test('answers that come in another order wait for each other', () => {
   expect(ended).toEqual(['k1: k1', 'k2: k2'])
 })
 
-test('what a lost server was asked goes to another one, in order', () => {
+test('requests to a lost server go to another server, in order', () => {
   read('k1')
   reads.ask('a', 0)
   reads.lost('c')
@@ -82,7 +82,7 @@ test('what a lost server was asked goes to another one, in order', () => {
   expect(sent.at(-1)).toMatchObject({ to: 'b', keys: ['k1', 'k2'] })
 })
 
-test('a read without any answer is asked again after a while, and fails in the end', () => {
+test('an unanswered read is retried after a while, and finally fails', () => {
   read('k1')
   reads.ask('a', 0)
   reads.expire(999, 'late')
@@ -96,7 +96,7 @@ test('a read without any answer is asked again after a while, and fails in the e
   expect(reads.dueMs).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('what a server could not read is asked again', () => {
+test('keys that a server could not read are requested again', () => {
   read('k1')
   read('k2')
   reads.ask('a', 0)
@@ -106,7 +106,7 @@ test('what a server could not read is asked again', () => {
   expect(ended).toEqual(['k1: k1', 'k2: k2'])
 })
 
-test('while answers come one after the other, the others are waited for', () => {
+test('while replies keep arriving, the remaining ones are awaited', () => {
   for (const key of ['k1', 'k2', 'k3']) {
     read(key)
     reads.ask('a', 0)
@@ -119,7 +119,7 @@ test('while answers come one after the other, the others are waited for', () => 
   expect(ended.slice(2)).toEqual(['k3: late'])
 })
 
-test('while a long message is coming in from that server, nothing is asked again', () => {
+test('nothing is retried while a long message is arriving from that server', () => {
   read('k1')
   reads.ask('a', 0)
   reads.receiving('b', 900)
@@ -131,7 +131,7 @@ test('while a long message is coming in from that server, nothing is asked again
   expect(reads.isAnyNew).toBe(true)
 })
 
-test('where the time of one read is over, the others wait on for the same answer', () => {
+test('when one read times out, the others keep waiting for the same reply', () => {
   readUntil(500, 'k1')
   read('k2')
   reads.ask('a', 0)

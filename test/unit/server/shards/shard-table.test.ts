@@ -19,18 +19,18 @@ function tableWith(...told: readonly ShardView[]): ShardTable {
   return table
 }
 
-describe('who leads', () => {
-  test('is told by the newest term', () => {
+describe('the leader of a shard', () => {
+  test('is determined by the newest term', () => {
     const table = tableWith(view({ term: 3, leader: 'b' }), view({ term: 2, leader: 'a' }))
     expect(table.view(1)).toMatchObject({ term: 3, leader: 'b' })
   })
 
-  test('is not forgotten for somebody who knows none, in whatever term', () => {
+  test('is not cleared by a report without a leader, in any term', () => {
     const table = tableWith(view(), view({ term: 9, leader: null }))
     expect(table.view(1)?.leader).toBe('a')
   })
 
-  test('is no server that is gone, whatever others remember, until it says so itself', () => {
+  test('is not a departed server, whatever others report, until that server reports itself', () => {
     const table = tableWith(view({ term: 2, leader: 'a' }), view({ term: 3, leader: 'b' }))
     table.leaderGone(1)
     for (const [term, leader] of [
@@ -74,7 +74,7 @@ describe.each([
 })
 
 describe('the members', () => {
-  test('belong to their shard also once they have left: what they have sent may come later', () => {
+  test('still belong to their shard after leaving, since their messages may arrive late', () => {
     const table = tableWith(
       view(),
       view({ term: 3, leader: 'b', configIndex: 6, members: [member('b')] }),
@@ -82,7 +82,7 @@ describe('the members', () => {
     expect(['a', 'b', 'c'].map((id) => table.shardOf(id))).toEqual([1, 1, null])
   })
 
-  test('are those of the newest configuration, whoever leads', () => {
+  test('are those of the newest configuration, whichever server leads', () => {
     const moved = [member('a', 6002)]
     const table = tableWith(view())
     expect(table.learn(view({ configIndex: 6, members: moved, leader: null }))).toBe(true)
@@ -92,7 +92,7 @@ describe('the members', () => {
     expect(table.shardOf('b')).toBe(null)
   })
 
-  test('that a load balancer names count until the shard tells its own', () => {
+  test('reported by a load balancer count until the shard reports its own', () => {
     const table = new ShardTable(0)
     const { voter: _, ...address } = member('b')
     expect(table.hint({ ...address, cluster: 'c-1' })).toBe(true)
@@ -105,14 +105,14 @@ describe('the members', () => {
 })
 
 describe('a recovered shard', () => {
-  test('takes the place of the one before, and never the other way round', () => {
+  test('replaces its predecessor, and never the reverse', () => {
     const recovered = view({ group: 'c-1.1-a', term: 1, configIndex: 1 })
     const table = tableWith(view({ term: 7 }), recovered, view({ term: 8 }))
     expect(table.view(1)).toEqual(recovered)
   })
 })
 
-test('nothing is taken for news about the own shard, or one that there is not', () => {
+test('gossip about the local shard or an unknown shard is ignored', () => {
   const table = new ShardTable(0)
   expect(table.learn(view({ group: 'c' }))).toBe(false)
   table.setPlan({ groups: ['c', 'c-1'], ended: ['c-2'] })

@@ -18,14 +18,14 @@ function applyAll(machine: StateMachine, config: Config, commands: readonly stri
   })
 }
 
-test('a flush_all in a log of version 9 gets no number, or other shards would carry it out again', () => {
+test('a flush_all in a version 9 log gets no number, or other shards would apply it again', () => {
   const machine = new StateMachine()
   const config = { members: [], floor: 2, protocol: 9, shard: { index: 0, count: 2 } }
   applyAll(machine, config, ['flush_all 0\r\n', 'flush_all 100\r\n'])
   expect(machine.flushes).toEqual({ done: 0, next: 0 })
 })
 
-test("sessions that are opened at the same time in one shard stay the first shard's", () => {
+test('sessions opened concurrently in an unsharded cluster stay with shard 0', () => {
   const config = { members: [], floor: 2, protocol: PROTOCOL }
   const replies = applyAll(new StateMachine(), config, ['open client\r\n', 'open client\r\n'])
   expect(replies.map((reply) => shardOfSession(Number(reply.split(' ')[1])))).toEqual([0, 0])
@@ -40,7 +40,7 @@ test('a second shard is refused while a server is older, and the reason names it
   expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining(`${old?.id}`) })
 })
 
-test('and so it is while a load balancer is older', async () => {
+test('a second shard is refused while a load balancer is older', async () => {
   const asOlder = ({ balancer: { host } }: SmallCluster) => {
     const boot = host.boot.bind(host)
     host.boot = () => {

@@ -1,4 +1,4 @@
-/** A snapshot replaces a server's items without a second copy, and nobody reads them halfway. */
+/** A snapshot replaces a server's items without a second copy, and no read sees a partial state. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
