@@ -1,13 +1,11 @@
 /**
- * Which keys the programs of a history use, and what they do with them.
- *
- * Histories of a key must stay short, because to check one can take time exponential in its
- * length: a few keys are shared, and each gives way to a fresh one after some operations.
+ * Chooses the keys and operations of a recorded history. Checking a key takes up to exponential
+ * time in its history's length, so each shared key is retired after a few operations.
  */
 import type { Operation } from '../simulation/model.ts'
 
 const SHARED_COUNT = 5
-/** Of the shared keys, one in so many holds numbers. */
+/** One in this many shared keys holds text; the others hold numbers. */
 const NUMBERS_EVERY = 2
 const USES_MAX = 30
 const NUMBER_MAX = 1_000_000
@@ -17,7 +15,7 @@ export class Registers {
   readonly #keys: { key: string; useCount: number }[] = []
   #count = 0
 
-  /** One of the keys shared now. */
+  /** Picks one of the current shared keys. */
   take(): string {
     const at = below(SHARED_COUNT)
     let found = this.#keys[at]
@@ -31,8 +29,8 @@ export class Registers {
   }
 
   /**
-   * @param name of the operation, unique, so that each text says who wrote it
-   * @param unique a cas is drawn that compares with it, where there is one
+   * @param name Unique name of the operation, so that each text value identifies its writer.
+   * @param unique If given, the operation is a cas with this CAS unique.
    */
   draw(key: string, name: string, unique: string | undefined): Operation {
     const isNumber = key.startsWith('number')

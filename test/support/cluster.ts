@@ -1,7 +1,6 @@
 /**
- * A real cluster for tests: real processes, as `store up` has them, on loopback unless told
- * otherwise, and real files in a directory of its own. It ends only processes that it
- * started, by pid.
+ * A test cluster of real processes, started as `store up` starts them, by default on loopback and
+ * in a temporary directory. It kills only the processes that it started, by pid.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -15,23 +14,22 @@ import { eventually } from './eventually.ts'
 import { freePorts } from './ports.ts'
 import { commandPath, io, kill, makeDirectory } from './processes.ts'
 
-/** Of what the processes wrote, this much is kept. */
+/** Limit on the retained process output. */
 const LOG_CHARACTERS_MAX = 8 * 1024 * 1024
 
 /** Where a process runs. */
 export interface Place {
   readonly cip: string
   readonly sip: string
-  /** The beginning of a command line that runs the rest of it there. */
+  /** Command prefix that runs a process there. */
   readonly command: readonly string[]
-  /** For Node itself. */
   readonly nodeFlags?: readonly string[]
 }
 
 export interface Places {
   readonly balancer: Place
   readonly servers: readonly Place[]
-  /** Into which the cluster is divided; absent: one. */
+  /** Number of shards (default: 1). */
   readonly shards?: number
 }
 
@@ -52,15 +50,15 @@ export class TestCluster {
   readonly lbsport: number
   readonly #balancerPlace: Place
   readonly #shards: number
-  /** Of every server. */
+  /** Flags for every server. */
   readonly #flags: readonly string[]
   #balancer: ChildProcess | null = null
-  /** Reaches the servers; to be replaced where they want a login. */
+  /** Used to reach the servers. Replace it if they require a login. */
   serversIo: Io = io
   balancerIo: Io = io
-  /** Of the load balancer and all servers that are started from now on. */
+  /** Flags for every load balancer and server started from now on. */
   readonly sharedFlags: string[] = []
-  /** What the processes wrote to standard error. */
+  /** The standard error output of all processes. */
   log = ''
 
   private constructor(firstPort: number, places: Places, flags: readonly string[]) {
@@ -91,7 +89,7 @@ export class TestCluster {
     return cluster
   }
 
-  /** One more, on ports of its own; to be started. */
+  /** Allocates ports and a directory for another server, without starting it. */
   async addServer(place = LOOPBACK): Promise<ServerProcess> {
     const cport = await freePorts(2)
     const directory = join(this.directory, `srv-${this.servers.length + 1}`)
@@ -100,7 +98,7 @@ export class TestCluster {
     return server
   }
 
-  /** Starts the processes, and waits for nothing. */
+  /** Starts the processes without waiting for them. */
   static async launch(places: Places, ...flags: string[]): Promise<TestCluster> {
     const cluster = await TestCluster.#create(places, flags)
     cluster.startBalancer()
@@ -108,7 +106,7 @@ export class TestCluster {
     return cluster
   }
 
-  /** Ports and directories for so many servers; nothing is started. */
+  /** Allocates ports and directories without starting any process. */
   static prepare(serverCount: number, ...flags: string[]): Promise<TestCluster> {
     const servers = Array.from({ length: serverCount }, () => LOOPBACK)
     return TestCluster.#create({ balancer: LOOPBACK, servers }, flags)
@@ -162,7 +160,7 @@ export class TestCluster {
     return fetchStatus(this.balancerIo, [{ host: this.#balancerPlace.cip, port: this.lbcport }])
   }
 
-  /** As `store config reads` does. */
+  /** Equivalent to `store config reads`. */
   async setReads(mode: ReadMode, timeoutMs = 20_000): Promise<void> {
     const asked = [{ host: this.#balancerPlace.cip, port: this.lbcport }]
     const cluster = {
@@ -174,7 +172,7 @@ export class TestCluster {
     await changeAllShards(cluster, `read-mode ${mode}`, timeoutMs, () => {})
   }
 
-  /** The server that the load balancer says leads. */
+  /** The leader, according to the load balancer. */
   leader(): Promise<ServerProcess> {
     return eventually('a leader', async () => {
       const { leader, members } = await this.status()
@@ -183,7 +181,7 @@ export class TestCluster {
     })
   }
 
-  /** Waits until all servers are live voters that have applied all that was committed by now. */
+  /** Waits until all servers are live voters that have applied every entry committed so far. */
   async ready(timeoutMs = 20_000): Promise<void> {
     const committed = await eventually(
       'a leader of each shard',
@@ -195,7 +193,7 @@ export class TestCluster {
       },
       timeoutMs,
     )
-    // Asked themselves: a load balancer takes a server that has just been killed for alive.
+    // Ask the servers directly: the load balancer still reports a just-killed server as alive.
     const isReady = async ({ place, cport }: ServerProcess) => {
       const address = { host: place.cip, port: cport }
       const { members } = await fetchStatus(this.serversIo, [address], 'server')
@@ -208,7 +206,7 @@ export class TestCluster {
       timeoutMs,
     )
     await eventually(
-      'the load balancer has heard of all of them',
+      'the load balancer lists every server as a live voter',
       async () => {
         const { members } = await this.status()
         return members.filter(({ alive, voter }) => alive && voter).length === this.servers.length
@@ -217,13 +215,12 @@ export class TestCluster {
     )
   }
 
-  /** Ends all processes. */
   async killAll(): Promise<void> {
     await Promise.all(this.servers.map((server) => this.killServer(server)))
     await this.killBalancer()
   }
 
-  /** Ends all processes and removes the data. */
+  /** Kills all processes and removes the data. */
   async stop(): Promise<void> {
     await this.killAll()
     rmSync(this.directory, { recursive: true, force: true })

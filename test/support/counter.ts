@@ -1,17 +1,17 @@
-/** A memcached client that counts, and by what it hears knows whether each write happened once. */
+/** A memcached client that increments a counter and checks that each write was applied once. */
 import { expect } from 'vitest'
 import type { ServerProcess } from './cluster.ts'
 import { TextClient } from './text-client.ts'
 
 /**
- * Counts, appends, and reads back what it has done, one request after the other. And it reads what another
- * one has counted: at least what anybody knew before, and at most what was begun. Of a number that one
- * client counts up, such a history is linearizable.
+ * Increments, appends and reads back, one request at a time. It also reads another client's
+ * counter, which must lie between the highest count observed and the highest count requested. For a
+ * counter with a single writer, that makes the history linearizable.
  */
 export class Counter {
   readonly #name: string
   other: Counter = this
-  /** The highest count that anybody was told, and the one that is under way. */
+  /** The highest count that any client has observed, and the count of the increment in flight. */
   #knownCount = 0
   #begunCount = 0
   #client: TextClient | null = null
@@ -24,7 +24,7 @@ export class Counter {
     this.#name = name
   }
 
-  /** Makes the keys of the counters `n0`, `n1` and so on. */
+  /** Creates the keys of the counters `n0`, `n1` and so on. */
   static async prepare({ cport }: ServerProcess, count: number): Promise<void> {
     const client = await TextClient.connect(cport)
     for (let k = 0; k < count; k++) {
@@ -53,17 +53,17 @@ export class Counter {
   async #run(client: TextClient): Promise<void> {
     while (!this.#isStopped) {
       const next = this.count + 1
-      const piece = `${next};`
+      const suffix = `${next};`
       this.#begunCount = next
       await this.#expect(client, `incr ${this.#name} 1\r\n`, `${next}`)
       this.#knownCount = next
-      await this.other.#look(client, this.faults)
-      const append = `append ${this.#name}-list 0 0 ${piece.length}\r\n${piece}\r\n`
+      await this.other.#checkCount(client, this.faults)
+      const append = `append ${this.#name}-list 0 0 ${suffix.length}\r\n${suffix}\r\n`
       await this.#expect(client, append, 'STORED')
       await this.#expect(
         client,
         `gat 0 ${this.#name}\r\n`,
-        `VALUE ${this.#name} 0 ${piece.length - 1}`,
+        `VALUE ${this.#name} 0 ${suffix.length - 1}`,
       )
       await this.#expect(client, '', `${next}`)
       await this.#expect(client, '', 'END')
@@ -71,7 +71,7 @@ export class Counter {
     }
   }
 
-  async #look(client: TextClient, faults: string[]): Promise<void> {
+  async #checkCount(client: TextClient, faults: string[]): Promise<void> {
     const leastCount = this.#knownCount
     const found = await client.get([this.#name])
     const count = Number(found?.get(this.#name) ?? Number.NaN)

@@ -1,15 +1,15 @@
 /**
- * Clients that want much of a server, in a process of their own:
+ * Clients that put a server under memory pressure, in a separate process:
  *
  *     node greedy-clients.mjs PORT KIND COUNT
  *
- * Prints `ready` once all of them have asked, and goes on until it is ended.
+ * Prints `ready` once every client has sent its request, and runs until it is killed.
  */
 import net from 'node:net'
 
 const [port, kind, count] = [Number(process.argv[2]), process.argv[3], Number(process.argv[4])]
 const MIB = 1024 * 1024
-/** What the test has stored: `v0` to `v999`, of 60 KiB each. */
+/** The keys that the test has stored, each with a 60 KiB value. */
 const VALUES = Array.from({ length: 1_000 }, (_, at) => `v${at}`)
 
 function connect() {
@@ -19,14 +19,14 @@ function connect() {
   })
 }
 
-/** Sends it, and takes nothing that is answered. */
+/** Sends a request and never reads the reply. */
 function ask(socket, text) {
   socket.pause()
   socket.write(text)
 }
 
-/** Sends it again once it is answered. */
-function askAgainAndAgain(socket, text, end) {
+/** Resends the request after each reply. */
+function askRepeatedly(socket, text, end) {
   let last = ''
   socket.on('data', (chunk) => {
     last = (last + chunk.toString('latin1')).slice(-end.length)
@@ -39,7 +39,7 @@ const KINDS = {
   /** Gets of 100,000 keys, one after the other. */
   'long gets': (socket, at) => {
     const keys = Array.from({ length: 100_000 }, (_, key) => `k${at}x${key}`.slice(0, 9))
-    askAgainAndAgain(socket, `get ${keys.join(' ')}\r\n`, 'END\r\n')
+    askRepeatedly(socket, `get ${keys.join(' ')}\r\n`, 'END\r\n')
   },
   'unread gets': (socket) => ask(socket, `get ${VALUES.join(' ')}\r\n`),
   'unread local gets': (socket) => ask(socket, `get-local ${VALUES.join(' ')}\r\n`),
@@ -52,13 +52,13 @@ const KINDS = {
   },
   'lines that do not end': (socket) => ask(socket, `get ${'key '.repeat(250_000)}`),
   'unread stats': (socket) => ask(socket, 'stats settings\r\n'.repeat(5_000)),
-  /** One of ten asks for the connections of all, again and again; the others do nothing. */
+  /** One client in ten lists all connections repeatedly; the others are idle. */
   'lists of connections': (socket, at) => {
-    if (at % 10 === 0) askAgainAndAgain(socket, 'stats conns\r\n'.repeat(10), 'END\r\n')
+    if (at % 10 === 0) askRepeatedly(socket, 'stats conns\r\n'.repeat(10), 'END\r\n')
   },
 }
 
-/** Who is disconnected comes again. */
+/** Starts a client, which reconnects if it is disconnected. */
 async function begin(at) {
   const socket = await connect()
   socket.on('error', () => {})

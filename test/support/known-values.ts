@@ -10,19 +10,19 @@ export interface Values {
   readonly bytes: readonly [min: number, max: number]
 }
 
-/** Of each client. */
+/** Counters per client. */
 const COUNTERS = 50
 const FOR_EVER = { lifetime: 0 }
 
 const keyOf = (k: number) => `key-${k}`
 
-/** Its length differs from key to key, and it says which key and version it is of. */
+/** The value encodes its key and version, and its length varies with both. */
 function expectedOf({ bytes: [min, max] }: Values, k: number, version: number): string {
   const length = min + ((k * 7_919 + version * 104_729) % (max - min + 1))
   return `${k}.${version};`.padEnd(length, `${version % 10}`)
 }
 
-/** Stores the first version of all of them, many at a time. */
+/** Stores version 0 of every key, in pipelined batches. */
 export async function fill({ cport }: ServerProcess, values: Values): Promise<void> {
   const socket = net.connect({ port: cport, host: '127.0.0.1' })
   const batch = Math.max(4, Math.floor((256 * 1_024) / values.bytes[1]))
@@ -50,8 +50,8 @@ export async function fill({ cport }: ServerProcess, values: Values): Promise<vo
 }
 
 /**
- * A program on the npm package memcache-client. It has every so-manieth key for itself, sets and gets them at
- * random, counts, and knows what it must find.
+ * A client built on the npm package memcache-client. It owns every `step`th key, runs random sets,
+ * gets and increments, and checks each result.
  */
 export class Reader {
   readonly #values: Values
@@ -63,7 +63,7 @@ export class Reader {
   #isStopped = false
   #running: Promise<void> = Promise.resolve()
   #client: MemcacheClient | null = null
-  /** Whether a server is down, or was just now. */
+  /** Whether a server is down or has only just returned. */
   isDisturbed = false
   isMoving: (key: string) => boolean = () => false
   readonly faults: string[] = []
@@ -134,7 +134,7 @@ export class Reader {
     this.#isStopped = true
   }
 
-  /** Reads all keys that it has. */
+  /** Checks every key that this client owns. */
   async checkAll({ cport }: ServerProcess): Promise<void> {
     const client = (await TextClient.connect(cport)) as TextClient
     const own: number[] = []
@@ -153,7 +153,7 @@ export class Reader {
     client.close()
   }
 
-  /** How long requests took, by what happened meanwhile; and forgets that. */
+  /** Formats latency percentiles by cluster state, and clears the samples. */
   static describe(readers: readonly Reader[]): string {
     const kinds = ['moving', 'resting', 'disturbed'] as const
     return kinds

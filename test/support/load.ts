@@ -1,7 +1,4 @@
-/**
- * Writers that keep a cluster busy and remember what they were told: every
- * write has a key of its own, so each answer can be held against the data.
- */
+/** Writers that load a cluster. Each write has its own key, so its reply can be checked later. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { ServerProcess, TestCluster } from './cluster.ts'
@@ -53,7 +50,7 @@ export class Load {
         await delay(5)
         continue
       }
-      // A few writes to each server in turn, so that leader and followers all take some.
+      // Rotate through the servers, so that both the leader and the followers receive writes.
       for (let count = 0; count < 50 && !client.isClosed && !this.#isStopping; count++) {
         await this.#writeOne(client, `key-${writer}-${n++}`)
       }
@@ -75,10 +72,10 @@ export class Load {
     else this.unknown.set(key, reply)
   }
 
-  /** Every acknowledged write can be read on this server, and no refused one. */
+  /** Checks that this server returns every acknowledged write and no rejected write. */
   async check(server: ServerProcess): Promise<void> {
     const client = await TextClient.connect(server.cport)
-    if (!client) throw new Error(`nobody listens on ${server.cport}`)
+    if (!client) throw new Error(`no server is listening on port ${server.cport}`)
     const read = async (keys: string[]) => {
       const found = new Map<string, string>()
       for (let at = 0; at < keys.length; at += READ_KEYS) {
@@ -90,9 +87,9 @@ export class Load {
     }
     const stored = await read([...this.stored.keys()])
     const lost = [...this.stored].filter(([key, value]) => stored.get(key) !== value)
-    expect(lost, `acknowledged and not on ${server.cport}`).toEqual([])
+    expect(lost, `acknowledged but missing on ${server.cport}`).toEqual([])
     const refused = await read([...this.refused.keys()])
-    expect([...refused.keys()], `refused and yet on ${server.cport}`).toEqual([])
+    expect([...refused.keys()], `rejected but present on ${server.cport}`).toEqual([])
     client.close()
   }
 }

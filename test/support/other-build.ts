@@ -1,10 +1,10 @@
-/** Processes of another build of this store, an older one for example, in a cluster for tests. */
+/** Runs the processes of another build, such as an older release, in a test cluster. */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Place } from './cluster.ts'
 import { commandPath } from './processes.ts'
 
-/** Puts another path in place of this build's, and becomes what the rest of the command line says. */
+/** Substitutes the other build's path for this build's, then executes the command line. */
 const RUN_OTHER = `
   own=$1 other=$2; shift 2
   for word; do
@@ -15,14 +15,13 @@ const RUN_OTHER = `
   exec "$@"`
 
 /**
- * On loopback, with the same flags for Node as processes of this build.
- * @param directory A checkout that is built, or an installed package.
- * @throws where it is neither.
+ * Runs on loopback, with the same Node.js flags as this build.
+ * @param directory A built checkout or an installed package. Anything else throws.
  */
 export function placeOf(directory: string): Place {
   const path = resolve(directory, join('dist', 'bin', 'store.js'))
   if (!existsSync(path)) {
-    throw new Error(`${path} is not there: name a checkout that is built, or an installed package`)
+    throw new Error(`${path} does not exist: specify a built checkout or an installed package`)
   }
   const command = ['sh', '-c', RUN_OTHER, 'sh', commandPath('store'), path]
   return { cip: '127.0.0.1', sip: '127.0.0.1', command }

@@ -1,4 +1,4 @@
-/** A leader that is stopped and goes on when another one leads, asked for what that one stored. */
+/** Pauses the leader until it is replaced, and checks that it serves no stale read on resuming. */
 import { expect } from 'vitest'
 import type { TestCluster } from './cluster.ts'
 import { eventually } from './eventually.ts'

@@ -1,4 +1,4 @@
-/** What tests with real processes and files share. */
+/** Helpers for tests that use real processes and files. */
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'

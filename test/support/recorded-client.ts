@@ -1,10 +1,9 @@
 /**
- * A client of the library whose calls are kept as a history of operations on single keys, to
- * be checked against the sequential model (test/simulation/model.ts).
+ * Records a library client's calls as a history of single-key operations, to be checked against the
+ * sequential model (test/simulation/model.ts).
  *
- * In: operations of the model. Out: entries of a history. A call that failed definitely is
- * not among them: if it happened all the same, what others read has no explanation. One that
- * may have happened stays open, and takes effect at any later moment or never.
+ * A call that failed definitely is omitted, so the check fails if it took effect anyway. A call
+ * with an unknown outcome stays open: it may take effect at any later time, or never.
  */
 import type { Client, Item } from '../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../src/client/errors.ts'
@@ -23,7 +22,7 @@ export class ClientHistory {
   /** Failed calls, by code. */
   readonly failures = new Map<ErrorCode, number>()
 
-  /** @returns of each key whose history no single copy of the data can explain, that history. */
+  /** @returns the histories of the keys that are not linearizable. */
   check(): { violations: string[]; decidedCount: number; undecidedCount: number } {
     const violations: string[] = []
     let [decidedCount, undecidedCount] = [0, 0]
@@ -69,7 +68,7 @@ export class RecordedClient {
     this.#name = name
   }
 
-  /** @returns null where it failed. */
+  /** @returns null if the call failed. */
   async do(key: string, operation: Operation): Promise<Reply | null> {
     const entry = this.#begin(key, operation)
     const reply = await call(this.#client, key, operation).catch((error) =>
@@ -79,7 +78,7 @@ export class RecordedClient {
     return reply
   }
 
-  /** One call for all of them; each key of its own is read at some moment of it. */
+  /** One multi-key get, recorded as a separate read of each key. */
   async getMany(keys: readonly string[]): Promise<void> {
     const entries = keys.map((key) => this.#begin(key, { kind: 'get' }))
     try {
@@ -107,14 +106,14 @@ export class RecordedClient {
 
   #failed(entry: HistoryEntry, error: unknown): Reply | null {
     const { code, definite } = this.#history.countFailure(error)
-    // It read what was there.
+    // The call observed the value, so it belongs in the history.
     if (code === 'notNumber') return { status: 'CLIENT_ERROR' }
     if (definite) this.#history.entries.delete(entry)
     return null
   }
 }
 
-/** What the model calls the result. */
+/** Runs the operation and converts the result to the model's reply. */
 async function call(client: Client, key: string, operation: Operation): Promise<Reply> {
   switch (operation.kind) {
     case 'get':

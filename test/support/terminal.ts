@@ -1,7 +1,4 @@
-/**
- * A command on a terminal of its own, as `script` of util-linux makes one: what is typed goes
- * in, what the screen gets comes out, and nothing waits for time.
- */
+/** Runs a command on a pseudo-terminal, using `script` from util-linux. */
 import { type ChildProcess, spawn } from 'node:child_process'
 
 export const KEYS = {
@@ -19,11 +16,11 @@ const TIMEOUT_MS = 20_000
 export class Terminal {
   readonly #child: ChildProcess
   readonly #exit: Promise<number | null>
-  /** What the screen got and no `until` has found yet. */
+  /** Output that `until` has not consumed yet. */
   #rest = ''
   #onChange: () => void = () => {}
 
-  /** @param command Its words need no quotes of a shell. */
+  /** @param command Words that need no shell quoting. */
   constructor(command: readonly string[], environment: NodeJS.ProcessEnv = {}) {
     const line = `stty cols 100 rows 40 && exec ${command.join(' ')}`
     this.#child = spawn('script', ['--quiet', '--return', '--command', line, '/dev/null'], {
@@ -46,10 +43,7 @@ export class Terminal {
     this.#child.stdin?.write(keys.join(''))
   }
 
-  /**
-   * Waits until the screen got this, behind what was waited for before.
-   * @returns all up to its end.
-   */
+  /** Waits for `expected` in the unconsumed output. @returns the output through the match. */
   async until(expected: string | RegExp): Promise<string> {
     const deadlineMs = performance.now() + TIMEOUT_MS
     for (;;) {
@@ -77,7 +71,7 @@ export class Terminal {
     return this.#exit
   }
 
-  /** In case it did not end by itself. */
+  /** Kills the command if it is still running. */
   async kill(): Promise<void> {
     if (this.#child.exitCode === null) this.#child.kill('SIGKILL')
     await this.#exit

@@ -1,4 +1,4 @@
-/** A memcached text client: one request at a time with raw lines, or pipelined with whole replies. */
+/** A memcached text client: sequential requests with raw lines, or pipelined with full replies. */
 import net from 'node:net'
 import { ReplyReader, type WireReply } from '../simulation/replies.ts'
 
@@ -41,8 +41,8 @@ export class TextClient {
 
   /**
    * @param where A port, or the path of a Unix socket.
-   * @param timeoutMs For connecting; 0 for none.
-   * @returns null where nobody listens.
+   * @param timeoutMs Connection timeout; 0 for none.
+   * @returns null if the connection fails.
    */
   static connect(
     where: number | string,
@@ -63,12 +63,12 @@ export class TextClient {
     return this.#isClosed
   }
 
-  /** One reply line; `CLOSED` where the connection ended first. */
+  /** Returns the reply line, or `CLOSED` if the connection closes first. */
   async set(key: string, value: string): Promise<string> {
     return this.request(`set ${key} 0 0 ${Buffer.byteLength(value)}\r\n${value}\r\n`)
   }
 
-  /** The values of all keys that are there. @throws where the store answers with an error. */
+  /** Returns the values of the keys that exist. @throws on an error reply. */
   async get(keys: readonly string[]): Promise<Map<string, string>> {
     const found = new Map<string, string>()
     let line = await this.request(`get ${keys.join(' ')}\r\n`)
@@ -101,7 +101,7 @@ export class TextClient {
     return this.line()
   }
 
-  /** The next one, sent or to come. */
+  /** Waits for the next line. */
   line(): Promise<string> {
     return new Promise((resolve) => {
       this.#waiting = resolve

@@ -1,4 +1,4 @@
-/** Real processes with a cluster key and, if wanted, TLS. */
+/** Configures a real cluster with a cluster key and, optionally, TLS. */
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,13 +9,13 @@ import { makePair } from './certificates.ts'
 
 export const newKey = () => randomBytes(32).toString('hex')
 
-/** @returns its path. */
+/** @returns the path of the file. */
 export function writeSecret({ directory }: TestCluster, name: string, ...lines: string[]): string {
   writeFileSync(join(directory, name), `${lines.join('\n')}\n`, { mode: 0o600 })
   return join(directory, name)
 }
 
-/** For all that are started from now on, in the file `keys`. */
+/** Writes the key to the file `keys` and passes it to every process started from now on. */
 export function addKey(cluster: TestCluster, key = newKey()): void {
   cluster.sharedFlags.push('--cluster-key', writeSecret(cluster, 'keys', key))
 }

@@ -1,4 +1,4 @@
-/** A proxy on loopback that passes bytes on in random pieces and late, and may break connections. */
+/** A loopback proxy that fragments and delays data at random, and can break connections. */
 import { once } from 'node:events'
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,10 +7,13 @@ import type { Dice } from '../random.ts'
 
 export const HOST = '127.0.0.1'
 
-/** From 1 to `max`, with as many of each order of magnitude. */
+/** A log-uniform size from 1 to `max`. */
 export const anySize = (dice: Dice, max: number) => Math.ceil(max ** (dice.integer(0, 999) / 1_000))
 
-/** @param breaks Whether connections are reset or closed, half of them in their handshake. @returns its port. */
+/**
+ * @param breaks Whether to reset or close connections, half of them during the handshake.
+ * @returns the proxy's port.
+ */
 export async function thinLink(dice: Dice, port: number, breaks = false): Promise<number> {
   const options = { allowHalfOpen: true, noDelay: true }
   const server = net.createServer(options, (near) => {
@@ -25,10 +28,10 @@ export async function thinLink(dice: Dice, port: number, breaks = false): Promis
     const pass = async (from: net.Socket, to: net.Socket) => {
       for await (let rest of from.on('error', () => {}).iterator({ destroyOnReturn: false })) {
         while (rest.length > 0) {
-          const piece = rest.subarray(0, Math.min(leftBytes, anySize(dice, 1_000_000)))
-          rest = rest.subarray(piece.length)
-          leftBytes -= piece.length
-          const error = await new Promise((resolve) => to.write(piece, resolve))
+          const chunk = rest.subarray(0, Math.min(leftBytes, anySize(dice, 1_000_000)))
+          rest = rest.subarray(chunk.length)
+          leftBytes -= chunk.length
+          const error = await new Promise((resolve) => to.write(chunk, resolve))
           if (error || leftBytes === 0) return cut()
           if (dice.chance(0.2)) await delay(anySize(dice, 20))
         }

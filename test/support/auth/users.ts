@@ -5,10 +5,9 @@ import { Users } from '../../../src/auth/users.ts'
 export const accountsOf = (...lines: string[]) =>
   parseAuthFile(Buffer.from(lines.join('\n')), 'users')
 
-/** The users that a file with these lines has. */
 export const usersOf = (...lines: string[]) => new Users(accountsOf(...lines))
 
-/** A hash that takes little time, made without the code that is tested. */
+/** A low-cost scrypt hash, computed independently of the code under test. */
 export function cheapHash(password: string): string {
   const salt = randomBytes(12)
   const hash = scryptSync(password, salt, 32, { N: 1024 }).toString('base64').replace('=', '')

@@ -1,4 +1,4 @@
-/** What a test says was heard of a cluster; the rest is that of three servers that are well. */
+/** Builders for cluster observations. The defaults describe three healthy servers. */
 
 import type { Observation, Sample, Silence } from '../../../src/admin/observation.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
@@ -9,26 +9,26 @@ export const REFUSED: Silence = {
   text: "can't be reached (ECONNREFUSED)",
 }
 
-export function member(at: number, differs: Partial<MemberStatus> = {}): MemberStatus {
+export function member(at: number, overrides: Partial<MemberStatus> = {}): MemberStatus {
   return {
     ...{ id: `0000000${at}`, cip: '10.0.0.1', cport: 7000 + at, sip: '10.0.0.1', sport: 6000 + at },
     ...{ cluster: 'c1', role: at === 1 ? 'leader' : 'follower', voter: true },
     ...{ term: 3, lastTerm: 3, lastIndex: 1_000, commitIndex: 1_000, appliedIndex: 1_000 },
     ...{ lastHeardMsAgo: 100, alive: true, note: null },
-    ...differs,
+    ...overrides,
   }
 }
 
-export function status(differs: Partial<ClusterStatus> = {}): ClusterStatus {
+export function status(overrides: Partial<ClusterStatus> = {}): ClusterStatus {
   return {
     ...{ cluster: 'c1', leader: '00000001', whyNoLeader: null },
     ...{ membership: 'every server is a voter', reads: 'quorum' },
     members: [member(1), member(2), member(3)],
-    ...differs,
+    ...overrides,
   }
 }
 
-/** What one server tells itself. */
+/** The status that one server reports directly. */
 export function toldBy(at: number, status: ClusterStatus): Observation['told'] {
   return new Map([[`0000000${at}`, status]])
 }
@@ -44,11 +44,11 @@ export function sample(
   return { atMs, stats: new Map(texts) }
 }
 
-export function observation(differs: Partial<Observation> = {}): Observation {
+export function observation(overrides: Partial<Observation> = {}): Observation {
   return {
     ...{ status: status(), answering: new Set(), told: new Map() },
     balancers: [{ host: '10.0.0.9', port: 5002, failure: null, status: null }],
     ...{ samples: new Map(), before: new Map(), silences: new Map() },
-    ...differs,
+    ...overrides,
   }
 }

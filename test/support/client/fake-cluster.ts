@@ -1,17 +1,16 @@
 /**
- * A cluster that a test plays: load balancers and servers by port, in one process, under a
- * clock that stands still until it is moved. Nothing here happens by itself: `settle` lets
- * everything happen that can without time, `advance` moves the clock as well.
+ * A scripted in-process cluster: load balancers and servers by port, with a manual clock. `settle`
+ * runs all pending events; `advance` also moves the clock.
  */
 
 import type { Client, ConnectOptions } from '../../../src/client/client.ts'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import type { Address, Io, Stream, StreamHandler, Timer } from '../../../src/io/io.ts'
 
-/** What becomes of somebody who connects. */
-type Door = 'open' | 'refuses' | 'silent'
+/** How a node treats a connection attempt. */
+type ConnectBehavior = 'open' | 'refuses' | 'silent'
 
-/** @returns what it answers, or null for nothing. */
+/** @returns the reply, or null to send none. */
 export type Answer = (request: string, connection: FakeConnection) => string | null
 
 const STORAGE = /^(?:ms \S+|(?:set|add|replace|append|prepend|cas) \S+ \S+ \S+) (\d+)/
@@ -19,14 +18,14 @@ const STORAGE = /^(?:ms \S+|(?:set|add|replace|append|prepend|cas) \S+ \S+ \S+) 
 export class FakeCluster {
   nowMs = 1_000
   wallMs = 1_700_000_000_000
-  /** What is drawn, again and again. */
+  /** The value of every random draw. */
   dice = 0.5
   readonly #nodes = new Map<number, FakeNode>()
   #events: (() => void)[] = []
   #timers: { readonly atMs: number; readonly fn: () => void }[] = []
-  /** Streams that are not closed. */
+  /** Number of open streams. */
   openCount = 0
-  /** Where somebody has connected to. */
+  /** Hosts that the client has connected to. */
   readonly hosts = new Set<string>()
 
   readonly io: Io = {
@@ -53,7 +52,7 @@ export class FakeCluster {
     return this.#timers.length
   }
 
-  /** A load balancer, or a server, that answers as `answer` says. */
+  /** Adds a load balancer or server that replies with `answer`. */
   node(port: number, answer: Answer): FakeNode {
     const node = new FakeNode(this, port, answer)
     this.#nodes.set(port, node)
@@ -96,7 +95,7 @@ export class FakeCluster {
     await this.settle()
   }
 
-  /** The program does something else for so long: then timers come first, and behind them what has arrived. */
+  /** Simulates a blocked event loop: after `ms`, timers fire first, and then input is delivered. */
   async beBusy(ms: number): Promise<void> {
     this.nowMs += ms
     const due = this.#timers.filter(({ atMs }) => atMs <= this.nowMs)
@@ -105,7 +104,7 @@ export class FakeCluster {
     await this.settle()
   }
 
-  /** Settles, and hands on what the promise gives without time. @throws where it waits for time. */
+  /** Settles, then returns the promise's result. @throws if the promise is still pending. */
   async run<T>(promise: Promise<T>): Promise<T> {
     let isOver = false
     const over = () => {
@@ -113,7 +112,7 @@ export class FakeCluster {
     }
     promise.then(over, over)
     await this.settle()
-    if (!isOver) throw new Error('it waits for something')
+    if (!isOver) throw new Error('the promise is still pending')
     return promise
   }
 
@@ -146,13 +145,13 @@ export function statusAnswer(
 }
 
 export class FakeNode {
-  door: Door = 'open'
+  door: ConnectBehavior = 'open'
   answer: Answer
-  /** What a server says to who comes in. */
+  /** The reply to the client's handshake. */
   greeting = 'VERSION 1.6.45\r\n'
-  /** What it answers who asks for a session; servers of the release know none. */
+  /** The reply to `session`. The default is that of releases without sessions. */
   session = 'ERROR\r\n'
-  /** All that was asked here, without greetings. */
+  /** Every request received, except for handshakes. */
   readonly requests: string[] = []
   readonly connections = new Set<FakeConnection>()
   connectCount = 0
@@ -177,17 +176,17 @@ export class FakeNode {
   }
 }
 
-/** One stream; the client's side is `stream`, the test's the rest. */
+/** One connection: the client uses `stream`, and the test uses the other members. */
 export class FakeConnection {
   readonly #cluster: FakeCluster
   readonly #handler: StreamHandler
   #node: FakeNode | null = null
   #received = ''
-  /** The line with the number of the next request. */
+  /** The `once` line that carries the next request's sequence number. */
   #number = ''
   #writes: string[] = []
   isClosed = false
-  /** What several chunks were written as, themselves. */
+  /** The buffers passed to `writeAll`, not copied. */
   readonly chunks: Uint8Array[] = []
   /** What `write` returns from now on. */
   isRoomy = true
@@ -197,7 +196,7 @@ export class FakeConnection {
     this.#handler = handler
   }
 
-  /** Each write of the client's, as it came. */
+  /** The client's writes, one element per call. */
   get writes(): readonly string[] {
     return this.#writes
   }
@@ -286,7 +285,7 @@ export class FakeConnection {
     }
   }
 
-  /** Where the first whole request ends, but for its line end. */
+  /** The end of the first complete request, excluding its line terminator, or -1. */
   #requestEnd(): number {
     const lineEnd = this.#received.indexOf('\r\n')
     if (lineEnd === -1) return -1
@@ -300,7 +299,7 @@ export class FakeConnection {
   }
 }
 
-/** What a promise has come to by now. */
+/** Exposes a promise's current state. */
 export function watch<T>(promise: Promise<T>): { value?: T; error?: unknown; isOver: boolean } {
   const watched: { value?: T; error?: unknown; isOver: boolean } = { isOver: false }
   promise.then(

@@ -1,8 +1,8 @@
-/** A cluster of real servers that answer HTTP as well, at ports of their own. */
+/** A cluster of real servers, each with an HTTP port. */
 import { type ServerProcess, TestCluster } from '../cluster.ts'
 import { freePorts } from '../ports.ts'
 
-/** On a machine with much else to do, three processes take long to start. */
+/** Generous, because three processes start slowly on a busy machine. */
 const START_MS = 50_000
 
 export class HttpCluster {

@@ -1,4 +1,4 @@
-/** Holds replies against the description that the server gives of itself, src/http/openapi.json. */
+/** Checks replies against the OpenAPI document, src/http/openapi.json. */
 import document from '../../../src/http/openapi.json' with { type: 'json' }
 import type { Answer } from './served.ts'
 
@@ -21,7 +21,7 @@ export const RESPONSES = document.components.responses as unknown as Readonly<
   Record<string, Described>
 >
 
-/** Headers of HTTP itself, which every reply may have. */
+/** Standard headers that any reply may have. */
 const COMMON =
   /^(date|connection|keep-alive|content-(type|length)|cache-control|x-content-type-options|vary|access-control-.*)$/
 
@@ -37,12 +37,12 @@ export function resolve(response: Described): Described {
   return name === undefined ? response : (RESPONSES[name] ?? {})
 }
 
-/** @returns what such a reply has that the description lacks; null if there is nothing. */
+/** @returns how the reply departs from the OpenAPI document, or null if it conforms. */
 export function whyUndescribed(method: string, path: string, answer: Answer): string | null {
   const [bare = ''] = path.split('?')
   const pattern = bare.startsWith('/v1/keys/') && bare !== '/v1/keys/' ? '/v1/keys/{key}' : bare
   const operation = PATHS[pattern]?.[method === 'HEAD' ? 'get' : method.toLowerCase()]
-  if (!operation) return null // a path or a method that there is not
+  if (!operation) return null // unknown path or method
   const listed = operation.responses[answer.status]
   if (!listed) return `${method} ${pattern} has no ${answer.status}`
   const response = resolve(listed)

@@ -1,9 +1,9 @@
-/** Reads Prometheus' text format, and takes nothing that its documentation does not allow. */
+/** A strict parser for the Prometheus text format. */
 
 export interface ParsedMetric {
   readonly type: string
   readonly help: string
-  /** By what stands before the value, such as `up{job="a"}`. */
+  /** Keyed by name and labels, such as `up{job="a"}`. */
   readonly samples: Map<string, number>
 }
 
@@ -11,7 +11,7 @@ const SAMPLE =
   /^([a-z_:][\w:]*)(\{[a-z_]\w*="(?:[^"\\\n]|\\[\\"n])*"(?:,[a-z_]\w*="(?:[^"\\\n]|\\[\\"n])*")*\})? (\S+)$/i
 const HISTOGRAM_PARTS = /_(bucket|sum|count)$/
 
-/** @throws Error with the line that is wrong. */
+/** @throws Error with the invalid line. */
 export function parseMetrics(text: string): Map<string, ParsedMetric> {
   const metrics = new Map<string, ParsedMetric>()
   if (!text.endsWith('\n')) throw new Error('the last line does not end')
@@ -34,8 +34,8 @@ export function parseMetrics(text: string): Map<string, ParsedMetric> {
       const own = isPart ? full.replace(HISTOGRAM_PARTS, '') : full
       if (!metric || own !== name) throw refuse('outside its block')
       const number = Number(value.replace('Inf', 'Infinity'))
-      if (Number.isNaN(number)) throw refuse('no number')
-      if (metric.samples.has(full + labels)) throw refuse('twice')
+      if (Number.isNaN(number)) throw refuse('not a number')
+      if (metric.samples.has(full + labels)) throw refuse('duplicate sample')
       metric.samples.set(full + labels, number)
     }
   }
@@ -56,6 +56,6 @@ function checkHistogram(name: string, samples: ReadonlyMap<string, number>): voi
     numbers.every((n, at) => n >= (numbers[at - 1] ?? 0))
   const isWhole = bounds.at(-1) === Infinity && counts.at(-1) === samples.get(`${name}_count`)
   if (!rises(bounds) || !rises(counts) || !isWhole || !samples.has(`${name}_sum`)) {
-    throw new Error(`${name} is no histogram`)
+    throw new Error(`${name} is not a valid histogram`)
   }
 }

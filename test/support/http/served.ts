@@ -1,7 +1,4 @@
-/**
- * The HTTP port of a server, with real sockets, over a store of one replica that answers by itself.
- * A test can hold its answers back.
- */
+/** A server's HTTP port, with real sockets, over a single-replica store that a test can pause. */
 
 import http, { type IncomingHttpHeaders } from 'node:http'
 import net from 'node:net'
@@ -20,7 +17,7 @@ export const KIB = 1024
 export const MIB = 1024 * KIB
 const STATUS = { problems: [] }
 
-/** What it comes to within half a minute. */
+/** Polls a value for up to 30 seconds. */
 export const expectSoon = <T>(get: () => T) => expect.poll(get, { timeout: 30_000 })
 
 export class WillingStore extends ReplicaStore {
@@ -44,7 +41,7 @@ export class WillingStore extends ReplicaStore {
     }
   }
 
-  /** What is held back is answered, and nothing is held back any more. */
+  /** Completes the held requests and stops holding new ones. */
   release(): void {
     this.isHeld = false
     while (this.barriers.length + this.writes.length > 0) {
@@ -57,11 +54,11 @@ export class WillingStore extends ReplicaStore {
 export interface Answer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
-  /** One character for each byte. */
+  /** Decoded as latin1. */
   readonly body: string
 }
 
-interface Question {
+interface RequestParts {
   readonly headers?: http.OutgoingHttpHeaders
   readonly body?: string | Buffer
 }
@@ -98,7 +95,7 @@ export class Served {
           metrics: () => '',
         },
         unixMs: () => START_MS,
-        // The clock of a machine that has no battery.
+        // A machine whose wall clock was never set.
         io: { timers: io.timers, clock: { ...io.clock, wallMs: () => 0 } },
       }),
       ...options,
@@ -110,15 +107,15 @@ export class Served {
     return this.front.address.port
   }
 
-  /** @throws where the reply is none that the description has. */
-  async ask(method: string, path: string, question?: Question): Promise<Answer> {
+  /** @throws if the reply does not conform to the OpenAPI document. */
+  async ask(method: string, path: string, question?: RequestParts): Promise<Answer> {
     const answer = await ask(this.port, method, path, question)
     const why = whyUndescribed(method, path, answer)
     if (why !== null) throw new Error(`not described: ${why}`)
     return answer
   }
 
-  /** A connection of its own, on which a test writes what it likes. */
+  /** Opens a raw connection. */
   async connect(): Promise<Wire> {
     const wire = await Wire.connect(this.port)
     this.#wires.push(wire)
@@ -136,7 +133,7 @@ export function ask(
   port: number,
   method: string,
   path: string,
-  { headers = {}, body = '' }: Question = {},
+  { headers = {}, body = '' }: RequestParts = {},
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const length = body.length > 0 ? { 'Content-Length': Buffer.byteLength(body) } : {}
@@ -160,9 +157,9 @@ export function ask(
 
 export class Wire {
   readonly #socket: net.Socket
-  /** All that came, one character for each byte. */
+  /** Everything received, decoded as latin1. */
   text = ''
-  /** Whether the server has ended its half. */
+  /** Whether the server has half-closed the connection. */
   isEnded = false
   isClosed = false
 
@@ -189,7 +186,7 @@ export class Wire {
     })
   }
 
-  /** Bytes that the system has not taken yet. */
+  /** Bytes that the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength
   }
@@ -198,19 +195,18 @@ export class Wire {
     this.#socket.write(typeof text === 'string' ? Buffer.from(text, 'latin1') : text)
   }
 
-  /** A request, with this body or none. */
   ask(method: string, path: string, body: string | null = null, ...headers: string[]): void {
     const length = body === null ? [] : [`Content-Length: ${body.length}`]
     const head = [`${method} ${path} HTTP/1.1`, 'Host: localhost', ...length, ...headers]
     this.send(`${head.join('\r\n')}\r\n\r\n${body ?? ''}`)
   }
 
-  /** Waits until all that came has this in it. */
+  /** Waits until the received text matches. */
   hear(pattern: RegExp): Promise<unknown> {
     return eventually(`${pattern} in ${this.text.slice(0, 500)}`, () => pattern.test(this.text))
   }
 
-  /** The statuses of all replies so far, whose bodies have no `HTTP/1.1`. */
+  /** The status codes of all replies so far. No body may contain `HTTP/1.1`. */
   get statuses(): number[] {
     return [...this.text.matchAll(/HTTP\/1\.1 (\d+) /g)].map(([, status]) => Number(status))
   }
@@ -225,7 +221,6 @@ export class Wire {
     }
   }
 
-  /** Takes nothing more until `resume`. */
   pause(): void {
     this.#socket.pause()
   }
@@ -234,7 +229,7 @@ export class Wire {
     this.#socket.resume()
   }
 
-  /** Ends its half. */
+  /** Half-closes the connection. */
   end(): void {
     this.#socket.end()
   }

@@ -1,6 +1,6 @@
 /**
- * A client of HTTP that calls as the library's client does, so that the same histories can be made with it.
- * Each call is one request, at one server; a server that refuses connections gives way to the next.
+ * An HTTP client with the library's interface, so that it can record the same histories. Each call
+ * is one request to one server. After a connection failure it moves to the next server.
  */
 import http from 'node:http'
 import type { Client, Item } from '../../../src/client/api.ts'
@@ -9,13 +9,13 @@ import type { Answer } from './served.ts'
 
 const TIMEOUT_MS = 5_000
 
-interface Question {
+interface RequestParts {
   readonly query?: string
   readonly headers?: http.OutgoingHttpHeaders
   readonly body?: string
 }
 
-/** Of the library's client, what a recorded one calls with single keys. */
+/** The single-key methods that `RecordedClient` calls. */
 type Calls = Pick<
   Client,
   'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas' | 'delete' | 'incr' | 'decr'
@@ -26,7 +26,7 @@ export class HttpStoreClient implements Calls {
   readonly #agent = new http.Agent({ keepAlive: true })
   #at: number
 
-  /** @param first The place of the server that is asked first. */
+  /** @param first Index of the first server to use. */
   constructor(ports: readonly number[], first: number) {
     this.#ports = ports
     this.#at = first % ports.length
@@ -105,20 +105,20 @@ export class HttpStoreClient implements Calls {
     return status === 404 ? null : BigInt(body)
   }
 
-  /** @throws StoreError with the reply's own code, where its status is none of these. */
+  /** @throws StoreError with the reply's error code, if the status is not in `expected`. */
   async #ask(
     method: string,
     key: string,
     expected: readonly number[],
-    question: Question = {},
+    parts: RequestParts = {},
   ): Promise<Answer> {
-    const answer = await this.#send(method, key, question)
+    const answer = await this.#send(method, key, parts)
     if (expected.includes(answer.status)) return answer
     const { error, message } = JSON.parse(answer.body)
     throw new StoreError(error as ErrorCode, message)
   }
 
-  #send(method: string, key: string, { query, headers, body = '' }: Question): Promise<Answer> {
+  #send(method: string, key: string, { query, headers, body = '' }: RequestParts): Promise<Answer> {
     const path = `/v1/keys/${key}${query === undefined ? '' : `?${query}`}`
     const port = this.#ports[this.#at]
     return new Promise((resolve, reject) => {

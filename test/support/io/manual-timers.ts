@@ -1,4 +1,4 @@
-/** Timers that a test fires, and what it takes to see everything through that is under way. */
+/** Manually fired timers, and a helper that flushes pending promises. */
 import type { Timer, Timers } from '../../../src/io/io.ts'
 
 export class ManualTimers implements Timers {
@@ -23,14 +23,14 @@ export class ManualTimers implements Timers {
     return this.#due.length
   }
 
-  /** Fires all that wait, the soonest first. */
+  /** Fires all pending timers, earliest first. */
   fire(): void {
     const due = this.#due.sort((a, b) => a.dueMs - b.dueMs)
     this.#due = []
     for (const { fn } of due) fn()
   }
 
-  /** So much time goes by: fires those whose turn has come then. */
+  /** Advances the clock and fires the timers that are due. */
   advance(ms: number): void {
     this.#nowMs += ms
     const due = this.#due.filter(({ dueMs }) => dueMs <= this.#nowMs)
@@ -39,7 +39,7 @@ export class ManualTimers implements Timers {
   }
 }
 
-/** Resolves once all promises have settled that settle without outside help. */
+/** Resolves once the microtask queue is empty. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

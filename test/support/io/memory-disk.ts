@@ -1,34 +1,32 @@
 /**
- * A disk in memory that keeps apart what can be read and what is durable.
+ * An in-memory disk that tracks readable and durable state separately.
  *
- * In: the calls of `Disk`, and faults: `fail`, `hold`, `haltAt`, `flipBit`.
- * Out: `crash` and `kill` give the disk that the next start finds. This one is
- * dead then: its calls never resolve, like those of a process that is gone.
+ * `fail`, `hold`, `haltAt` and `flipBit` inject faults. `crash` and `kill` return the disk as the
+ * next start finds it; calls on the old disk never resolve, like those of a dead process.
  *
- * A write is readable at once and durable after a datasync of its file; a
- * creation, rename or removal after a sync of its directory. A failed sync
- * leaves what was written readable, but no later sync makes it durable. All
- * dice come from one seeded function and no clock is read, so equal calls give
- * equal outcomes.
+ * A write is readable at once, and durable after a datasync of its file. A creation, rename or
+ * removal is durable after a sync of its directory. After a failed sync the data stays readable,
+ * but no later sync makes it durable. The disk is deterministic: it has one seeded random source
+ * and reads no clock.
  */
 import { basename, dirname } from 'node:path/posix'
 import type { Disk, DiskFile, FileId, Lock, OpenOptions } from '../../../src/io/io.ts'
 import { seededRandom } from '../random.ts'
 
-/** What a device writes whole or not at all. */
+/** The unit of atomic writes. */
 export const SECTOR_BYTES = 512
 const SIZE_BYTES = 16 * 1024 * 1024
 
-/** What a power loss does to each thing that was not synced. */
+/** What a power loss does to each unsynced change. */
 export type Fate = 'lose' | 'keep' | 'random'
 
 export interface CrashPolicy {
-  /** `random` is by sector; `torn` keeps all but the newest write, and of that only its start. */
+  /** `random` decides per sector; `torn` keeps every write, but only a prefix of the newest. */
   readonly contents: Fate | 'torn'
   readonly names: Fate
 }
 
-/** Those that draw dice differ from one crash to the next. */
+/** The randomized policies give a different result for each crash. */
 export const CRASH_POLICIES: readonly CrashPolicy[] = [
   { contents: 'lose', names: 'lose' },
   { contents: 'lose', names: 'keep' },
@@ -52,7 +50,7 @@ export type MutationKind =
 export interface Mutation {
   readonly kind: MutationKind
   readonly path: string
-  /** Of a write. */
+  /** Set for writes. */
   readonly bytes?: Buffer
 }
 
@@ -63,19 +61,19 @@ export interface MemoryDiskOptions {
 }
 
 export class MemoryDisk implements Disk {
-  /** Changes begun so far: every call that is not a mere read. */
+  /** Number of mutating calls started so far. */
   mutationCount = 0
-  /** The change with this number begins but never ends, and nothing happens after it. */
+  /** The mutation with this number starts but never completes, and the disk halts. */
   haltAt = Number.POSITIVE_INFINITY
   /** Nothing can be written or created. */
   isFull = false
-  /** What files may still grow by. */
+  /** Remaining free space. */
   roomBytes = Number.MAX_SAFE_INTEGER
-  /** Something was written past that. */
+  /** Whether a write has exceeded `roomBytes`. */
   isOverrun = false
-  /** What all files may take together. The disk does not say so, and takes of a write what fits. */
+  /** Limit on total file size, not reported by `freeBytes`. A write that exceeds it is partial. */
   quotaBytes = Number.POSITIVE_INFINITY
-  /** How large it is, and says it is. */
+  /** The capacity, both enforced and reported. */
   diskBytes = Number.POSITIVE_INFINITY
   readonly halted: Promise<void>
   /** Called as each change begins. */
@@ -102,7 +100,7 @@ export class MemoryDisk implements Disk {
 
   // ---------------------------------------------------------------- faults
 
-  /** Power is lost: what was not synced meets its fate. May be called again for another outcome. */
+  /** Simulates a power loss. Call it again for another outcome of the same crash. */
   crash({ contents, names }: CrashPolicy): MemoryDisk {
     this.halt()
     const newest = this.#newestWrite()
@@ -123,7 +121,7 @@ export class MemoryDisk implements Disk {
     })
   }
 
-  /** The process dies and the machine lives on: all stays readable, and as unsynced as it was. */
+  /** Simulates a process crash: all data stays readable, and unsynced data stays unsynced. */
   kill(): MemoryDisk {
     this.halt()
     const copies = new Map<Inode, Inode>()
@@ -152,7 +150,7 @@ export class MemoryDisk implements Disk {
     this.#failures.push({ kind, left: nth, code })
   }
 
-  /** Whatever was told to fail and has not yet will not. */
+  /** Cancels the injected failures that have not yet occurred. */
   forgetFailures(): void {
     this.#failures.length = 0
   }
@@ -165,9 +163,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * A disk with the same files, for `options` of another machine; this one goes on. What was not synced
-   * is durable there.
-   * @param isClone Of the device, not of each file: then files can't tell that they were copied.
+   * Copies the files to another machine's disk, where unsynced data is durable too.
+   * @param isClone Copies the device instead of each file, which preserves the inode numbers.
    */
   copied(options: MemoryDiskOptions, isClone: boolean): MemoryDisk {
     const disk = new MemoryDisk(options)
@@ -187,7 +184,7 @@ export class MemoryDisk implements Disk {
     return disk
   }
 
-  /** Changes of this kind wait until the function returned is called. */
+  /** Blocks changes of this kind until the returned function is called. */
   hold(kind: MutationKind): () => void {
     let release = (): void => {}
     this.#holds.set(
@@ -202,7 +199,7 @@ export class MemoryDisk implements Disk {
     return () => release()
   }
 
-  /** Damages one bit, on the device as well. */
+  /** Flips one bit in both the readable and the durable contents. */
   flipBit(path: string, offset: number, bit = 0): void {
     const inode = this.#inode(path)
     for (const contents of [inode.readable, inode.durable]) {
@@ -222,13 +219,13 @@ export class MemoryDisk implements Disk {
     directory.durable.set(basename(path), inode)
   }
 
-  /** What can be read of a file now. */
+  /** The readable contents of a file. */
   bytes(path: string): Buffer {
     const { readable } = this.#inode(path)
     return readable.read(0, readable.length)
   }
 
-  /** Whether these bytes stand, durably, in a file whose path begins so. */
+  /** Whether a file under `prefix` durably contains these bytes. */
   hasDurably(prefix: string, bytes: Buffer): boolean {
     for (const [path, { durable }] of this.#directories) {
       if (!path.startsWith(prefix)) continue
@@ -255,19 +252,19 @@ export class MemoryDisk implements Disk {
   }
 
   async list(path: string): Promise<string[]> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     return [...(this.#directories.get(path)?.readable.keys() ?? [])].sort()
   }
 
   async readFile(path: string): Promise<Buffer | null> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     const inode = this.#directories.get(dirname(path))?.readable.get(basename(path))
     return inode ? inode.readable.read(0, inode.readable.length) : null
   }
 
   async open(path: string, { create, isDurable = false }: OpenOptions): Promise<DiskFile> {
     if (!create) {
-      await this.#look()
+      await this.#yieldUnlessHalted()
       return this.#handle(path, this.#inode(path), isDurable)
     }
     const inode = new Inode(new Contents(), new Contents(), [])
@@ -303,25 +300,25 @@ export class MemoryDisk implements Disk {
   }
 
   async freeBytes(): Promise<number> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     if (this.diskBytes === Number.POSITIVE_INFINITY) return this.roomBytes
     return Math.max(0, Math.min(this.roomBytes, this.diskBytes - this.usedBytes))
   }
 
-  /** A small one, of which little is kept free; what it has room for is another matter. */
+  /** Small, so that the disk reserve is small. It is independent of `roomBytes`. */
   async sizeBytes(): Promise<number> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     return Math.min(SIZE_BYTES, this.diskBytes)
   }
 
   async fileId(path: string): Promise<FileId | null> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     const inode = this.#directories.get(dirname(path))?.readable.get(basename(path))
     return inode ? { file: String(inode.number), device: this.#device } : null
   }
 
   async lock(path: string): Promise<Lock | null> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     if (this.#locks.has(path)) return null
     this.#locks.add(path)
     return { release: async () => void this.#locks.delete(path) }
@@ -336,11 +333,11 @@ export class MemoryDisk implements Disk {
       inode.durable = this.#afterCrash(inode, 'random', 0)
       inode.unsynced = []
     }
-    /** Nothing before or behind these bytes. */
+    /** Syncs only this byte range. */
     const syncOnly = (start: number, end: number) => {
       const effect = () => {
         checkOpen()
-        // As they are by now: what was written there earlier, and not synced, can't come back.
+        // Use the current bytes, so that an earlier unsynced write to the range cannot reappear.
         inode.durable.write(inode.readable.read(start, end - start), start)
         inode.unsynced = inode.unsynced.flatMap((write) => outside(write, start, end))
       }
@@ -348,17 +345,17 @@ export class MemoryDisk implements Disk {
     }
     const file: DiskFile = {
       read: async (offset, length) => {
-        await this.#look()
+        await this.#yieldUnlessHalted()
         checkOpen()
         return inode.readable.read(offset, length)
       },
       size: async () => {
-        await this.#look()
+        await this.#yieldUnlessHalted()
         checkOpen()
         return inode.readable.length
       },
       write: (chunks, offset) => {
-        /** Copied when the write ends, as a real one may read the chunks until then. */
+        /** Copies the chunks on completion, because a real write may read them until then. */
         const put = (share: number) => {
           checkOpen()
           const all = Buffer.concat(chunks)
@@ -387,7 +384,7 @@ export class MemoryDisk implements Disk {
           onSyncFailure,
         ),
       close: async () => {
-        await this.#look()
+        await this.#yieldUnlessHalted()
         isClosed = true
       },
     }
@@ -403,24 +400,24 @@ export class MemoryDisk implements Disk {
 
   // ---------------------------------------------------------------- inside
 
-  async #look(): Promise<void> {
+  async #yieldUnlessHalted(): Promise<void> {
     await null
     if (this.#isHalted) await new Promise<never>(() => {})
   }
 
-  /** @param onFailure What still happens of a change that is told to fail. */
+  /** @param onFailure The partial effect of a change that fails. */
   async #mutate(mutation: Mutation, effect: () => void, onFailure = () => {}): Promise<void> {
-    await this.#look()
+    await this.#yieldUnlessHalted()
     const { kind, path } = mutation
     this.onMutation(mutation)
     if (++this.mutationCount === this.haltAt) {
       this.halt()
-      // What a sync has done by then is up to the fate of what it should have synced.
+      // The crash policy decides the effect of an interrupted sync.
       if (kind !== 'datasync' && kind !== 'syncDirectory') effect()
     }
     await this.#options.latency?.(mutation)
     await this.#holds.get(kind)
-    await this.#look()
+    await this.#yieldUnlessHalted()
     const isRefused = this.isFull && (kind === 'write' || kind === 'create')
     const code = isRefused ? 'ENOSPC' : this.#takeFailure(kind)
     if (code !== null) {
@@ -430,7 +427,7 @@ export class MemoryDisk implements Disk {
     effect()
   }
 
-  /** What is removed is not given back: too little is safe. */
+  /** Removing files does not restore `roomBytes`: underestimating free space is safe. */
   #grow(path: string, bytes: number): void {
     if (bytes <= 0) return
     if (bytes > this.roomBytes) {
@@ -440,14 +437,13 @@ export class MemoryDisk implements Disk {
     this.roomBytes -= bytes
   }
 
-  /** How much of what a file is to grow by is too much. */
+  /** The number of bytes by which this growth would exceed the quota. */
   #overQuota(bytes: number): number {
-    const mostBytes = Math.min(this.quotaBytes, this.diskBytes)
-    if (bytes <= 0 || mostBytes === Number.POSITIVE_INFINITY) return 0
-    return Math.max(0, this.usedBytes + bytes - mostBytes)
+    const limitBytes = Math.min(this.quotaBytes, this.diskBytes)
+    if (bytes <= 0 || limitBytes === Number.POSITIVE_INFINITY) return 0
+    return Math.max(0, this.usedBytes + bytes - limitBytes)
   }
 
-  /** What all files take together. */
   get usedBytes(): number {
     return this.files().reduce((sum, path) => sum + this.#inode(path).readable.length, 0)
   }
@@ -493,12 +489,12 @@ export class MemoryDisk implements Disk {
     for (const { order, offset, bytes } of inode.unsynced) {
       if (fate === 'random') this.#writeSomeSectors(contents, bytes, offset)
       else if (fate === 'torn' && order === newest) {
-        // Short starts are as likely as long ones.
+        // Log-uniform, so that short prefixes are as likely as long ones.
         const length = Math.floor((bytes.length + 1) ** this.#random()) - 1
         contents.write(bytes.subarray(0, length), offset)
       } else if (fate !== 'lose') contents.write(bytes, offset)
     }
-    // The size may be there without the bytes: those read as zeros.
+    // The file size may be durable without the data, which then reads as zeros.
     if (fate === 'random' && this.#survives('random')) contents.extend(inode.readable.length)
     return contents
   }
@@ -527,13 +523,13 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** A name and the file it stands for from now on; null for none. */
+/** A name and its new inode, or null if the name is removed. */
 type NameChange = readonly [name: string, inode: Inode | null]
 
 interface Directory {
   readable: Map<string, Inode>
   durable: Map<string, Inode>
-  /** In order; each happens as a whole or not at all. */
+  /** In order; each change is atomic. */
   unsynced: (readonly NameChange[])[]
 }
 
@@ -543,15 +539,15 @@ interface Write {
   readonly bytes: Buffer
 }
 
-/** All have as many digits, as files that name them are as long then. */
+/** Inode numbers have a fixed width, so that files that record them have a fixed size. */
 let lastInodeNumber = 1_000_000
 
-/** Nothing that is decided, drawn or traced may depend on which it is. */
+/** No decision, random draw or trace may depend on the value. */
 function newInodeNumber(): number {
   return ++lastInodeNumber
 }
 
-/** What of a write is neither at `start` nor between that and `end`. */
+/** The parts of a write that lie outside [start, end). */
 function outside({ order, offset, bytes }: Write, start: number, end: number): Write[] {
   const before = bytes.subarray(0, Math.max(0, start - offset))
   const afterAt = Math.max(offset, end)
@@ -580,7 +576,7 @@ class Inode {
   }
 }
 
-/** Bytes that grow. */
+/** A growable buffer. */
 class Contents {
   #buffer = Buffer.alloc(0)
   length = 0

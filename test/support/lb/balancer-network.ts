@@ -1,7 +1,7 @@
 /**
- * Load balancers and servers in virtual time: the real coordinator and the real link, and between
- * them datagrams as they are on the wire, late, doubled, lost and out of order where a test wants
- * that. Of a server there is what it would have on its disk; who leads is looked up, not elected.
+ * Load balancers and servers in virtual time. The real `Coordinator` and `BalancerLink` exchange
+ * encoded datagrams, which a test can delay, duplicate, drop and reorder. A server is reduced to
+ * its on-disk state, and the leader is computed instead of elected.
  */
 import type { Address, Io, Timer } from '../../../src/io/io.ts'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
@@ -20,7 +20,7 @@ import { BalancerLink } from '../../../src/server/peers/balancer-link.ts'
 const TICK_MS = 100
 const FORM_MS = 60
 
-/** What a server has on its disk. */
+/** A server's on-disk state. */
 export interface Data {
   id: string
   cluster: string | null
@@ -28,7 +28,7 @@ export interface Data {
 }
 
 export interface Net {
-  /** Of each datagram, in milliseconds. */
+  /** Delay of each datagram, in milliseconds. */
   readonly delay: () => number
   readonly isLost: () => boolean
   readonly isDoubled: () => boolean
@@ -45,7 +45,7 @@ export class BalancerNetwork {
   nowMs = 1_000_000
   readonly balancers = new Map<string, BalancerHost>()
   readonly servers: ServerHost[] = []
-  /** Ids of the servers that have a vote, by cluster. */
+  /** Voter IDs by cluster. */
   readonly voters = new Map<string, Set<string>>()
   readonly net: Net
   #due: Due[] = []
@@ -89,7 +89,7 @@ export class BalancerNetwork {
     if (this.net.isDoubled()) this.after(this.net.delay(), fn)
   }
 
-  /** A load balancer with a record, or a new one; several are in every server's list, in this order. */
+  /** Starts or restarts a load balancer. Servers list the load balancers in creation order. */
   balancer(name: string, record: ClusterRecord | null = null): BalancerHost {
     this.balancers.get(name)?.stop()
     const balancer = new BalancerHost(this, name, record)
@@ -103,7 +103,7 @@ export class BalancerNetwork {
     return server
   }
 
-  /** Servers of a cluster with data, all of them voters; they run from now on. */
+  /** Starts the voters of an existing cluster. */
   members(cluster: string, ...hosts: readonly string[]): ServerHost[] {
     return this.data(cluster, hosts.length).map((data, at) => this.server(hosts[at] ?? '', data))
   }
@@ -114,7 +114,7 @@ export class BalancerNetwork {
     return all
   }
 
-  /** Of the voters that run, where they are enough, the oldest member. */
+  /** The oldest running voter, if a majority is running. */
   leaderOf(cluster: string | null): ServerHost | undefined {
     const voters = [...(this.voters.get(cluster ?? '') ?? [])]
     const there = voters.flatMap((id) => {
@@ -204,10 +204,10 @@ export class ServerHost {
   readonly data: Data
   readonly said: string[] = []
   isRunning = true
-  /** Why it ended by itself. */
+  /** The reason, if the server stopped itself. */
   ended: string | null = null
   readonly #network: BalancerNetwork
-  readonly #life: string
+  readonly #incarnation: string
   readonly #link: BalancerLink
   #isFrozen = false
   #missed: (() => void)[] = []
@@ -216,7 +216,7 @@ export class ServerHost {
     this.#network = network
     this.host = host
     this.data = data
-    this.#life = network.name('life')
+    this.#incarnation = network.name('life')
     const say = (_: object, text: string) => void this.said.push(text)
     this.#link = new BalancerLink({
       io: {
@@ -250,7 +250,7 @@ export class ServerHost {
     this.#link.stop()
   }
 
-  /** Its machine is suspended; what was sent to it and its timers wait. */
+  /** Suspends the machine: datagrams and timers wait until `wake`. */
   freeze(): void {
     this.#isFrozen = true
   }
@@ -285,7 +285,7 @@ export class ServerHost {
     const isVoter = this.#network.voters.get(cluster ?? '')?.has(id) ?? false
     const address = { cip: this.host, cport: 1, sip: this.host, sport: 2 }
     return {
-      ...{ id, ...address, cluster, life: this.#life, requestCount: 0, voter: isVoter },
+      ...{ id, ...address, cluster, life: this.#incarnation, requestCount: 0, voter: isVoter },
       ...{ role: leader === this ? 'leader' : 'follower', leader: leader?.data.id ?? null },
       ...{ term: 1, lastTerm: 1, lastIndex, commitIndex: lastIndex, appliedIndex: lastIndex },
     }
@@ -304,7 +304,7 @@ export class ServerHost {
   #join(cluster: string): void {
     this.data.cluster ??= cluster
     if (this.data.cluster !== cluster || this.data.lastIndex > 0) return
-    if (!this.#network.leaderOf(cluster)) return // nobody adds it
+    if (!this.#network.leaderOf(cluster)) return // no leader to add it
     this.data.lastIndex = 1
     this.#network.voters.get(cluster)?.add(this.data.id)
   }

@@ -1,6 +1,6 @@
 /**
- * Packets of memcached's binary protocol, as tests make and read them: text with one character for
- * each byte. Written apart from the sources, so that a mistake there is not repeated here.
+ * Builds and parses memcached binary protocol packets as latin1 strings. It is independent of src,
+ * so that it does not repeat a mistake made there.
  */
 
 const HEADER_BYTES = 24
@@ -53,8 +53,8 @@ export interface ReplyPacket {
 }
 
 /**
- * @returns the reply that begins at `start` and where it ends, or null if it is not complete.
- * @throws Error if it is no reply.
+ * @returns the reply at `start` and its end offset, or null if the reply is incomplete.
+ * @throws Error if the bytes are not a reply.
  */
 export function readReplyPacket(
   text: string,
@@ -85,7 +85,7 @@ export function readReplyPacket(
   return { reply, end }
 }
 
-/** All replies in a text that has nothing else. */
+/** Parses a text that consists of complete replies. */
 export function replyPackets(text: string): ReplyPacket[] {
   const replies: ReplyPacket[] = []
   for (let at = 0; at < text.length; ) {

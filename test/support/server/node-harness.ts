@@ -1,9 +1,7 @@
 /**
- * One machine and what runs on it, moving only when a test says so.
- *
- * `Machine` is an `Io`: a clock that stands until `advance`, a disk in memory
- * that holds back changes by path and notes who opens what, and datagrams from
- * a load balancer. `Member` is a node on it whose peers the test plays.
+ * One machine, stepped by the test. `Machine` is an `Io` with a manual clock, an in-memory disk
+ * that can block changes by path and tracks open files, and datagrams from a load balancer.
+ * `Member` is a replica on that machine; the test plays its peers.
  */
 import type { DiskFile, Io, OpenOptions } from '../../../src/io/io.ts'
 import type { ToServer } from '../../../src/protocol/cluster/balancer.ts'
@@ -25,19 +23,19 @@ export const CLUSTER = 'cluster-1'
 export const DATA = 'data'
 export const LOG = `${DATA}/groups/0/log`
 export const VOTE = `${DATA}/vote`
-/** Of the member under test. */
+/** ID of the member under test. */
 export const SELF = 'me'
 const BALANCER = { host: 'balancer', port: 5001 }
 export const REQUEST_TIMEOUT_MS = 2_000
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** Notes files that are opened a second time, in the same way, before they are closed. */
+/** Records files that are opened twice in the same mode without being closed. */
 class WatchedDisk extends MemoryDisk {
   readonly openedTwice: string[] = []
   readonly #open = new Set<string>()
 
   override async open(path: string, options: OpenOptions): Promise<DiskFile> {
-    // It is renamed while it is open.
+    // A temporary file is renamed while it is open.
     const name = `${path.replace(/\.tmp$/, '')}${options.isDurable ? ', durably' : ''}`
     if (this.#open.has(name)) this.openedTwice.push(name)
     this.#open.add(name)
@@ -87,14 +85,14 @@ export class Machine {
         listen: async () => ({ close: async () => {} }),
         listenAtFile: () => Promise.reject() as never,
         connect: () => {
-          throw new Error('nobody to connect to')
+          throw new Error('this machine has no peers to connect to')
         },
       },
       process: { pid: 1, boot: 'b', machine: 'm', cpuMs: () => ({ user: 0, system: 0 }) },
     }
   }
 
-  /** Lets so much time pass; with 0, all happens that is not held and waits for no time. */
+  /** Advances the clock. With 0, runs everything that is neither held nor waiting for a timer. */
   async advance(ms = 0): Promise<void> {
     const untilMs = this.#nowMs + ms
     for (;;) {
@@ -109,7 +107,7 @@ export class Machine {
     this.#nowMs = untilMs
   }
 
-  /** Changes of this kind wait, to paths that begin so, until the function returned is called. */
+  /** Blocks changes of this kind under `path` until the returned function is called. */
   hold(kind: MutationKind, path: string): () => void {
     let release = () => {}
     const released = new Promise<void>((resolve) => {
@@ -160,13 +158,13 @@ export class Machine {
   }
 }
 
-/** A node and the messages between it and peers that the test plays. */
+/** A replica and its messages to and from the peers that the test plays. */
 export class Member {
   readonly machine: Machine
   readonly node: Replica
   readonly #sent: PeerMessage[]
   readonly #writer = new RecordWriter(CLUSTER)
-  /** Under which ids writes were forwarded. */
+  /** Request IDs of the forwarded writes, by name. */
   readonly #ids = new Map<string, number>()
 
   private constructor(machine: Machine, node: Replica, sent: PeerMessage[]) {
@@ -175,7 +173,7 @@ export class Member {
     this.#sent = sent
   }
 
-  /** With an empty log. */
+  /** Starts a replica with an empty log. */
   static async start(
     machine = new Machine(),
     limits?: Limits,
@@ -209,7 +207,7 @@ export class Member {
     return new Member(machine, node, sent)
   }
 
-  /** What it has sent of this type since the last call. */
+  /** The messages of this type sent since the last call. */
   sent<T extends PeerMessage['type']>(type: T): Extract<PeerMessage, { type: T }>[] {
     const isAsked = (message: PeerMessage): message is Extract<PeerMessage, { type: T }> =>
       message.type === type
@@ -235,13 +233,13 @@ export class Member {
     )
   }
 
-  /** @param outcomes Takes what becomes of it. */
+  /** @param outcomes Receives the outcome. */
   write(lane: ClientState, name: string, outcomes: WriteOutcome[] = []): void {
     const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
     this.node.write(commandOf(name), waiterOf(lane, done))
   }
 
-  /** Several that came together. @returns whether they were taken as one. */
+  /** Submits consecutive sets. @returns whether they were accepted as one batch. */
   writeSets(lane: ClientState, names: readonly string[], outcomes: WriteOutcome[] = []): boolean {
     const commands = Buffer.concat(names.map(commandOf))
     const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
@@ -253,7 +251,7 @@ export class Member {
     await this.machine.advance()
   }
 
-  /** The answer to a write that was forwarded. */
+  /** Delivers the response to a forwarded write. */
   async hearAnswer(from: string, name: string, outcome: WriteOutcome): Promise<void> {
     const id = this.#ids.get(name)
     if (id === undefined) throw new Error(`${name} was not forwarded`)
@@ -282,7 +280,7 @@ export class Member {
     return this.#writer.createEntry({ term, index }, 0, payload)
   }
 
-  /** Its first entry is the configuration of three voters, `me`, `b` and `c`. */
+  /** Appends a first entry that configures three voters: `me`, `b` and `c`. */
   async joinVoters(leader: string, term: number, protocol = PROTOCOL): Promise<void> {
     const members = [SELF, 'b', 'c'].map((id) => {
       return { id, voter: true, cip: id, cport: 7001, sip: id, sport: 6001 }
@@ -292,7 +290,7 @@ export class Member {
     await this.hearAppend(leader, term, { term: 0, index: 0 }, [first])
   }
 
-  /** Wins the election of `term`, the one after its own, with the vote of `voter`. */
+  /** Wins the election for `term`, which must be the next term, with the vote of `voter`. */
   async becomeLeader(term: number, voter: string): Promise<void> {
     const answer = { from: voter, to: SELF, term, granted: true }
     this.node.admin.campaign()

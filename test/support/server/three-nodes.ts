@@ -1,6 +1,6 @@
 /**
- * Three whole servers, but for their sockets, in simulated time on disks in memory: their
- * power can go, all at once or one by one. And a client whose writes tell what must be stored.
+ * Three replicas in simulated time on in-memory disks, which can lose power together or one at a
+ * time, and a client that tracks which writes must be stored.
  */
 import type { Io } from '../../../src/io/io.ts'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
@@ -21,7 +21,7 @@ const CLUSTER = 'cluster-1'
 export const DATA = 'data'
 export const GROUP = `${DATA}/groups/0`
 const STEP_MS = 10
-const PATIENCE_MS = 10_000
+const TIMEOUT_MS = 10_000
 const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -33,7 +33,7 @@ export const CONFIG: Config = {
 
 export type Disks = ReadonlyMap<string, MemoryDisk>
 
-/** Servers that have come together, and nothing else yet. */
+/** The disks of a newly bootstrapped cluster. */
 export async function createDisks(config = CONFIG): Promise<Disks> {
   const disks = new Map<string, MemoryDisk>()
   for (const id of IDS) {
@@ -53,19 +53,19 @@ export async function createDisks(config = CONFIG): Promise<Disks> {
   return disks
 }
 
-/** Three machines from the moment they have power to the moment they lose it. */
+/** Three machines, from power-on to power loss. */
 export class ThreeNodes {
   readonly disks: Map<string, MemoryDisk>
   readonly nodes = new Map<string, Replica>()
-  /** What those speak that are not of this version. */
+  /** Protocol versions of the servers that run another release. */
   readonly protocols = new Map<string, number>()
-  /** What is sent to this one waits in its senders' memory. */
+  /** Messages to this server stay queued at their senders. */
   stuck: string | null = null
-  /** What waits there. */
+  /** The messages queued for `stuck`. */
   readonly unsent: PeerMessage[] = []
-  /** Called whenever everything that was under way is through. */
+  /** Called whenever all work in flight has settled. */
   onStep: () => void = () => {}
-  /** The change, on any disk, at which the power goes. */
+  /** The number of the disk mutation, counted across all disks, at which the power fails. */
   readonly cutAt: number
   changeCount = 0
   readonly cut: Promise<void>
@@ -74,7 +74,7 @@ export class ThreeNodes {
   #nowMs = 0
   #hexCount = 0
   readonly #segmentBytes: number
-  /** Who is far behind, and how that is dealt with. */
+  /** Rules for followers that are far behind. */
   returning: ReturningRules = DEFAULT_RETURNING
   #timers: { readonly atMs: number; readonly disk: MemoryDisk; readonly fn: () => void }[] = []
   #messages: PeerMessage[] = []
@@ -105,7 +105,7 @@ export class ThreeNodes {
       {
         ...{ io: this.#ioOf(id, disk), logger: SILENT, directory: DATA, group: 0 },
         ...{ clusterId: CLUSTER, self: { id, cip: id, cport: 1, sip: id, sport: 1 } },
-        ...{ requestTimeoutMs: PATIENCE_MS, segmentBytes: this.#segmentBytes },
+        ...{ requestTimeoutMs: TIMEOUT_MS, segmentBytes: this.#segmentBytes },
         ...{ snapshotPieceBytes: 200, returning: this.returning },
         protocol: this.#protocolOf(id),
         protocolOf: (other) => this.#protocolOf(other),
@@ -133,7 +133,7 @@ export class ThreeNodes {
     this.#lose(id)
   }
 
-  /** One machine loses its power, and what it had not synced unless told otherwise. */
+  /** Cuts one machine's power. By default it loses all unsynced data. */
   kill(id: string, policy = LOSE): void {
     const disk = this.disks.get(id) as MemoryDisk
     this.#lose(id)
@@ -161,16 +161,16 @@ export class ThreeNodes {
     this.#nowMs = untilMs
   }
 
-  /** Lets time pass until that holds, or the promise is kept. */
+  /** Advances time until the condition holds or its promise resolves. */
   async until(condition: (() => boolean) | (() => Promise<void>)): Promise<void> {
-    let isKept = false
+    let isMet = false
     for (let waitedMs = 0; ; waitedMs += STEP_MS) {
       const result = condition()
-      if (typeof result === 'boolean') isKept = result
-      else void result.then(() => (isKept = true))
+      if (typeof result === 'boolean') isMet = result
+      else void result.then(() => (isMet = true))
       await this.advance(0)
-      if (isKept) return
-      if (waitedMs > PATIENCE_MS) throw new Error(`waited in vain for ${condition}`)
+      if (isMet) return
+      if (waitedMs > TIMEOUT_MS) throw new Error(`timed out waiting for ${condition}`)
       await this.advance(STEP_MS)
     }
   }
@@ -191,7 +191,7 @@ export class ThreeNodes {
 
   #count(disk: MemoryDisk): void {
     if (++this.changeCount !== this.cutAt) return
-    // This change begins and does not end; nothing else happens anywhere.
+    // This mutation starts but never completes, and every other disk halts.
     disk.haltAt = disk.mutationCount + 1
     for (const other of this.disks.values()) if (other !== disk) other.halt()
     this.#isCut = true
@@ -200,7 +200,7 @@ export class ThreeNodes {
 
   #ioOf(id: string, disk: MemoryDisk): Io {
     const float = seededRandom(IDS.indexOf(id))
-    // Snapshots are told apart by it, also those of one size.
+    // A counter, because this value distinguishes snapshots of equal size.
     const hex = (byteCount: number) => (++this.#hexCount).toString(16).padStart(2 * byteCount, '0')
     const after = (delayMs: number, fn: () => void) => {
       const timer = { atMs: this.#nowMs + delayMs, disk, fn }
@@ -225,7 +225,7 @@ export class ThreeNodes {
   }
 }
 
-/** How a write at this server ends. */
+/** Submits a write to this server and returns its outcome. */
 export async function write(world: ThreeNodes, id: string, command: string): Promise<WriteOutcome> {
   const outcomes: WriteOutcome[] = []
   const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
@@ -234,7 +234,7 @@ export async function write(world: ThreeNodes, id: string, command: string): Pro
   return outcomes[0] as WriteOutcome
 }
 
-/** One client: its writes, in order, and how many of them it knows to be stored. */
+/** A client that writes in order and counts the acknowledgements. */
 export class CheckingClient {
   issuedCount = 0
   ackedCount = 0

@@ -1,4 +1,4 @@
-/** A store in memory, behind the client's interface; what fails, fails as told. */
+/** An in-memory implementation of `Client`, with failure injection for writes. */
 import type {
   CallOptions,
   Client,
@@ -8,16 +8,16 @@ import type {
   WriteOptions,
 } from '../../../../src/client/api.ts'
 
-interface Kept extends Item {
+interface StoredItem extends Item {
   readonly expiresInS: number
   readonly expiresAt?: Date | undefined
 }
 
 export class FakeClient implements Client {
-  readonly items = new Map<string, Kept>()
+  readonly items = new Map<string, StoredItem>()
   /** The options of each read. */
   readonly reads: ReadOptions[] = []
-  /** Called before each write. @throws what the write fails with. */
+  /** Called before each write. Throw from it to fail the write. */
   onWrite: (key: string, options: CallOptions) => Promise<void> | void = () => {}
   #unique = 0n
 

@@ -1,4 +1,4 @@
-/** A small server's data: identity, vote, keystore, and a log of three segments. */
+/** A small data directory: identity, vote, keystore, and a log of three segments. */
 import type { Disk, Timers } from '../../../../src/io/io.ts'
 import { type Item, STALE, WON } from '../../../../src/server/keystore/item-store.ts'
 import { writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
@@ -29,7 +29,7 @@ function commandOf(text: string): Payload {
   return { kind: 'command', command: Buffer.from(text) }
 }
 
-/** By the opening of the log. The second time entries 5 and 6 replace others, in a term of their own. */
+/** Entries per opening of the log. The second opening replaces entries 5 and 6 in a new term. */
 const WRITTEN: readonly (readonly [term: number, index: number, payload: Payload])[][] = [
   [
     [1, 1, { kind: 'config', config: CONFIG }],
@@ -72,11 +72,11 @@ export interface Made {
   readonly clusterId?: string
   /** false: the log ends with entry 7. */
   readonly lastOpening?: boolean
-  /** The log begins anew behind this entry. */
+  /** Resets the log to start after this entry. */
   readonly beginsBehind?: readonly [term: number, index: number]
 }
 
-/** Makes it in `directory`; server a's. */
+/** Creates the data of server `a` in `directory`. */
 export async function makeData(disk: Disk, directory: string, made: Made = {}): Promise<void> {
   const clusterId = made.clusterId ?? 'c1'
   const group = groupDirectory(directory, 0, clusterId)
@@ -101,7 +101,7 @@ export async function makeData(disk: Disk, directory: string, made: Made = {}): 
   await writeKeystore(disk, group, header, foundItems(ITEMS))
 }
 
-/** Opens the log of server a once more, and writes these entries, of term 2. */
+/** Reopens the log of server `a` and appends these entries in term 2. */
 export async function appendTo(
   disk: Disk,
   directory: string,
@@ -116,7 +116,7 @@ export async function appendTo(
 const open = (disk: Disk, directory: string, clusterId: string) =>
   LogStore.open({ disk, timers: noTimers, directory, clusterId, group: 0 })
 
-/** One opening of the log, each entry written and sealed for itself. */
+/** Opens the log once, and writes and seals each entry separately. */
 async function writeLog(
   disk: Disk,
   directory: string,

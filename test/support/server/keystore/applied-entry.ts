@@ -1,7 +1,7 @@
 import type { AppliedEntry } from '../../../../src/server/keystore/state-machine.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 
-/** An entry for the state machine, its body among bytes that are none of its business. */
+/** An entry whose body is surrounded by unrelated bytes, which the state machine must ignore. */
 export function appliedEntry(
   index: number,
   timeMs: number,

@@ -1,4 +1,4 @@
-/** Items as views give them, from and to pairs of key and item. */
+/** Converts between key-item pairs and the `FoundItem`s that views yield. */
 import { highWordOf, lowWordOf } from '../../../../src/protocol/cas-unique.ts'
 import { FoundItem, type Item } from '../../../../src/server/keystore/arena.ts'
 import { viewOf } from '../../../../src/server/keystore/copier.ts'
@@ -6,7 +6,7 @@ import type { Items } from '../../../../src/server/keystore/keystore-file.ts'
 
 export type KeyedItem = readonly [key: string, item: Item]
 
-/** Each stands behind its key, in memory that all use in turn. */
+/** As in a view, each value follows its key, and is valid only until the next item is yielded. */
 export function foundItems(pairs: readonly KeyedItem[]): Items {
   return { count: pairs.length, [Symbol.iterator]: () => generate(pairs) }
 }

@@ -1,9 +1,9 @@
 /**
- * What the items hold in memory, whatever came before: random phases of writes, deletes, expiry,
- * clearing and views, against a Map.
+ * Checks the item store's contents and memory use against a Map, through random phases of writes,
+ * deletes, expiry, clearing and views.
  *
- * Held may be one and a half times what the items count, and those of open views, and a constant. What
- * is freed at once, by `clear`, by sweeping or with a view, may stay until as much was written.
+ * The store may hold 1.5 times the size of its items and open views, plus a constant. Memory freed
+ * in bulk (by `clear`, a sweep or closing a view) may be held until as much has been written.
  */
 import { strictEqual } from 'node:assert/strict'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
@@ -24,7 +24,7 @@ const PATTERN = Buffer.from(
   Uint32Array.from({ length: MIB / 2 }, (_, at) => at * 2654435761).buffer,
 )
 
-/** Its value is a part of the pattern. */
+/** The value is a slice of `PATTERN`. */
 interface Expected {
   readonly start: number
   readonly length: number
@@ -46,12 +46,12 @@ export class Trial {
   #model: Model = new Map()
   readonly #views: ModelView[] = []
   #viewBytes = 0
-  /** What was freed at once and may still be held. */
+  /** Bytes freed in bulk that the store may still hold. */
   #freedBytes = 0
   #casUnique = 0
   worstRatio = 0
 
-  /** @param itemsBytes So much is in the store at the most. */
+  /** @param itemsBytes Maximum total size of the items. */
   constructor(seed: number, itemsBytes: number) {
     this.#random = seededRandom(seed)
     this.#itemsBytes = itemsBytes
@@ -82,7 +82,7 @@ export class Trial {
     else this.#write()
   }
 
-  /** Writes keys of some range, in order or not, with values of some lengths. */
+  /** Writes a random key range, sequentially or at random, with random value lengths. */
   #write(): void {
     const mean = [10, 100, 100, 1_000, 1_000, 10_000, 60_000, 66_000, 500_000][this.#below(9)] ?? 0
     const spread = [0, 0.2, 1][this.#below(3)] ?? 0
@@ -98,7 +98,7 @@ export class Trial {
     }
   }
 
-  /** As `append` does it. */
+  /** Grows values as `append` does. */
   #grow(): void {
     const keyCount = 1 + this.#below(this.#itemsBytes / 70_000)
     const step = 1 + this.#below(5_000)

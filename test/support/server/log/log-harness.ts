@@ -1,14 +1,12 @@
 /**
- * One log on a disk in memory, beside what it should hold.
+ * A log on an in-memory disk, checked against a model.
  *
- * The model is a state (the entry the log starts behind, and the entries) and the
- * list of all that was done to it since it was opened, in order: an entry appended,
- * or a reset. After a crash the log must hold the state with the first `n` of that
- * list applied to it, for some `n` that is not less than what was reported stable;
- * of entries that a keystore covers any number may be gone.
+ * The model is a state (a base entry and the entries after it) and the list of appends and resets
+ * since the log was opened. After a crash, the log must hold that state plus a prefix of the list
+ * that includes every change reported stable. Entries covered by a keystore file may be missing.
  *
- * Damage may take more, if the log says that it owes what it lacks. `heal` brings
- * that back as a leader would.
+ * Corruption may destroy more, provided that the log reports a repair target. `heal` restores the
+ * missing entries as a leader would.
  */
 import { expect } from 'vitest'
 import { LogStore, type LogSummary } from '../../../../src/server/log/log-store.ts'
@@ -27,7 +25,7 @@ export function segmentPath(sequence: number): string {
   return `${DIRECTORY}/${String(sequence).padStart(12, '0')}.log`
 }
 
-/** What a log holds: the entries behind `base`. */
+/** The contents of a log: the entries after `base`. */
 interface State {
   readonly base: EntryId
   readonly entries: readonly LogEntry[]
@@ -38,15 +36,15 @@ type Change = LogEntry | { readonly resetTo: EntryId }
 export class LogHarness {
   disk: MemoryDisk
   timers = new ManualTimers()
-  /** Of the log that is open. */
+  /** The summary of the open log. */
   summary: LogSummary = NOTHING
   failures: Error[] = []
   /** Calls of `onStable`, over all openings. */
   readonly reports: EntryId[] = []
   readonly segmentBytes: number | undefined
-  /** As of which entry a keystore holds everything, and whether that came as a snapshot just now. */
+  /** The last entry that the keystore file covers, and whether that file is a new snapshot. */
   covered: EntryId = NO_ENTRY
-  #isCoverNews = false
+  #isCoveredBySnapshot = false
   readonly #writer = new RecordWriter(CLUSTER)
   #log: LogStore | null = null
   #state: State = { base: NO_ENTRY, entries: [] }
@@ -75,12 +73,12 @@ export class LogHarness {
     return after(this.#state, this.#changes.slice(0, this.#stableCount))
   }
 
-  /** What the log holds behind its base once all that was appended is written. */
+  /** The entries after the base, once all appends are written. */
   get entries(): readonly LogEntry[] {
     return this.#whole.entries
   }
 
-  /** Of all that was appended, written or not. */
+  /** Includes entries that are not yet written. */
   get lastIndex(): number {
     return lastOf(this.#whole).index
   }
@@ -93,7 +91,7 @@ export class LogHarness {
     return this.stableLast.index
   }
 
-  /** The entry that the log starts behind, or did before it was cut. */
+  /** The entry before the first one, ignoring compaction. */
   get base(): EntryId {
     return this.#stable.base
   }
@@ -102,18 +100,18 @@ export class LogHarness {
     return this.#commitIndex
   }
 
-  /** As its first line says. */
+  /** Read from the segment's header line. */
   async firstIndexOfNewestSegment(): Promise<number> {
     const newest = (await this.disk.list(DIRECTORY)).at(-1)
     const firstLine = this.disk.bytes(`${DIRECTORY}/${newest}`).toString('latin1').split('\n')[0]
     return Number(firstLine?.split(' ')[4])
   }
 
-  /** A copy that goes on with another disk. */
+  /** A copy of the model that continues on another disk. */
   fork(disk: MemoryDisk): LogHarness {
     const copy = new LogHarness(disk, this.segmentBytes)
     copy.covered = this.covered
-    copy.#isCoverNews = this.#isCoverNews
+    copy.#isCoveredBySnapshot = this.#isCoveredBySnapshot
     copy.#state = this.#state
     copy.#changes = [...this.#changes]
     copy.#stableCount = this.#stableCount
@@ -123,22 +121,21 @@ export class LogHarness {
     return copy
   }
 
-  // ---------------------------------------------------------------- what is done to it
+  // ---------------------------------------------------------------- operations
 
-  /** Opens the log, and checks all it says against the model. */
+  /** Opens the log and checks it against the model. */
   async open(): Promise<void> {
     await this.openOnly()
     await this.check()
   }
 
-  /** Without reading it. */
   async openOnly(): Promise<void> {
     this.timers = new ManualTimers()
     this.failures = []
     const { disk, timers } = this
     const { log, summary } = await LogStore.open({
       ...{ disk, timers, directory: DIRECTORY, clusterId: CLUSTER, group: 0 },
-      ...{ covered: this.covered, isCoverNews: this.#isCoverNews },
+      ...{ covered: this.covered, isCoverNews: this.#isCoveredBySnapshot },
       ...(this.segmentBytes ? { segmentBytes: this.segmentBytes } : {}),
     })
     this.#log = log
@@ -147,7 +144,7 @@ export class LogHarness {
     log.onFailure = (error) => this.failures.push(error)
   }
 
-  /** Queues new entries behind the newest, one of each size. */
+  /** Appends one entry of each size. */
   append(...valueBytes: number[]): void {
     this.#appendFrom(this.lastIndex + 1, valueBytes)
   }
@@ -164,14 +161,14 @@ export class LogHarness {
     this.#append([this.#writer.createEntry(id, this.#timeMs(), { kind: 'config', config })])
   }
 
-  /** As the core does: what is committed here is durable here. */
+  /** As in the Raft core, only locally durable entries can be committed. */
   commit(index: number): void {
     if (index > this.stableIndex) throw new Error(`${index} is not stable`)
     this.#commitIndex = Math.max(this.#commitIndex, index)
     this.log.commitIndex = this.#commitIndex
   }
 
-  /** A keystore file is written as of a committed entry, and the log cut to it. */
+  /** Simulates a keystore file at a committed entry, and compacts the log up to that entry. */
   cut(index: number): void {
     if (index > this.#commitIndex) throw new Error(`${index} is not committed`)
     if (index <= this.covered.index) return
@@ -179,17 +176,17 @@ export class LogHarness {
     this.log.cutTo(index)
   }
 
-  /** A snapshot as of `index`, which no log here has, is durable and takes the log's place. */
+  /** Simulates installing a durable snapshot at `index`, which replaces the log. */
   async reset(index: number): Promise<void> {
     if (index <= this.#commitIndex) throw new Error(`${index} is committed`)
     const base = { term: ++this.#term, index }
     this.covered = base
-    this.#isCoverNews = true
+    this.#isCoveredBySnapshot = true
     this.#commitIndex = index
     this.#changes.push({ resetTo: base })
     this.#stableCount = this.#changes.length
     await this.log.reset(base)
-    this.#isCoverNews = false
+    this.#isCoveredBySnapshot = false
     this.log.cutTo(index)
     this.log.commitIndex = index
   }
@@ -199,24 +196,24 @@ export class LogHarness {
     this.#log = null
   }
 
-  /** Goes on with what a crash or a kill left. */
+  /** Continues on the disk that a crash or kill left. */
   restartOn(disk: MemoryDisk): void {
     this.disk = disk
     this.#log = null
   }
 
-  // ---------------------------------------------------------------- what must hold
+  // ---------------------------------------------------------------- invariants
 
-  /** The log that was just opened holds what it must; from now on exactly that. */
+  /** Checks the newly opened log, and makes its contents the model's state. */
   async check(): Promise<void> {
     expect(this.summary).toMatchObject({ damage: null, owed: NO_ENTRY })
     this.#adopt(await this.#readAll())
   }
 
   /**
-   * The log that was opened after damage to one of its files lacks nothing, or says
-   * so, and gets it back from a leader that has it all.
-   * @returns whether anything was missing.
+   * Checks that a log opened after corruption is either complete or reports a repair target, and
+   * restores the missing entries as a leader would.
+   * @returns whether any entry was missing.
    */
   async heal(): Promise<boolean> {
     const found = await this.#readAll()
@@ -251,7 +248,7 @@ export class LogHarness {
     return true
   }
 
-  /** The keystore file is damaged. */
+  /** Simulates a corrupt keystore file. */
   loseKeystore(): void {
     this.covered = NO_ENTRY
   }
@@ -270,7 +267,7 @@ export class LogHarness {
     expect(sameEntries(found, expected)).toBe(true)
   }
 
-  /** Everything behind the base that the log says it has; it must fit the rest of what it says. */
+  /** Reads all entries after the base, and checks them against the summary. */
   async #readAll(): Promise<State> {
     const { base, lastIndex } = this.summary
     const first = base.index + 1
@@ -286,7 +283,7 @@ export class LogHarness {
     const { base, termRuns, configs, lastTimeMs, commitIndex } = this.summary
     const terms = new TermRuns(base, termRuns)
     expect(found.map(({ index }) => terms.termAt(index))).toEqual(found.map(({ term }) => term))
-    // It may be later, that of an entry cut since: log time only must not go back.
+    // It may be the later time of a truncated entry: log time only has to be monotonic.
     expect(lastTimeMs).toBeGreaterThanOrEqual(found.at(-1)?.timeMs ?? 0)
     const withConfig = found.filter(({ config }) => config !== undefined)
     expect(configs.filter(({ index }) => index > base.index)).toEqual(
@@ -295,7 +292,7 @@ export class LogHarness {
     expect(commitIndex).toBeLessThanOrEqual(this.#commitIndex)
   }
 
-  /** Takes what was found as what the log holds, where the model allows it. */
+  /** Makes `found` the model's state, or throws if the model does not allow it. */
   #adopt(found: State): void {
     const { base } = found
     for (let count = this.#stableCount; count <= this.#changes.length; count++) {
@@ -304,7 +301,7 @@ export class LogHarness {
       if (base.index > Math.max(state.base.index, this.covered.index)) continue
       if (!idsEqual(base, idAt(state, base.index))) continue
       if (!sameEntries(found.entries, entriesAfter(state, base.index))) continue
-      // Entries that are cut stay in the model: a segment may hold them still.
+      // Compacted entries stay in the model, because a segment may still hold them.
       this.#state = state
       this.#changes = []
       this.#stableCount = 0
@@ -318,7 +315,7 @@ export class LogHarness {
     this.reports.push(id)
     const isSame = (change: Change) => 'index' in change && idsEqual(change, id)
     const at = this.#changes.findIndex((change, at) => at >= this.#stableCount && isSame(change))
-    // A write that was on its way when the log was reset ends as any other.
+    // A write that was in flight during a reset completes normally.
     const isBeforeReset = this.#changes.some(
       (change, at) => isSame(change) && at < this.#stableCount,
     )
@@ -359,7 +356,7 @@ const NOTHING: LogSummary = {
   commitIndex: 0,
 }
 
-/** One step of a short story of a log. */
+/** One step of a scenario. */
 export type Step = (harness: LogHarness) => void | Promise<void>
 
 export const reopen: Step = async (harness) => {
@@ -367,26 +364,26 @@ export const reopen: Step = async (harness) => {
   await harness.openOnly()
 }
 
-/** Runs a story until it ends or the disk halts, seeing each step through. */
-export async function run(harness: LogHarness, story: readonly Step[]): Promise<void> {
-  const tell = async () => {
-    for (const step of story) {
+/** Runs a scenario, settling after each step, until it ends or the disk halts. */
+export async function run(harness: LogHarness, scenario: readonly Step[]): Promise<void> {
+  const play = async () => {
+    for (const step of scenario) {
       await step(harness)
       await settle()
     }
   }
-  await Promise.race([tell(), harness.disk.halted])
+  await Promise.race([play(), harness.disk.halted])
 }
 
-/** The story cut off at each of its changes of the disk in turn: written, renamed, synced, ... */
+/** Runs the scenario once per disk mutation, halting the disk at that mutation. */
 export async function* runToEachChange(
-  story: readonly Step[],
+  scenario: readonly Step[],
   segmentBytes?: number,
 ): AsyncGenerator<LogHarness> {
   for (let haltAt = 1; ; haltAt++) {
     const harness = new LogHarness(undefined, segmentBytes)
     harness.disk.haltAt = haltAt
-    await run(harness, story)
+    await run(harness, scenario)
     yield harness
     if (harness.disk.mutationCount < haltAt) return
   }
@@ -411,7 +408,7 @@ function lastOf({ base, entries }: State): EntryId {
   return entries.at(-1) ?? base
 }
 
-/** 0/0 where there is none. */
+/** Returns 0/0 if there is no such entry. */
 function idAt({ base, entries }: State, index: number): EntryId {
   const { term, index: found } = entries[index - base.index - 1] ?? base
   return found === index ? { term, index } : NO_ENTRY

@@ -1,7 +1,6 @@
 /**
- * The server's side of one client's connection, moving only when a test says so: a stream
- * that keeps what is written to it, a clock that stands, and a store of one replica whose
- * reads and writes wait until a test answers them, or lets everything happen.
+ * The server side of one client connection, stepped by the test: a stream that records output, a
+ * manual clock, and a single-replica store whose reads and writes wait until they are completed.
  */
 import type { Users } from '../../../../src/auth/users.ts'
 import type { Address, Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
@@ -31,25 +30,25 @@ interface PendingWrite {
 export class ReplicaStore implements ClientStore {
   readonly stats = new Stats()
   readonly machine = new StateMachine()
-  /** What is to become log time with the next entry. */
+  /** The log time of the next entry. */
   timeMs = START_MS
   itemSizeMax = ITEM_SIZE_MAX
-  /** Reads that wait to hear that they may be made. */
+  /** Reads waiting for confirmation. */
   readonly barriers: ((failure: string | null) => void)[] = []
-  /** Writes that wait to be answered. */
+  /** Writes waiting for an outcome. */
   readonly writes: PendingWrite[] = []
-  /** Commands that were applied: all that was logged. */
+  /** Applied commands, in log order. */
   readonly log: string[] = []
-  /** Calls that are neither, in words. */
+  /** Descriptions of all other calls. */
   readonly calls: string[] = []
   mayShutDown = false
-  /** Whether reads may be made at once. */
+  /** Whether reads are served without confirmation. */
   isLeased = false
-  /** Whether plain sets that came together are one write. */
+  /** Whether consecutive plain sets are batched into one write. */
   takesSets = false
   users: Users | null = null
-  #awayKey: string | null = null
-  #awayCount = 0
+  #remoteKey: string | null = null
+  #remoteReadCount = 0
 
   write(command: Buffer, waiter: Waiter): void {
     this.writes.push({ command: Buffer.from(command), done: (outcome) => waiter.done(outcome) })
@@ -66,15 +65,15 @@ export class ReplicaStore implements ClientStore {
 
   barrier(reader: Reader): void {
     this.barriers.push((failure) => {
-      if (--this.#awayCount === 0) this.#awayKey = null
+      if (--this.#remoteReadCount === 0) this.#remoteKey = null
       reader.done(failure)
     })
   }
 
-  /** This key is another shard's, and not at hand before so many reads have been confirmed. */
+  /** Makes the key remote: it is not prefetched until `readCount` reads have been confirmed. */
   leaves(key: string, readCount: number): void {
-    this.#awayKey = key
-    this.#awayCount = readCount
+    this.#remoteKey = key
+    this.#remoteReadCount = readCount
   }
 
   whyNothingHere: string | null = null
@@ -84,11 +83,11 @@ export class ReplicaStore implements ClientStore {
   }
 
   get isDivided(): boolean {
-    return this.#awayKey !== null
+    return this.#remoteKey !== null
   }
 
   readonly localView: ReadView = {
-    itemsFor: (key) => (key === this.#awayKey ? null : this.machine),
+    itemsFor: (key) => (key === this.#remoteKey ? null : this.machine),
     failureOf: () => null,
   }
 
@@ -105,7 +104,7 @@ export class ReplicaStore implements ClientStore {
     return this.machine.preview(item, options)
   }
 
-  /** Somebody else's write, or the oldest that waits. */
+  /** Applies a command: another client's write, or a pending one. */
   apply(command: string | Buffer): WriteOutcome {
     const body = typeof command === 'string' ? Buffer.from(command, 'latin1') : command
     const index = this.machine.appliedIndex + 1
@@ -114,7 +113,7 @@ export class ReplicaStore implements ClientStore {
     return { kind: 'applied', reply: line, item, index }
   }
 
-  /** The oldest write that waits has an outcome; without one, it is applied. */
+  /** Completes the oldest pending write with `outcome`, or by applying it. */
   finishWrite(outcome?: WriteOutcome): void {
     const write = this.writes.shift()
     write?.done(outcome ?? this.apply(write.command))
@@ -205,9 +204,9 @@ export class ConnectionHarness {
   readonly store: ReplicaStore
   readonly connection: Connection
   nowMs = 0
-  /** Whether it takes what is written to it. */
+  /** Whether the client reads its replies. */
   isReading = true
-  /** What was written and it has not taken. */
+  /** Bytes written that the client has not read. */
   bufferedBytes = 0
   isPaused = false
   isEnded = false
@@ -217,7 +216,7 @@ export class ConnectionHarness {
   #timed: { readonly atMs: number; readonly fn: () => void }[] = []
   #handler: StreamHandler | null = null
 
-  /** @param shared With other clients of that store; its own otherwise. */
+  /** @param shared State shared with other connections to the store (default: not shared). */
   constructor(store = new ReplicaStore(), shared?: Shared) {
     this.store = store
     const timers: Timers = {
@@ -247,19 +246,19 @@ export class ConnectionHarness {
     chunk.fill(0xee) // as if another connection had read into it
   }
 
-  /** It ends its half. */
+  /** The client half-closes the connection. */
   end(): void {
     this.#handler?.onEnd()
   }
 
-  /** It takes all that waits for it, and goes on reading. */
+  /** The client reads all buffered output and keeps reading. */
   drain(): void {
     this.isReading = true
     this.bufferedBytes = 0
     this.#handler?.onDrain?.()
   }
 
-  /** Time passes, a second at a time; before each it takes so much of what waits for it. */
+  /** Advances time in one-second steps; the client reads `takenBytes` before each step. */
   pass(seconds: number, takenBytes: number): void {
     for (; seconds > 0; seconds--) {
       this.bufferedBytes = Math.max(0, this.bufferedBytes - takenBytes)
@@ -276,18 +275,18 @@ export class ConnectionHarness {
     return this.repliesAtOnce()
   }
 
-  /** What was due soon has happened. @returns what was sent since the last call. */
+  /** Runs all `soon` callbacks. @returns the output since the last call. */
   replies(): string {
     while (this.#soon.length > 0) for (const fn of this.#soon.splice(0)) fn()
     return Buffer.concat(this.#sent.splice(0)).toString('latin1')
   }
 
-  /** @returns what was sent since the last call, without anything that was due soon. */
+  /** @returns the output since the last call, without running `soon` callbacks. */
   repliesAtOnce(): string {
     return Buffer.concat(this.#sent.splice(0)).toString('latin1')
   }
 
-  /** Everything happens that waits for no time. @returns what was sent since the last call. */
+  /** Completes all pending reads and writes. @returns the output since the last call. */
   settle(): string {
     let text = this.replies()
     const { barriers, writes } = this.store
@@ -299,7 +298,7 @@ export class ConnectionHarness {
     return text
   }
 
-  /** The whole answer to that. */
+  /** Sends a request and returns the complete reply. */
   say(text: string | Buffer): string {
     this.receive(text)
     return this.settle()

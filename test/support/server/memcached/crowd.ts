@@ -1,11 +1,11 @@
-/** Clients of one server that together may take little memory, and a clock that moves when a test says so. */
+/** Connections that share a small client memory limit, with a manual clock. */
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import { ConnectionHarness, ReplicaStore } from './client.ts'
 
 export const KIB = 1024
 export const MIB = 1024 * KIB
 const LIMIT = 16 * MIB
-/** Half is for requests, half for replies; what is begun may go beyond it by one value. */
+/** Requests and replies get half of the limit each, and may exceed it by one value in progress. */
 export const HALF = LIMIT / 2
 
 export const setOf = (key: string, bytes: number) =>
@@ -38,7 +38,7 @@ export class Crowd<Store extends ReplicaStore = ReplicaStore> {
     for (const fn of this.#soon.splice(0)) fn()
   }
 
-  /** Everything happens that waits for no time and no client. */
+  /** Runs everything that waits for neither a timer nor a client. */
   settle(): void {
     const { barriers, writes } = this.store
     while (this.#soon.length + barriers.length + writes.length > 0) {

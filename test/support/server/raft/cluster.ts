@@ -1,15 +1,13 @@
 /**
- * A small cluster of Raft cores for scripts, over a network that delivers only
- * when told to, disks that can be slow, and a clock for each server.
+ * A scripted cluster of Raft cores, with manual message delivery, optionally slow disks, and a
+ * clock per server.
  *
- * Each server is driven as Ready demands: hard state is durable at once, entries
- * start on their way to the disk, messages leave, committed entries are applied.
- * On a fast disk the entries are then durable at once; on a slow one, write by
- * write, when the script says so.
+ * Each Ready is handled in order: persist the hard state, start writing entries, send messages,
+ * apply committed entries. A fast disk completes writes at once; a slow disk on `stable`.
  *
- * Dice: server n always rolls (n - 1) / 5. With the default timing elections
- * time out after 600, 720, 840, 960 and 1080 ms, and campaigns after a quarter
- * of that. Nothing gathers and no news wait unless the script says so.
+ * Server n always draws (n - 1) / 5, so with the default timing the election timeouts are 600, 720,
+ * 840, 960 and 1080 ms, and campaign timeouts are a quarter of that. Batching and the commit index
+ * delay are off unless the script enables them.
  */
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
 import type { RaftLogState } from '../../../../src/server/raft/raft-log.ts'
@@ -45,21 +43,21 @@ interface Server {
   nowMs: number
   wallMs: number
   hardState: HardState
-  /** What is durable. */
+  /** The durable entries. */
   disk: TestEntry[]
-  /** What was durable before damage cut the log short. */
+  /** The last entry that was durable before corruption truncated the log. */
   owed: EntryId
   isDiskSlow: boolean
-  /** It takes no appends, as if they were lost on the way. */
+  /** The server drops appends, as if the network had lost them. */
   isDiskFull: boolean
-  /** On their way to a slow disk, oldest first. */
+  /** Writes pending on a slow disk, oldest first. */
   writes: (readonly TestEntry[])[]
   logReads: LogRead[]
-  /** What it said of votes since it was asked. */
+  /** Vote explanations since the last `explain` command. */
   explained: string[]
 }
 
-/** How chatty an answer is: every message sent, or only what became of them. */
+/** Output detail: every message sent, or only the resulting events. */
 type Detail = 'messages' | 'events'
 
 export class RaftCluster {
@@ -71,7 +69,7 @@ export class RaftCluster {
   #lines: string[] = []
   #detail: Detail = 'messages'
 
-  /** Carries out one command of a script. */
+  /** Executes one script command. */
   handle(command: string, args: readonly string[]): string {
     this.#lines = []
     this.#detail = command === 'deliver' && args.length === 0 ? 'events' : 'messages'
@@ -99,7 +97,7 @@ export class RaftCluster {
       case 'restart':
         return this.#boot(this.#server(id), Number(rest[0] ?? 0))
       case 'damage':
-        return this.#damage(this.#server(id), Number(rest[0]), Number(rest[1] ?? 0))
+        return this.#corrupt(this.#server(id), Number(rest[0]), Number(rest[1] ?? 0))
       case 'stop':
         return this.#stop(this.#server(id))
       case 'tick':
@@ -196,7 +194,7 @@ export class RaftCluster {
 
   // ---------------------------------------------------------------- servers
 
-  /** Every member of `text` with the same durable log: the configuration, committed. */
+  /** Starts every member of `text` with the same log: the committed configuration. */
   #create(text: string): void {
     const config = parseConfig(text)
     for (const { id } of config.members) {
@@ -241,7 +239,7 @@ export class RaftCluster {
     this.#network = this.#network.filter(({ from, to }) => from !== server.id && to !== server.id)
   }
 
-  /** Starts from what is durable; `commitIndex` is what it remembers to be committed. */
+  /** Starts from the durable state, with `commitIndex` as the recovered commit index. */
   #boot(server: Server, commitIndex: number): void {
     this.#stop(server)
     const { id, hardState, nowMs, wallMs } = server
@@ -265,14 +263,14 @@ export class RaftCluster {
     })
   }
 
-  /** It starts again, with what was durable there only up to `lastIndex`, and owing the rest. */
-  #damage(server: Server, lastIndex: number, commitIndex: number): void {
+  /** Restarts the server with its log truncated to `lastIndex` and the rest awaiting repair. */
+  #corrupt(server: Server, lastIndex: number, commitIndex: number): void {
     server.owed = furthest(server.owed, server.disk.at(-1) ?? NO_ENTRY)
     server.disk = server.disk.slice(0, lastIndex)
     this.#boot(server, commitIndex)
   }
 
-  /** Gives a server, from entry 2 on, a log of a past that the script does not tell. */
+  /** Replaces a server's log from entry 2 on, without scripting how it got there. */
   #preload(id: string, term: number, entries: string): void {
     const server = this.#server(id)
     server.disk = [...server.disk.slice(0, 1), ...parseEntries(entries, WALL_MS)]
@@ -282,7 +280,7 @@ export class RaftCluster {
 
   // ---------------------------------------------------------------- input and output
 
-  /** What a driver does with an input: the time first, then the input, then what is owed. */
+  /** Handles an input as the driver does: tick, apply the input, then process each Ready. */
   #act(id: string, input: (raft: Raft<TestEntry>) => void): void {
     const server = this.#server(id)
     const { raft } = server
@@ -304,11 +302,11 @@ export class RaftCluster {
       role = describeRole(raft)
       const ready = raft.takeReady()
       if (!ready) return
-      this.#carryOut(server, ready)
+      this.#handleReady(server, ready)
     }
   }
 
-  #carryOut(server: Server, ready: Ready<TestEntry>): void {
+  #handleReady(server: Server, ready: Ready<TestEntry>): void {
     if (ready.install) {
       const { last, config } = ready.install
       this.#say(`${server.id} installs ${describeId(last)} ${describeConfig(config)}`)
@@ -347,7 +345,7 @@ export class RaftCluster {
     return this.#cut.has(`${from}->${to}`)
   }
 
-  /** One of everything that `from` has applied. */
+  /** Delivers a snapshot of everything that `from` has applied. */
   #bringSnapshot(from: string, to: string): void {
     const log = this.#server(from).raft?.log
     if (!log) throw new Error(`${from} is stopped`)
@@ -406,10 +404,10 @@ export class RaftCluster {
     this.#act(message.to, (raft) => raft.step(message))
   }
 
-  /** Delivers in the order of sending, answers too, until nothing is on its way. */
+  /** Delivers messages and their responses in send order, until none is in flight. */
   #deliverAll(): void {
     for (let count = 0; ; count++) {
-      if (count > DELIVERIES_MAX) throw new Error('messages without end')
+      if (count > DELIVERIES_MAX) throw new Error('message delivery does not terminate')
       const message = this.#network.shift()
       if (message) {
         this.#deliver(message)
@@ -421,7 +419,7 @@ export class RaftCluster {
     }
   }
 
-  /** `deliver <from>-><to> [type] [count]`: what is on its way there now, or the first of it. */
+  /** `deliver <from>-><to> [type] [count]`: delivers the messages now in flight on that link. */
   #deliverSome([link = '', type, count = '']: readonly string[]): void {
     const taken = this.#network
       .filter((message) => isOn(message, link) && (!type || type === '*' || message.type === type))
@@ -446,7 +444,7 @@ export class RaftCluster {
     this.#network = this.#network.filter((message) => !isDropped(message))
   }
 
-  /** A message as if a server had sent it. */
+  /** Delivers a message that no server sent. */
   #inject(text: string): void {
     this.#deliver(parseMessage(text, WALL_MS))
   }
@@ -467,7 +465,7 @@ export class RaftCluster {
     const entries = server.writes.shift()
     if (!entries) return false
     for (const entry of entries) server.disk = [...server.disk.slice(0, entry.index - 1), entry]
-    // The driver's duty: what a waiting write replaces is not durable in its place.
+    // As the driver must, do not report entries as stable that a pending write replaces.
     const lowest = Math.min(...server.writes.flat().map(({ index }) => index))
     const last = entries.findLast(({ index }) => index < lowest)
     if (last) server.raft?.stable({ term: last.term, index: last.index })
@@ -518,7 +516,7 @@ export class RaftCluster {
     for (const write of writes) this.#say(`writing ${write.map(describe).join(', ')}`)
   }
 
-  /** By its clocks as they are, without a tick. */
+  /** Uses the server's current clocks, without a tick. */
   #describeLease({ raft, nowMs, wallMs }: Server): void {
     this.#say(raft?.holdsLease(nowMs, wallMs) ? 'held' : 'none')
   }
@@ -533,7 +531,7 @@ function isOn({ from, to }: Message<TestEntry>, link: string): boolean {
   return (a === '*' || a === from) && (b === '*' || b === to)
 }
 
-/** The state of a log as a driver finds it at its start. */
+/** The log state that a driver recovers at startup. */
 export function logState(disk: readonly TestEntry[], commitIndex: number): RaftLogState<TestEntry> {
   const termRuns: EntryId[] = []
   const configs: { index: number; config: Config }[] = []
@@ -558,12 +556,12 @@ function describeRole(raft: Raft<TestEntry>): string {
   return `${role} term=${term}${leader}`
 }
 
-/** `2 follower term=2 leader=1 commit=2 last=2/3`; `stable` where it is behind, `(owing)` where damage cut it short. */
+/** `2 follower term=2 leader=1 commit=2 last=2/3`, plus the stable index if it lags. */
 function describeStatus({ id, raft }: Server): string {
   if (!raft) return `${id} stopped`
   const { last, commitIndex, stableIndex } = raft.log
   const stable = stableIndex < last.index ? ` stable=${stableIndex}` : ''
   const learner = raft.isVoter ? '' : ' (no vote)'
-  const owing = raft.log.isOwing ? ' (owing)' : ''
-  return `${id} ${describeRole(raft)} commit=${commitIndex} last=${describeId(last)}${stable}${learner}${owing}`
+  const repair = raft.log.isOwing ? ' (owing)' : ''
+  return `${id} ${describeRole(raft)} commit=${commitIndex} last=${describeId(last)}${stable}${learner}${repair}`
 }

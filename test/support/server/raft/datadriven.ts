@@ -13,10 +13,10 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
 
-/** Carries out one command. @returns what goes below `----`. */
+/** Executes one command. @returns the text below `----`. */
 export type Handler = (command: string, args: readonly string[]) => string
 
-/** Runs every script in `directory`, each against a handler of its own. */
+/** Runs every script in `directory`, each with a new handler. */
 export function runDataDriven(directory: string, createHandler: () => Handler): void {
   for (const file of readdirSync(directory).filter((name) => name.endsWith('.txt'))) {
     test(`${basename(directory)}/${file}`, () => {

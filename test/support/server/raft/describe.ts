@@ -1,10 +1,9 @@
 /**
- * One stable text form for entries, messages and configurations, and back.
+ * Formats and parses entries, messages and configurations in a stable text form:
  *
  *     1->2 append term=2 prev=1/1 commit=1 [2/2 noop, 2/3 "x"]
  *
- * An entry id is `term/index`. A command's text may end in `bytes=<n>`: the
- * entry then claims to be so large.
+ * An entry ID is `term/index`. A command that ends in `bytes=<n>` reports that size.
  */
 import type { Config, Entry, EntryId, Message, Payload } from '../../../../src/server/raft/types.ts'
 
@@ -29,7 +28,7 @@ function describePayload(payload: Payload): string {
   return payload.kind
 }
 
-/** `config(1 2 3 | 4 floor=3 reads=lease protocol=6)`: three voters, one learner; a floor of 2 goes without saying. */
+/** `config(1 2 3 | 4 floor=3 reads=lease protocol=6)`: voters, then learners. Omits floor=2. */
 export function describeConfig({ members, floor, reads, protocol }: Config): string {
   const voters = members.filter(({ voter }) => voter).map(({ id }) => id)
   const learners = members.filter(({ voter }) => !voter).map(({ id }) => id)
@@ -41,7 +40,7 @@ export function describeConfig({ members, floor, reads, protocol }: Config): str
   return `config(${words.join(' ')})`
 }
 
-/** Reads what stands between the parentheses. */
+/** Parses the text between the parentheses. */
 export function parseConfig(text: string): Config {
   let floor = 2
   let voter = true
