@@ -1,8 +1,4 @@
-/**
- * Draws groups of bars with an axis below them, and each bar's figure beside it. Pure.
- *
- * In: groups such as `k = 3`, whose bars have names such as `server1`. Out: an SVG file.
- */
+/** Renders a grouped bar chart as SVG, with an axis and a value label beside each bar. Pure. */
 import { BAR_HEIGHT, LINE_HEIGHT, MARGIN, picture, text, WIDTH } from './svg.ts'
 
 export interface Group {
@@ -17,18 +13,18 @@ export interface Bar {
 
 const GROUP_WIDTH = 80
 const NAME_WIDTH = 80
-/** Room for the figure beside the longest bar. */
+/** Space for the label of the longest bar. */
 const FIGURE_WIDTH = 80
 const GROUP_GAP = 10
-/** Between the axis and its numbers. */
+/** Gap between the axis and its labels. */
 const TICK_GAP = 16
-/** The most marks on the axis besides 0. */
+/** Maximum number of axis ticks, excluding 0. */
 const TICKS_MAX = 5
 
 const LEFT = MARGIN + GROUP_WIDTH + NAME_WIDTH
 const LENGTH = WIDTH - MARGIN - FIGURE_WIDTH - LEFT
 
-/** @param unit What the axis counts. */
+/** @param unit The axis label. */
 export function drawBars(title: string, unit: string, groups: readonly Group[]): string {
   const most = Math.max(1, ...groups.flatMap(({ bars }) => bars.map(({ value }) => value)))
   const step = stepFor(most)
@@ -65,7 +61,7 @@ export function drawBars(title: string, unit: string, groups: readonly Group[]):
   ])
 }
 
-/** A round number: 1, 2 or 5, with zeros. */
+/** Returns the tick interval: 1, 2 or 5 times a power of ten. */
 function stepFor(most: number): number {
   const power = 10 ** Math.floor(Math.log10(most / TICKS_MAX))
   const factor = [1, 2, 5].find((factor) => factor * power * TICKS_MAX >= most) ?? 10

@@ -1,12 +1,11 @@
 /**
- * The client library beside others, on the same cluster's leader.
+ * Compares the client library with other memcached clients, against the leader of one cluster.
  *
  *     npm run bench:client -- --rounds 15 --seconds 0.5 --in-flight 50
  *
- * Three servers (real processes, on loopback), and for each kind of work a program for each
- * library, so that none has the other's garbage and compiled code. They work one after the
- * other, each for a short while, again and again: what else the machine has to do meets all
- * alike. What is printed are medians over the rounds, of ratios too.
+ * Starts three server processes on loopback. Each library and workload gets its own process, so
+ * they share no heap or compiled code. The libraries alternate in short rounds, so that background
+ * load affects them equally. Rates and ratios are medians over the rounds.
  */
 import { Command } from 'commander'
 import { parseCount } from '../bin/lib/flags.ts'
@@ -23,8 +22,8 @@ import { alignRight } from './table.ts'
 const KEY_COUNT = 1_000
 const VALUE_BYTES = 100
 const OURS = 'raftcached'
-/** What its rate has to be in that of the package memcached. */
-const MUST = 1.5
+/** Minimum throughput, relative to the `memcached` package. */
+const TARGET = 1.5
 
 interface Flags {
   readonly rounds: number
@@ -36,13 +35,13 @@ interface Flags {
 }
 
 const flags = new Command('bench:client')
-  .description('Measures the client library against others.')
-  .option('--rounds <count>', 'measurements of each library in each work', parseCount, 15)
-  .option('--seconds <count>', 'of a measurement', Number, 0.5)
-  .option('--warm-up <seconds>', 'of each library in each work', Number, 1)
-  .option('--in-flight <count>', 'calls at once', parseCount, 50)
-  .option('--only <regex>', 'only libraries whose names match', '')
-  .option('--works <regex>', 'only work whose name matches', '')
+  .description('Compares the client library with other memcached clients.')
+  .option('--rounds <count>', 'measurements per library and workload', parseCount, 15)
+  .option('--seconds <count>', 'duration of a measurement', Number, 0.5)
+  .option('--warm-up <seconds>', 'warm-up time per library and workload', Number, 1)
+  .option('--in-flight <count>', 'concurrent calls', parseCount, 50)
+  .option('--only <regex>', 'run only the matching libraries', '')
+  .option('--works <regex>', 'run only the matching workloads', '')
   .parse()
   .opts<Flags>()
 
@@ -109,7 +108,7 @@ function cells(seen: Seen, work: string, name: string): string[] {
     ours.map(({ rate }) => rate),
     results.map(({ rate }) => rate),
   )
-  const isHeld = ratio >= MUST ? 'holds' : 'NOT REACHED'
+  const isHeld = ratio >= TARGET ? 'holds' : 'NOT REACHED'
   const verdict = name.startsWith('memcached') ? isHeld : ''
   return [first, name, rate, cpu, `${ratio.toFixed(2)} x`, verdict]
 }

@@ -1,12 +1,10 @@
 /**
- * Reads a .cpuprofile, as Node writes it with --cpu-prof: how much time each function took
- * itself, without those that it called. Pure.
- *
+ * Computes each function's self time from a profile written by `node --cpu-prof`. Pure.
  * Source: the Chrome DevTools protocol, Profiler.Profile.
  */
 export interface CpuProfile {
   readonly nodes: readonly ProfileNode[]
-  /** Which node ran at each sample, and microseconds since the one before. */
+  /** The node running at each sample; `timeDeltas` has the microseconds between samples. */
   readonly samples: readonly number[]
   readonly timeDeltas: readonly number[]
 }
@@ -22,14 +20,14 @@ interface ProfileNode {
 
 export interface SelfTime {
   readonly name: string
-  /** File and line; empty for what is not JavaScript. */
+  /** File and line; empty for native code. */
   readonly place: string
   readonly ms: number
 }
 
 const IDLE = '(idle)'
 
-/** @returns busy functions, the busiest first; their times add up to all that was not idle */
+/** @returns functions by descending self time, excluding idle time. */
 export function selfTimes({ nodes, samples, timeDeltas }: CpuProfile): SelfTime[] {
   const functions = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]))
   const times = new Map<string, SelfTime>()

@@ -1,14 +1,11 @@
 /**
- * What the disk costs: how long a start takes, how much room the files take, what
- * writing the keystore file costs those who write.
+ * Measures restart time, disk usage, and the effect of snapshots on write throughput.
  *
  *     npm run bench:disk -- --keys 1000000 --rounds 10
  *
- * Three servers (real processes, on loopback) are filled with values of 100 bytes;
- * then one of them, and then all of them, are killed with -9 and started again, and
- * the time is taken from the start of the process to the first answer to a get of the
- * last key written. Then every key is overwritten again and again (`--rounds`), while
- * the size of the files is watched, and the starts are timed once more.
+ * Fills three server processes on loopback with 100-byte values. Kills one with SIGKILL, then all,
+ * and times each restart up to the first successful get of the last key written. Then overwrites
+ * every key `--rounds` times while sampling disk usage, and times the restarts again.
  */
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -17,7 +14,7 @@ import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { bytesUnder, fill, mib, rssOf, say, seconds, valueFor } from './measure.ts'
 
 const VALUE_BYTES = 100
-/** Of each start this many are timed. */
+/** Number of times each kind of restart is timed. */
 const START_COUNT = 3
 
 const { values } = parseArgs({
@@ -54,7 +51,7 @@ async function measure(cluster: TestCluster): Promise<void> {
   const rate = (1_000 * roundCount * keyCount) / (performance.now() - startMs)
   say(`overwritten ${roundCount} times, ${Math.round(rate)} writes/s`)
   say(
-    `files of a server at the most ${mib(most)}; its keystore file ${mib(mostKeystore)}: ${((most - 2 * 64 * 2 ** 20) / mostKeystore).toFixed(2)} times that and two segments`,
+    `peak disk usage per server ${mib(most)}; snapshot ${mib(mostKeystore)}; peak is two log segments plus ${((most - 2 * 64 * 2 ** 20) / mostKeystore).toFixed(2)} times the snapshot`,
   )
   await cluster.ready(60_000)
   sayFiles(cluster)
@@ -65,7 +62,7 @@ function sayFiles({ servers: [server] }: TestCluster): void {
   if (!server) return
   const log = bytesUnder(server.directory, '.log')
   const keystore = bytesUnder(server.directory, 'keystore')
-  say(`log ${mib(log)}, keystore file ${mib(keystore)}, resident ${mib(rssOf(server))}`)
+  say(`log ${mib(log)}, snapshot ${mib(keystore)}, resident ${mib(rssOf(server))}`)
 }
 
 async function timeStarts(cluster: TestCluster): Promise<void> {
@@ -86,7 +83,7 @@ async function timeStarts(cluster: TestCluster): Promise<void> {
   say(`all three killed, all served again after ${together.map(seconds).join(', ')}`)
 }
 
-/** Until each of them has answered. */
+/** Starts the servers, and returns the time until all of them have replied. */
 async function timeStart(cluster: TestCluster, servers: readonly ServerProcess[]): Promise<number> {
   const startMs = performance.now()
   for (const server of servers) cluster.startServer(server)
@@ -105,7 +102,7 @@ async function answers(server: ServerProcess): Promise<void> {
   }
 }
 
-/** What one connection answers; empty where nobody listens yet. */
+/** Returns the reply, or an empty string if the server is not listening yet. */
 function ask({ cport }: ServerProcess, request: string): Promise<string> {
   return new Promise((resolve) => {
     let text = ''

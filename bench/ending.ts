@@ -1,10 +1,7 @@
-/**
- * What has to be ended and removed, however the bench ends: at its end, after an error, or
- * when a signal says so.
- */
+/** Cleanup functions that run however the benchmark ends: normally, on an error or on a signal. */
 const ends = new Set<() => Promise<void>>()
 
-/** @returns what ends it now, and is to be called once it is not needed any more. */
+/** Registers a cleanup function. @returns a function that runs it now and unregisters it. */
 export function atEnd(end: () => Promise<void>): () => Promise<void> {
   ends.add(end)
   return async () => {

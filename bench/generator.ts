@@ -1,6 +1,6 @@
 /**
- * A load generator (load/load.ts) as the bench sees it: a forked process with one job. It
- * stays, so that what it took can be read, until it is told to end.
+ * Handle to a forked load generator (load/load.ts) that runs one job. The process stays alive until
+ * `end` is called, so that its CPU time can be read.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import type { Job, LoadMessage, LoadResult } from './load/job.ts'
 const PROGRAM = join(import.meta.dirname, 'load', 'load.js')
 
 export class Generator {
-  /** When its measured time begins, and when that ends. */
+  /** Resolves when the measurement interval begins. */
   readonly begun: Promise<void>
   readonly ended: Promise<void>
   readonly result: Promise<LoadResult>

@@ -1,10 +1,10 @@
 /**
- * Gets over HTTP beside a bare `node:http` server that gives the same replies.
+ * Compares HTTP gets with a bare `node:http` server that sends the same replies.
  *
  *     npm run bench:http
  *
- * Three servers (real processes, on loopback), of which the leader is asked, and the bare one. Fifty connections ask for a value of 100 bytes, of each in turn, again and again: what else the
- * machine has to do meets both alike. What is printed are medians over the rounds.
+ * Fifty connections read a 100-byte value, alternating between the leader of a three-server cluster
+ * and the bare server, so that background load affects both equally. Prints medians over the rounds.
  */
 import { fork } from 'node:child_process'
 import http from 'node:http'
@@ -26,11 +26,11 @@ const ROUND_MS = 1_000
 const VALUE = 'v'.repeat(100)
 const PATH = '/v1/keys/key'
 const REQUEST = `GET ${PATH} HTTP/1.1\r\nHost: localhost\r\n\r\n`
-/** What the rate has to be in that of the bare server. */
-const MUST = 0.7
+/** Minimum throughput, relative to the bare server. */
+const TARGET = 0.7
 const BARE = 'bare'
 
-/** Gives the reply that a server of ours gives to this request. */
+/** Serves the same reply as raftcached does for `REQUEST`. */
 function serveBare(port: number): void {
   const headers = [
     ...['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store'],
@@ -41,7 +41,7 @@ function serveBare(port: number): void {
   http.createServer((_, response) => response.writeHead(200, headers).end(value)).listen(port)
 }
 
-/** @returns how many replies came in a second. */
+/** @returns replies per second. */
 async function rateOf(port: number): Promise<number> {
   let count = 0
   const sockets = Array.from({ length: CONNECTIONS }, () => {
@@ -85,9 +85,9 @@ async function measure(): Promise<void> {
       }
       const ratio = medianRatio(own, others)
       const rates = [own, others].map((each) => Math.round(median(each)).toLocaleString('en'))
-      const verdict = ratio >= MUST ? 'holds' : 'NOT REACHED'
+      const verdict = ratio >= TARGET ? 'holds' : 'NOT REACHED'
       say(
-        `${mode}: ${rates[0]} a second, bare ${rates[1]}: ${ratio.toFixed(2)} x, must ${MUST}: ${verdict}`,
+        `${mode}: ${rates[0]}/s, bare ${rates[1]}/s: ${ratio.toFixed(2)} x, target ${TARGET}: ${verdict}`,
       )
     }
   } finally {
@@ -96,7 +96,7 @@ async function measure(): Promise<void> {
   }
 }
 
-/** @returns the cluster, and where its leader answers HTTP, which has the key. */
+/** Starts a cluster and stores the key. @returns the cluster and its leader's HTTP port. */
 async function startCluster() {
   const http = await HttpCluster.start()
   const leader = await http.cluster.leader()

@@ -1,13 +1,10 @@
 /**
- * A server joins a cluster that has much: what that costs those who write, and in
- * memory on both sides.
+ * Measures write throughput and memory use while a server joins a cluster with a large data set.
  *
  *     npm run bench:join -- --mib 1024
  *
- * Fills three servers (real processes, on loopback) with values of 1,000 bytes,
- * measures the rate of acknowledged writes of sixteen clients that overwrite 1,000
- * keys, then starts a fourth server with an empty directory and measures the rate
- * from its start until it is a voter. Resident memory is read from /proc.
+ * Fills three server processes on loopback with 1,000-byte values. Sixteen clients overwrite 1,000
+ * keys before, while and after an empty fourth server catches up and becomes a voter.
  */
 import net from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -43,22 +40,22 @@ async function measure(cluster: TestCluster): Promise<void> {
 
   const follower = cluster.servers.find((server) => server !== leader && server !== joiner)
   const share = joining.rate / before.rate
-  say(`writes while it joins: ${(100 * share).toFixed(0)} % of before`)
+  say(`write throughput during the join: ${(100 * share).toFixed(0)} % of the baseline`)
   say(
-    `leader's memory: ${mib(before.rssMax[0])} before at the most, ${mib(joining.rssMax[0])} while it joins`,
+    `leader's peak memory: ${mib(before.rssMax[0])} before, ${mib(joining.rssMax[0])} during the join`,
   )
   say(
-    `joiner's memory: ${mib(joining.rssMax[1])} while it joins, ${mib(after.rssMax[1])} after; a follower that was there all the time: ${mib(follower ? rssOf(follower) : 0)}`,
+    `new server's peak memory: ${mib(joining.rssMax[1])} during the join, ${mib(after.rssMax[1])} after; an existing follower: ${mib(follower ? rssOf(follower) : 0)}`,
   )
   say(`files of the leader: ${mib(bytesUnder(leader.directory))}`)
 }
 
 interface Rate {
   readonly ms: number
-  /** Acknowledged writes a second. */
+  /** Acknowledged writes per second. */
   readonly rate: number
   readonly longestGapMs: number
-  /** Of each server that was watched. */
+  /** Peak resident memory of each watched server. */
   readonly rssMax: readonly number[]
 }
 

@@ -1,10 +1,9 @@
 /**
  * npm run bench:keystore -- [--items 5000000] [--file-items 1000000]
  *
- * What the items in memory cost: bytes a key, entries applied and gets a second,
- * and the longest the event loop stood still while they were filled, written
- * again, deleted, expired, viewed, written to a file, loaded and cleared. Entries are
- * applied 1,000 a turn of the loop, whose own work counts as standing still.
+ * Measures the in-memory store: bytes per key, throughput, and the longest event loop stall while
+ * items are written, deleted, expired, snapshotted, loaded and cleared. Each event loop iteration
+ * applies 1,000 entries, and that work counts as part of the stall.
  */
 import { openSync, readSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -17,11 +16,11 @@ import { readKeystore, writeKeystore } from '../src/server/keystore/keystore-fil
 import { StateMachine } from '../src/server/keystore/state-machine.ts'
 
 const BATCH = 1_000
-/** Commands in an entry where many clients write at once. */
+/** Commands per log entry when many clients write concurrently. */
 const GROUP = 100
 const COMMAND_BYTES_MAX = 200
 const VALUE = Buffer.alloc(100, 'v')
-/** So much shorter or longer that a record is not written over in its place. */
+/** These lengths differ enough that a record cannot be overwritten in place. */
 const LENGTHS = [VALUE.subarray(0, 84), VALUE, Buffer.alloc(116, 'v')]
 const LARGE = Buffer.alloc(1_000_000, 'v')
 const LARGE_COUNT = 2_000
@@ -29,7 +28,7 @@ const MIB = 1024 * 1024
 
 const flags = new Command('bench:keystore')
   .option('--items <count>', 'items in memory', Number, 5_000_000)
-  .option('--file-items <count>', 'items in the file', Number, 1_000_000)
+  .option('--file-items <count>', 'items in the snapshot', Number, 1_000_000)
   .parse()
   .opts<{ items: number; fileItems: number }>()
 
@@ -42,7 +41,7 @@ new PerformanceObserver((list) => {
 
 const keyBytes = Buffer.from('key-000000000000')
 
-/** 16 bytes. Not by way of a number's string: the engine keeps many of those for a while. */
+/** Returns a 16-byte key. Avoids converting the number to a string, which V8 would cache. */
 function keyOf(at: number): string {
   let rest = at
   for (let place = keyBytes.length - 1; place >= 4; place--) {
@@ -52,8 +51,8 @@ function keyOf(at: number): string {
   return keyBytes.toString('latin1')
 }
 
-/** 16,807 to the power of `at`, as it were: numbers that jump about, the same every time. */
-function createDice(seed = 1): (below: number) => number {
+/** Deterministic pseudo-random numbers (Lehmer generator). */
+function createRandom(seed = 1): (below: number) => number {
   let state = seed
   return (below) => {
     state = (state * 48_271) % 2_147_483_647
@@ -64,7 +63,7 @@ function createDice(seed = 1): (below: number) => number {
 const schedstat = openSchedstat()
 const schedstatBytes = Buffer.alloc(100)
 
-/** Linux counts what each thread has had of a processor, at every tick of its clock. */
+/** Linux reports per-thread CPU time in this file, updated at every scheduler tick. */
 function openSchedstat(): number | null {
   try {
     return openSync(`/proc/self/task/${process.pid}/schedstat`, 'r')
@@ -73,7 +72,7 @@ function openSchedstat(): number | null {
   }
 }
 
-/** Of the main thread; where that is not known, of all threads. */
+/** CPU time of the main thread, or of all threads if schedstat is unavailable. */
 function cpuMs(): number {
   if (schedstat !== null) {
     const length = readSync(schedstat, schedstatBytes, 0, schedstatBytes.length, 0)
@@ -84,8 +83,8 @@ function cpuMs(): number {
 }
 
 /**
- * Numbers of a phase: how long all of it took and a turn of the loop at the most. Where other
- * processes want the processors too, only the time that this one had them in a turn says something.
+ * Prints a phase's duration and its longest event loop iteration. On a busy machine, only the
+ * iteration's CPU time is meaningful.
  */
 async function measure(name: string, phase: () => Promise<number>): Promise<void> {
   let turnMs = 0
@@ -109,7 +108,7 @@ async function measure(name: string, phase: () => Promise<number>): Promise<void
   const seconds = (performance.now() - startMs) / 1000
   await nextTurn()
   isOver = true
-  await nextTurn() // and with it what the observer has to say
+  await nextTurn() // lets the GC observer report
   const rate = `${Math.round(count / seconds).toLocaleString('en')}/s`
   const cells = [name.padEnd(46), `${seconds.toFixed(2)} s`.padStart(8), rate.padStart(13)]
   for (const ms of [turnMs, busyMs, longestPauseMs]) cells.push(`${ms.toFixed(1)} ms`.padStart(9))
@@ -120,7 +119,7 @@ function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-/** One buffer for all: the state machine copies what it keeps. */
+/** Shared by all entries: the state machine copies what it retains. */
 const body = Buffer.alloc(GROUP * COMMAND_BYTES_MAX)
 
 function setCommand(key: string, exptime: number, value = VALUE): Buffer {
@@ -133,7 +132,7 @@ function setCommands(keyOfNext: () => string): Buffer {
   return body.subarray(0, end)
 }
 
-/** @returns where it ends in `body`. */
+/** @returns the command's end offset in `body`. */
 function writeSet(start: number, key: string, exptime: number, value: Buffer): number {
   const line = `set ${key} 0 ${exptime} ${value.length}\r\n`
   const valueStart = start + body.write(line, start, 'latin1')
@@ -147,7 +146,7 @@ function apply(machine: StateMachine, memory: Buffer): void {
   machine.apply({ index, timeMs, memory, bodyStart: 0, end: memory.length })
 }
 
-/** Applies so many entries, 1,000 a turn if nothing else is said. */
+/** Applies `count` entries, `turnCount` per event loop iteration. */
 async function applyAll(
   machine: StateMachine,
   count: number,
@@ -163,7 +162,7 @@ async function applyAll(
   return count
 }
 
-/** What this process has in memory, after everything that is garbage is gone. */
+/** Resident memory after a garbage collection. */
 function memory(): number {
   globalThis.gc?.()
   return process.memoryUsage().rss
@@ -186,7 +185,7 @@ try {
     flushAtMs: 0,
     config: { members: [], floor: 2 },
   } as const
-  const dice = createDice()
+  const random = createRandom()
   const before = memory()
   process.stdout.write(
     `${'what'.padEnd(46)}      took           rate  long turn   its cpu   long gc\n`,
@@ -199,22 +198,24 @@ try {
   await measure('get, random, 1,000 a turn', async () => {
     let found = 0
     for (let at = 0; at < 2_000_000; at += BATCH) {
-      for (let each = 0; each < BATCH; each++) if (machine.get(keyOf(dice(items)))) found++
+      for (let each = 0; each < BATCH; each++) if (machine.get(keyOf(random(items)))) found++
       await nextTurn()
     }
     return found
   })
   const overwriteCount = items
   const overwrite = (count: number, exptime = 0) =>
-    applyAll(machine, count, () => setCommand(keyOf(dice(items)), exptime))
+    applyAll(machine, count, () => setCommand(keyOf(random(items)), exptime))
   await measure('write again, random, in place', () => overwrite(overwriteCount))
   await measure(`the same, ${GROUP} in an entry`, async () => {
     const entryCount = Math.ceil(overwriteCount / GROUP)
-    const next = () => setCommands(() => keyOf(dice(items)))
+    const next = () => setCommands(() => keyOf(random(items)))
     return GROUP * (await applyAll(machine, entryCount, next, BATCH / GROUP))
   })
   await measure('of another length: the cleaner works', () =>
-    applyAll(machine, overwriteCount, () => setCommand(keyOf(dice(items)), 0, LENGTHS[dice(3)])),
+    applyAll(machine, overwriteCount, () =>
+      setCommand(keyOf(random(items)), 0, LENGTHS[random(3)]),
+    ),
   )
   const overwritten = memory()
   let view = machine.items.view()
@@ -271,7 +272,7 @@ try {
     )
     return loaded.items.count
   })
-  if (loaded.items.bytes !== machine.items.bytes) throw new Error('not what was written')
+  if (loaded.items.bytes !== machine.items.bytes) throw new Error('the loaded snapshot differs')
   loaded = new StateMachine()
   await measure('clear it, and fill again', async () => {
     machine.items.clear()
@@ -294,7 +295,7 @@ try {
   process.stdout.write(
     [
       '',
-      `bytes a key, as the process has grown: filled ${perKey(filled)}, written again ${perKey(overwritten)}`,
+      `resident bytes per key: ${perKey(filled)} after filling, ${perKey(overwritten)} after overwriting`,
       `after ${items - left} were swept and the rest deleted, ${((emptied - before) / MIB).toFixed(0)} MiB more than at the start`,
       globalThis.gc ? '' : 'garbage included: for exact figures run node with --expose-gc',
       '',

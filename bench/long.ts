@@ -1,7 +1,7 @@
 /**
- * What very many writes leave behind: the rate of a cluster that has taken them, against that
- * of its own first minute. The machine may be another one by then, so both are held against bare
- * Node, in turn, which logs the same bytes and keeps nothing of them. 50 x 16, as fast as it goes.
+ * Checks that throughput does not degrade after many writes, by comparing the last minute with the
+ * first. The machine's speed may drift, so each minute is normalized to bare Node, which logs the
+ * same bytes but retains nothing. The load is a closed loop of 50 x 16.
  */
 import { fill, type Measurement, measure, type Plan, warmUp } from './measurement.ts'
 import { median, medianRatio } from './results.ts'
@@ -15,24 +15,24 @@ const MINUTE_MS = 60_000
 
 export interface LongOptions extends Plan {
   readonly writeCount: number
-  /** Of bare Node: this store's first minute counts from its first write. */
+  /** Applies to bare Node only: raftcached's first minute starts at its first write. */
   readonly warmUpMs: number
   readonly say: (line: string) => void
 }
 
-/** A minute of writes, in turn with as many seconds of bare Node. */
+/** One minute of writes, interleaved with one minute of bare Node. */
 interface Minute {
   readonly own: readonly Measurement[]
   readonly bare: readonly Measurement[]
-  /** How many times bare Node's rate this store's is: the median of the turns. */
+  /** Median ratio of raftcached's throughput to bare Node's. */
   readonly ratio: number
 }
 
 export interface LongResult {
   readonly writeCount: number
-  /** The last one began after all the writes that were wanted. */
+  /** The last minute starts after the requested number of writes. */
   readonly minutes: readonly Minute[]
-  /** What the last minute's ratio is in that of the first. */
+  /** The last minute's ratio divided by the first minute's. */
   readonly ratio: number
 }
 
@@ -77,7 +77,7 @@ export async function runLong(options: LongOptions): Promise<LongResult> {
 
 export function describeLong({ writeCount, ratio }: LongResult): string {
   const count = Math.round(writeCount / 1e6)
-  return `${ratio.toFixed(2)} x the first minute after ${count} million writes, each held against bare Node`
+  return `${ratio.toFixed(2)} x the first minute after ${count} million writes, normalized to bare Node`
 }
 
 function describeMinute({ own, bare, ratio }: Minute): string {

@@ -1,18 +1,8 @@
 /**
- * npm run bench                                    everything; two hours and more
- *   --rows '^write'                                only rows whose names match
- *   --against shards,key,tls,etcd,redis,memcached,bare    only these beside this store; none: ''
- *   --against-build DIR                            another build of this store, too
- *   --rounds 3 --seconds 3                         measurements of each system, and how long
- *   --starts 1                                     of each system in each row, with as many rounds each
- *   --warm-up 45                                   of each system in each row, before the first
- *   --others 10                                    again where others took more per cent
- *   --generators 2                                 load generators at once
- *   --json FILE --svg FILE                         all measurements; - for standard output
- *   --long --hour-of 10000                         the rate after 36,000,000 writes
+ * Compares raftcached with etcd, Redis, memcached and bare Node on loopback: throughput, latency
+ * and resource use. A full run takes over two hours. See docs/benchmarks.md.
  *
- * This store side by side with what one would run instead, on loopback, each with its
- * default settings: rates, latencies, and what they cost. See docs/benchmarks.md.
+ *     npm run bench -- --help
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'
@@ -48,37 +38,33 @@ interface Flags {
 const PEERS: readonly SystemName[] = ['shards', 'key', 'tls', 'etcd', 'redis', 'memcached', 'bare']
 
 const flags = new Command('bench')
-  .description('Measures this store against others.')
-  .option('--rows <regex>', 'only rows whose names match')
-  .option('--against <names>', `of ${PEERS.join(', ')}, where installed`, PEERS.join(','))
-  .option(
-    '--against-build <dir>',
-    'another build of this store: a checkout that is built, or an installed package',
-  )
-  .option('--rounds <count>', 'measurements of each system in each row', parseCount, 3)
-  .option('--starts <count>', 'of each system in each row, with as many rounds each', parseCount, 1)
-  .option('--seconds <count>', 'of a measurement', Number, 3)
-  .option('--warm-up <seconds>', 'of each system in each row, before the first', Number, 45)
-  .option('--generators <count>', 'processes that make the load', parseCount, 1)
-  .option('--others <percent>', 'measure again where others took more of the machine', Number, 100)
-  .option('--json <file>', 'write all that was measured to this file; - for standard output')
-  .option('--svg <file>', 'draw the results')
-  .option('--long', "whether an hour's worth of writes makes it slower; without --rows only that")
-  .option('--hour-of <rate>', 'writes a second that the hour is made of', parseCount, 10_000)
+  .description('Compares raftcached with other stores.')
+  .option('--rows <regex>', 'run only the matching rows')
+  .option('--against <names>', 'systems to compare with, if installed', PEERS.join(','))
+  .option('--against-build <dir>', 'also measure this built checkout or installed package')
+  .option('--rounds <count>', 'measurements per system and row, after each start', parseCount, 3)
+  .option('--starts <count>', 'fresh starts per system and row', parseCount, 1)
+  .option('--seconds <count>', 'duration of a measurement', Number, 3)
+  .option('--warm-up <seconds>', 'warm-up time per system and row', Number, 45)
+  .option('--generators <count>', 'number of load generator processes', parseCount, 1)
+  .option('--others <percent>', 'repeat a measurement above this background CPU use', Number, 100)
+  .option('--json <file>', 'write all measurements to this file; - for standard output')
+  .option('--svg <file>', 'write a chart of the results to this file')
+  .option('--long', "measure throughput after an hour's worth of writes; no rows unless --rows")
+  .option('--hour-of <rate>', 'writes per second that define that hour', parseCount, 10_000)
   .parse()
   .opts<Flags>()
 
-const TITLE = 'Operations a second, on one machine, everything on loopback'
+const TITLE = 'Operations per second, on one machine over loopback'
 /**
- * After eight seconds at rest this store does 10 to 15 % less for 400 clients in the first second, and
- * a load generator, which is new each time, compiles for more than two: measured 1.5 s after its start
- * 99 % of writes at half the rate took 13.1 ms, 4 s after it 10.6. Where systems are not even warmed up
- * for so long, a quick look is wanted.
+ * Unmeasured load before each measurement, capped at the warm-up time. After eight idle seconds,
+ * throughput with 400 clients is 10 to 15 % lower for a second, and a new load generator spends
+ * over two seconds on JIT compilation (p99 at half rate: 13.1 ms after 1.5 s, 10.6 ms after 4 s).
  */
 const LEAD_IN_MS = 3_000
 const NOTHING = '(?!)'
 
-/** With the results on standard output, what is said meanwhile goes elsewhere. */
+/** Progress goes to standard error when the JSON goes to standard output. */
 const say = (text: string) =>
   void (flags.json === '-' ? process.stderr : process.stdout).write(`${text}\n`)
 

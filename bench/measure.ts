@@ -1,4 +1,4 @@
-/** What the benchmarks share: filling a store, reading sizes, saying what was seen. */
+/** Shared helpers: filling a store, reading sizes and printing results. */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import net from 'node:net'
 import type { ServerProcess } from '../test/support/cluster.ts'
@@ -9,20 +9,20 @@ const PIPELINE = 500
 export interface Filling {
   readonly keyCount: number
   readonly valueBytes: number
-  /** Called now and then. */
+  /** Called after each batch. */
   readonly onProgress?: () => void
 }
 
-/** Pipelined sets of `key-0` to `key-<n - 1>` on one connection. Each value begins with its key's number. */
+/** Sets `key-0` to `key-<n - 1>` on one pipelined connection. Values start with the key number. */
 export async function fill({ cport }: ServerProcess, filling: Filling): Promise<void> {
   const { keyCount, valueBytes, onProgress } = filling
   const socket = net.connect({ port: cport, host: '127.0.0.1' })
-  let owed = 0
+  let pending = 0
   let wake = (): void => {}
   socket.on('data', (chunk) => {
     if (chunk.includes('ERROR')) throw new Error(`filling failed: ${chunk}`)
-    for (const byte of chunk) if (byte === 10) owed--
-    if (owed < PIPELINE / 2) wake()
+    for (const byte of chunk) if (byte === 10) pending--
+    if (pending < PIPELINE / 2) wake()
   })
   for (let at = 0; at < keyCount; at += PIPELINE) {
     const end = Math.min(at + PIPELINE, keyCount)
@@ -30,12 +30,12 @@ export async function fill({ cport }: ServerProcess, filling: Filling): Promise<
     for (let n = at; n < end; n++) {
       text += `set key-${n} 0 0 ${valueBytes}\r\n${valueFor(n, valueBytes)}\r\n`
     }
-    owed += end - at
+    pending += end - at
     socket.write(text)
-    while (owed >= PIPELINE / 2) await new Promise<void>((resolve) => (wake = resolve))
+    while (pending >= PIPELINE / 2) await new Promise<void>((resolve) => (wake = resolve))
     onProgress?.()
   }
-  await eventually('all is filled', () => owed === 0)
+  await eventually('all is filled', () => pending === 0)
   socket.destroy()
 }
 
@@ -49,7 +49,7 @@ export function rssOf({ process }: ServerProcess): number {
   return Number(/VmRSS:\s+(\d+)/.exec(text)?.[1] ?? 0) * 1024
 }
 
-/** Sizes of the files in a directory, whose path ends so. */
+/** Total size of the files under `directory` whose names end with `end`. */
 export function bytesUnder(directory: string, end = ''): number {
   let bytes = 0
   for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
@@ -57,7 +57,7 @@ export function bytesUnder(directory: string, end = ''): number {
     try {
       bytes += statSync(`${entry.parentPath}/${entry.name}`).size
     } catch {
-      // removed meanwhile
+      // The file was removed concurrently.
     }
   }
   return bytes

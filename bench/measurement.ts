@@ -1,6 +1,6 @@
 /**
- * One measurement: a system, a row, some seconds. Starts the load generators, reads what
- * the kernel counts when their measured time begins and ends, and adds up what they saw.
+ * Measures one system on one row: starts the load generators, samples the kernel's counters at the
+ * start and end of the interval, and aggregates the results.
  */
 import { availableParallelism } from 'node:os'
 import { Generator } from './generator.ts'
@@ -13,37 +13,37 @@ import type { System } from './systems/system.ts'
 const FILL_IN_FLIGHT = 100
 
 export interface Plan {
-  /** Before what is measured, so that all connections are at work. */
+  /** Unmeasured load before the interval, so that all connections are busy. */
   readonly leadInMs: number
   readonly measureMs: number
   readonly generatorCount: number
-  /** Syncs are counted by looking over the system's shoulder, which makes it slower. */
+  /** Counts syncs with strace, which slows the system down. */
   readonly isTraced?: boolean
 }
 
 export interface ProcessFigures {
   readonly role: string
-  /** A 100,000 operations. */
+  /** CPU seconds per 100,000 operations. */
   readonly cpuS: number
   readonly residentBytes: number
 }
 
 export interface Measurement {
-  /** Operations a second. */
+  /** Operations per second. */
   readonly rate: number
   readonly p50Ms: number
   readonly p95Ms: number
   readonly p99Ms: number
   readonly p999Ms: number
   readonly processes: readonly ProcessFigures[]
-  /** Of one processor, what the busiest load generator took. */
+  /** Fraction of one core used by the busiest load generator. */
   readonly generatorShare: number
-  /** Of all processors, what neither the system nor the bench took: noise. */
+  /** Fraction of all cores used by neither the system nor the benchmark. */
   readonly othersShare: number
-  /** To the disks of the machine, by whomever; null where nothing was written. */
+  /** Counted for the whole machine; null if the row has no writes. */
   readonly diskBytesPerWrite: number | null
   readonly syncsPerWrite: number | null
-  /** Over loopback, by whomever: clients, peers, others. */
+  /** Counts all loopback traffic: clients, peers and unrelated processes. */
   readonly wireBytesPerOperation: number
 }
 
@@ -57,7 +57,7 @@ async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoi
     .slice(0, 1)
 }
 
-/** Writes all keys, each once. */
+/** Writes each key once. */
 export async function fill(system: System, row: Row): Promise<void> {
   const job: Job = {
     ...jobOf(system, row, [await system.leader()]),
@@ -73,16 +73,16 @@ export async function fill(system: System, row: Row): Promise<void> {
 }
 
 /**
- * Not measured: engines that compile what they run take their time for it. With 400 clients what a
- * batch needs runs some 230 times a second, and V8 has compiled all of it after 25 to 40 s.
+ * Runs unmeasured load for the JIT compiler. With 400 clients, per-batch code runs about 230 times
+ * per second, and V8 needs 25 to 40 s to optimize all of it.
  */
 export async function warmUp(system: System, row: Row, ms: number): Promise<void> {
   await measure(system, row, { leadInMs: 0, measureMs: ms, generatorCount: 1 }, null)
 }
 
 /**
- * @param ratePerS null for as fast as it goes
- * @throws where any request was answered with an error
+ * @param ratePerS null for a closed loop
+ * @throws if any request fails
  */
 export async function measure(
   system: System,
@@ -107,11 +107,11 @@ export async function measure(
     for (const generator of generators) generator.end()
   })
   const pids = processes.map(({ pid }) => pid)
-  // All begin and end within a moment of each other.
+  // The generators start and stop at nearly the same time.
   await Promise.race([Promise.all(generators.map(({ begun }) => begun)), results])
-  const before = look(pids, generators)
+  const before = sampleCounters(pids, generators)
   await Promise.race([Promise.all(generators.map(({ ended }) => ended)), results])
-  const after = look(pids, generators)
+  const after = sampleCounters(pids, generators)
   const resident = pids.map(readResidentBytes)
   const seen = await results
   for (const result of seen) throwError(system, result)
@@ -158,7 +158,7 @@ function jobOf(system: System, row: Row, endpoints: readonly Endpoint[]) {
   return { protocol, endpoints, inFlight, kind, valueBytes, keyCount }
 }
 
-function look(pids: readonly number[], generators: readonly Generator[]) {
+function sampleCounters(pids: readonly number[], generators: readonly Generator[]) {
   const { user, system } = process.cpuUsage()
   return {
     ms: performance.now(),
@@ -185,7 +185,7 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
 }
 
-/** So many of `count` are the share of the one numbered `k` of `among`. */
+/** The size of part `k` when `count` is split evenly into `among` parts. */
 function share(count: number, k: number, among: number): number {
   return Math.floor((count * (k + 1)) / among) - Math.floor((count * k) / among)
 }

@@ -1,26 +1,32 @@
-/** What this store has to reach, and whether it does: figures of rows, held against marks. Pure. */
+/** The performance targets, and whether the results meet them. Pure. */
 import { cpuOf, type RowResult, ratioTo } from './results.ts'
 import type { SubjectName } from './systems/system.ts'
 import { alignRight } from './table.ts'
 
-interface Mark {
+interface Target {
   readonly work: string
   readonly must: number
   readonly stretch: number
   readonly unit: string
-  /** Milliseconds and processor time are to be at most that, rates at least. */
+  /** True for latency and CPU time (upper limits), false for throughput. */
   readonly isAtMost: boolean
-  /** null where it was not measured. */
+  /** Returns null if the row was not measured. */
   readonly figure: (results: Results) => number | null
 }
 
 export interface Results {
   readonly rows: readonly RowResult[]
-  /** The rate after very many writes, in that of the first minute; null where not measured. */
+  /** Throughput after many writes, relative to the first minute; null if not measured. */
   readonly longRatio: number | null
 }
 
-function ratio(work: string, row: string, peer: SubjectName, must: number, stretch: number): Mark {
+function ratio(
+  work: string,
+  row: string,
+  peer: SubjectName,
+  must: number,
+  stretch: number,
+): Target {
   const figure = ({ rows }: Results) => {
     const result = rows.find((each) => each.row.name === row)
     return result ? ratioTo(result, peer) : null
@@ -29,7 +35,7 @@ function ratio(work: string, row: string, peer: SubjectName, must: number, stret
   return { work, must, stretch, unit, isAtMost: false, figure }
 }
 
-function latency(work: string, row: string): Mark {
+function latency(work: string, row: string): Target {
   const figure = ({ rows }: Results) => {
     const subjects = rows.find((each) => each.row.name === row)?.subjects ?? []
     return subjects.find(({ subject }) => subject === 'raftcached')?.median.p999Ms ?? null
@@ -37,8 +43,8 @@ function latency(work: string, row: string): Mark {
   return { work, must: 20, stretch: 10, unit: 'ms', isAtMost: true, figure }
 }
 
-/** In how many times the median 95 % of the writes have their answers. */
-function evenness(work: string, row: string): Mark {
+/** Ratio of p95 to median latency. */
+function evenness(work: string, row: string): Target {
   const figure = ({ rows }: Results) => {
     const subjects = rows.find((each) => each.row.name === row)?.subjects ?? []
     const own = subjects.find(({ subject }) => subject === 'raftcached')?.median
@@ -47,7 +53,7 @@ function evenness(work: string, row: string): Mark {
   return { work, must: 2, stretch: 1.5, unit: 'x the median', isAtMost: true, figure }
 }
 
-function processorTime(work: string, row: string): Mark {
+function cpuTime(work: string, row: string): Target {
   const figure = ({ rows }: Results) => {
     const result = rows.find((each) => each.row.name === row)
     return result ? ratioTo(result, 'build', cpuOf) : null
@@ -55,8 +61,8 @@ function processorTime(work: string, row: string): Mark {
   return { work, must: 1.05, stretch: 1, unit: "x the other build's", isAtMost: true, figure }
 }
 
-/** Of clients that speak binary, in that of clients that speak text. */
-function binaryTime(work: string, row: string): Mark {
+/** CPU time with the binary protocol, relative to the text protocol. */
+function binaryTime(work: string, row: string): Target {
   const figure = ({ rows }: Results) => {
     const result = rows.find((each) => each.row.name === row)
     return result ? ratioTo(result, 'text', cpuOf) : null
@@ -64,8 +70,8 @@ function binaryTime(work: string, row: string): Mark {
   return { work, must: 1.25, stretch: 1, unit: 'x text', isAtMost: true, figure }
 }
 
-/** What two shards take for a request to any server, in what one takes. */
-function passingOn(work: string, row: string, must: number): Mark {
+/** CPU time per request to any server with two shards, relative to one shard. */
+function forwardingCost(work: string, row: string, must: number): Target {
   const figure = ({ rows }: Results) => {
     const result = rows.find((each) => each.row.name === row)
     const ratio = result ? ratioTo(result, 'shards', cpuOf) : null
@@ -74,7 +80,7 @@ function passingOn(work: string, row: string, must: number): Mark {
   return { work, must, stretch: 1.5, unit: "x one shard's", isAtMost: true, figure }
 }
 
-const MARKS: readonly Mark[] = [
+const TARGETS: readonly Target[] = [
   ratio('durable writes, 1 client', 'write 1', 'etcd', 2, 3),
   ratio('durable writes, 1 client of another server', 'write 1 other', 'etcd', 1.3, 2),
   evenness('95 % of the writes of 1 client', 'write 1'),
@@ -91,13 +97,13 @@ const MARKS: readonly Mark[] = [
   latency('p99.9 of writes at half the rate of 50 x 16', 'write 50x16 half'),
   latency('the same, writes that come one by one', 'write 50x16 half singly'),
   latency('p99.9 of writes at half the rate of 400 clients', 'write 400 half'),
-  processorTime('processor time of a write, 50 clients', 'write 50'),
-  processorTime('processor time of a write, 50 x 16 in flight', 'write 50x16'),
-  passingOn('processor time of a write, two shards', 'write 50 any', 1.8),
-  passingOn('processor time of a read, two shards', 'read 50 any', 2.2),
-  binaryTime('processor time of a binary set, 50 clients', 'write 50 binary'),
+  cpuTime('CPU time of a write, 50 clients', 'write 50'),
+  cpuTime('CPU time of a write, 50 x 16 in flight', 'write 50x16'),
+  forwardingCost('CPU time of a write, two shards', 'write 50 any', 1.8),
+  forwardingCost('CPU time of a read, two shards', 'read 50 any', 2.2),
+  binaryTime('CPU time of a binary set, 50 clients', 'write 50 binary'),
   binaryTime('the same, 50 x 16 in flight', 'write 50x16 binary'),
-  binaryTime('processor time of a binary get, 50 clients', 'read 50 binary'),
+  binaryTime('CPU time of a binary get, 50 clients', 'read 50 binary'),
   binaryTime('the same, 50 x 16 in flight', 'read 50x16 binary'),
   {
     ...{
@@ -111,7 +117,7 @@ const MARKS: readonly Mark[] = [
 ]
 
 export function describeMarks(results: Results): string {
-  const lines = MARKS.map(({ work, must, stretch, unit, isAtMost, figure }) => {
+  const lines = TARGETS.map(({ work, must, stretch, unit, isAtMost, figure }) => {
     const value = figure(results)
     const reaches = (mark: number) => value !== null && (isAtMost ? value <= mark : value >= mark)
     const verdict = reaches(stretch) ? 'stretch' : reaches(must) ? 'holds' : 'NOT REACHED'

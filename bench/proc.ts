@@ -1,10 +1,10 @@
-/** What Linux counts of processes and of the machine, read from /proc and /sys; sums of several. */
+/** Process and machine counters from Linux's /proc and /sys. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
-/** Of the times in /proc; the same on every machine that Linux still supports. */
+/** USER_HZ, which is the same on all architectures that Linux supports. */
 const TICKS_PER_S = 100
 const SECTOR_BYTES = 512
-/** Among the fields of a device's `stat`. */
+/** Field index in a device's `stat` file. */
 const SECTORS_WRITTEN = 6
 
 export interface ProcessCounts {
@@ -12,13 +12,12 @@ export interface ProcessCounts {
 }
 
 export interface MachineCounts {
-  /** All processors together. */
+  /** Summed over all cores. */
   readonly cpuS: number
-  /** Everything that went over loopback. */
   readonly loopbackBytes: number
   /**
-   * What all disks were given. Of a process the kernel counts what it makes dirty, and that by the
-   * pieces of its page cache, which may be much longer than what is written of them.
+   * Bytes written to all disks. The per-process counter would overstate this: it counts whole
+   * dirtied page cache folios, which can be much larger than the write.
    */
   readonly diskBytes: number
 }
@@ -48,7 +47,7 @@ export function readMachine(): MachineCounts {
   }
 }
 
-/** Devices that stand for others, or for memory, are left out. */
+/** Excludes virtual and memory-backed devices. */
 function readDiskBytes(): number {
   const devices = readdirSync('/sys/block').filter((name) =>
     existsSync(`/sys/block/${name}/device`),

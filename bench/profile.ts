@@ -1,11 +1,9 @@
 /**
- * npm run bench:profile -- --row 'write 50x16'     where the time goes
- *   --seconds 10 --warm-up 2 --shards 1 --out DIR --top 30
+ * npm run bench:profile -- --row 'write 50x16'
  *
- * Runs a row against this store with Node's CPU profiler in each server, and leaves what
- * that writes at the end, leader.cpuprofile and follower.cpuprofile: a browser's tools for
- * developers, or an editor, open them. Prints the functions in which the leader was most of
- * the time. The profiles are of the whole life of the servers: long runs drown the start.
+ * Runs a row with Node's CPU profiler in each server. Writes leader.cpuprofile and
+ * follower.cpuprofile, and prints the leader's hottest functions. A profile covers the whole
+ * process lifetime, so use a long run to dilute startup.
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -34,13 +32,13 @@ interface Flags {
 }
 
 const { row, seconds, warmUp, shards, out, top } = new Command('bench:profile')
-  .description('Profiles this store under load.')
-  .option('--row <name>', 'what load, by its name in bench/rows.ts', 'write 50x16')
-  .option('--seconds <count>', 'how long', Number, 10)
-  .option('--warm-up <seconds>', 'before that', Number, 2)
-  .option('--shards <count>', 'of three servers each', parseCount, 1)
-  .option('--out <dir>', 'where the profiles are left', './profiles')
-  .option('--top <count>', 'so many functions are printed', parseCount, 30)
+  .description('Profiles raftcached under load.')
+  .option('--row <name>', 'workload, as named in bench/rows.ts', 'write 50x16')
+  .option('--seconds <count>', 'duration of the measurement', Number, 10)
+  .option('--warm-up <seconds>', 'warm-up time', Number, 2)
+  .option('--shards <count>', 'number of shards, with three servers each', parseCount, 1)
+  .option('--out <dir>', 'output directory for the profiles', './profiles')
+  .option('--top <count>', 'number of functions to print', parseCount, 30)
   .parse()
   .opts<Flags>()
 
@@ -87,18 +85,18 @@ async function profile(
 
   const leader = await cluster.leader()
   const followers = cluster.servers.filter((server) => server !== leader)
-  // Followers first: nobody has to take over.
+  // Stop the followers first, to avoid a leadership transfer.
   for (const server of followers) await cluster.killServer(server, 'SIGTERM')
   await cluster.killServer(leader, 'SIGTERM')
   const [follower] = followers
   if (follower) say(take(cluster, follower, written, 'follower'))
   const path = take(cluster, leader, written, 'leader')
-  say(`${path}\n\nThe leader's time, without what it was idle:`)
+  say(`${path}\n\nThe leader's time, excluding idle time:`)
   const read: CpuProfile = JSON.parse(readFileSync(path, 'utf8'))
   say(describeSelfTimes(selfTimes(read), top))
 }
 
-/** The profile that a server wrote, under its name from now on. */
+/** Moves a server's profile to the output directory. @returns the new path. */
 function take(
   { servers }: TestCluster,
   server: ServerProcess,

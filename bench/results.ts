@@ -1,7 +1,4 @@
-/**
- * What was measured of a row: all measurements of its systems, and of each figure the
- * median over the rounds. Pure.
- */
+/** The results of a row: every measurement, and each metric's median over the rounds. Pure. */
 import type { Measurement } from './measurement.ts'
 import type { Row } from './rows.ts'
 import type { SubjectName } from './systems/system.ts'
@@ -17,7 +14,7 @@ export interface SubjectResult {
   readonly median: Measurement
 }
 
-/** @param rounds one at least */
+/** @param rounds Must not be empty. */
 export function summarize(subject: SubjectName, rounds: readonly Measurement[]): SubjectResult {
   const [first] = rounds
   if (!first) throw new Error('nothing was measured')
@@ -57,19 +54,19 @@ export function median(values: readonly number[]): number {
 }
 
 /**
- * One figure in another, both measured once in every round: the median over the rounds of what it was in
- * each. A round's measurements are neighbours, and the machine's speed changes from one round to another.
+ * The median of the per-round ratios. The machine's speed drifts between rounds, so only
+ * measurements from the same round are compared.
  */
 export function medianRatio(own: readonly number[], others: readonly number[]): number {
   return median(others.map((figure, round) => (own[round] ?? 0) / figure))
 }
 
-/** Processor time of a whole system, for 100,000 operations. */
+/** CPU seconds of all the system's processes per 100,000 operations. */
 export function cpuOf({ processes }: Measurement): number {
   return processes.reduce((sum, { cpuS }) => sum + cpuS, 0)
 }
 
-/** This store's rate, or another figure, in that of another system; null where one of them was not measured. */
+/** Ratio of raftcached's metric (default: throughput) to `peer`'s; null if either is missing. */
 export function ratioTo(
   { subjects }: RowResult,
   peer: SubjectName,

@@ -1,4 +1,4 @@
-/** What is measured, a row each, and which of the others it is measured against. */
+/** The workloads, one per row, and the systems that each is compared with. */
 import type { Kind } from './load/job.ts'
 import type { SystemName } from './systems/system.ts'
 
@@ -9,15 +9,15 @@ export interface Row {
   readonly inFlight: number
   readonly valueBytes: number
   readonly keyCount: number
-  /** How reads of this store are confirmed; others have one way. */
+  /** raftcached's read mode; other systems ignore it. */
   readonly reads: 'quorum' | 'lease'
-  /** `other`: one server that does not lead. */
+  /** `other`: one follower. */
   readonly to: 'leader' | 'any' | 'other'
-  /** At half the rate that this store reaches over the same connections when nothing holds it back. */
+  /** Runs an open loop at half of raftcached's maximum throughput on the same connections. */
   readonly isHalfRate: boolean
-  /** Then requests come one by one, however many were in flight when nothing held it back. */
+  /** At half rate, sends single requests instead of bursts of `inFlight`. */
   readonly comesSingly: boolean
-  /** Clients speak memcached's binary protocol. The same in text is measured beside it. */
+  /** Uses memcached's binary protocol; the text protocol is measured for comparison. */
   readonly isBinary: boolean
   readonly against: readonly SystemName[]
 }
@@ -46,7 +46,7 @@ function row(name: string, changes: Partial<Row> = {}): Row {
 const LEASE: Partial<Row> = { kind: 'read', reads: 'lease', against: READ_PEERS }
 const READ: Partial<Row> = { kind: 'read', against: READ_PEERS }
 const BINARY: Partial<Row> = { isBinary: true, against: [] }
-const GUARDED: Partial<Row> = { against: ['key', 'tls'] }
+const SECURED: Partial<Row> = { against: ['key', 'tls'] }
 const MIX: Partial<Row> = { kind: 'mix', against: ['etcd', 'redis'] }
 const LARGE: Partial<Row> = { valueBytes: 64 * KIB, keyCount: LARGE_KEY_COUNT }
 
@@ -77,10 +77,10 @@ export const ROWS: readonly Row[] = [
   row('write 50x16 binary', { ...BINARY, inFlight: 16 }),
   row('read 50 binary', { ...READ, ...BINARY }),
   row('read 50x16 binary', { ...READ, ...BINARY, inFlight: 16 }),
-  row('write 50 guarded', GUARDED),
-  row('write 50x16 guarded', { ...GUARDED, inFlight: 16 }),
-  row('read 50 guarded', { ...READ, ...GUARDED }),
-  row('read 50x16 guarded', { ...READ, ...GUARDED, inFlight: 16 }),
+  row('write 50 guarded', SECURED),
+  row('write 50x16 guarded', { ...SECURED, inFlight: 16 }),
+  row('read 50 guarded', { ...READ, ...SECURED }),
+  row('read 50x16 guarded', { ...READ, ...SECURED, inFlight: 16 }),
   row('write 50 half', { isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half', { inFlight: 16, isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half singly', {
@@ -89,7 +89,7 @@ export const ROWS: readonly Row[] = [
   row('write 400 half', { connectionCount: 400, isHalfRate: true, against: ['bare'] }),
 ]
 
-/** @throws where there is none, naming those there are. */
+/** @throws if no row has this name. */
 export function findRow(name: string): Row {
   const found = ROWS.find((row) => row.name === name)
   if (found) return found

@@ -1,10 +1,7 @@
 /**
- * A row, from the start of its systems to their results.
- *
- * All of its systems are started afresh, filled and warmed up, so that no row suffers from what
- * those before it left; each round then measures every system in turn, so that a machine that
- * gets slower meanwhile is as slow for all. While one is measured the others wait: started,
- * their keys in memory, with nothing to do but their heartbeats.
+ * Runs one row. Its systems are started fresh, filled and warmed up, so that earlier rows have no
+ * effect. Each round measures every system in turn, so that drift in the machine's speed affects
+ * them equally. The other systems stay running but idle during a measurement.
  */
 import type { Place } from '../test/support/cluster.ts'
 import { fill, type Measurement, measure, type Plan, warmUp } from './measurement.ts'
@@ -18,41 +15,40 @@ import {
   UnavailableError,
 } from './systems/system.ts'
 
-/** Of the run that only counts syncs, where that makes a system slower. */
+/** Duration of the separate run that counts syncs with strace. */
 const TRACE_MS = 1_000
 
 const WARM_UP_TURN_MS = 5_000
 
 export interface RowOptions extends Plan {
-  /** Of each system, before the first round. */
+  /** Per system, before the first round. */
   readonly warmUpMs: number
-  /** Measurements of each system after each of its starts. */
+  /** Measurements per system after each start. */
   readonly rounds: number
-  /** A system that is started again may be faster or slower by 5 to 10 % for as long as it runs. */
+  /** A system's speed varies by 5 to 10 % from one start to the next. */
   readonly starts: number
-  /** Where others took more of the machine than this, a measurement is made again. */
+  /** A measurement is repeated if background CPU use exceeds this fraction. */
   readonly othersShareMax: number
-  /** Beside this store, where the row names them. */
+  /** Systems to compare with, if the row lists them. */
   readonly peers: readonly SystemName[]
-  /** Another build of this store, which is measured in every row. */
+  /** Another build of raftcached, measured in every row. */
   readonly build: Place | null
   readonly say: (line: string) => void
 }
 
-/** A machine that others keep busy is not waited for any longer. */
+/** Maximum attempts at a measurement on a busy machine. */
 const ATTEMPTS_MAX = 10
 
 /** All measurements of each subject. */
 type Rounds = ReadonlyMap<SubjectName, readonly Measurement[]>
 
-/** What is measured in turn. */
 interface Subject {
   readonly name: SubjectName
   readonly system: System
   readonly row: Row
 }
 
-/** @returns null where this store can't do what the row asks for. */
+/** @returns null if raftcached does not support the row. */
 export async function runRow(row: Row, options: RowOptions): Promise<RowResult | null> {
   const rounds = new Map<SubjectName, Measurement[]>()
   for (let start = 0; start < options.starts; start++) {
@@ -63,7 +59,7 @@ export async function runRow(row: Row, options: RowOptions): Promise<RowResult |
   return { row, subjects: Array.from(rounds, ([name, all]) => summarize(name, all)) }
 }
 
-/** All systems of a row from their start to their end. */
+/** Starts, measures and stops all systems of a row. */
 async function runStart(row: Row, options: RowOptions): Promise<Rounds | null> {
   const peers = options.peers.filter((name) => row.against.includes(name))
   const builds: SystemName[] = options.build ? ['raftcached', 'build'] : ['raftcached']
@@ -102,7 +98,7 @@ function subjectsOf(row: Row, systems: readonly System[]): Subject[] {
     if (name === 'raftcached' && row.isBinary) {
       return [subject, { name: 'text', system, row: { ...row, isBinary: false } }]
     }
-    // As many clients for each shard as the others have for all keys.
+    // Each shard gets as many clients as an unsharded system does.
     if (name === 'shards')
       return [{ ...subject, row: { ...row, connectionCount: 2 * row.connectionCount } }]
     if (name !== 'raftcached' || row.to === 'leader') return [subject]
@@ -133,7 +129,7 @@ async function measureInTurn(subjects: readonly Subject[], options: RowOptions):
   return results
 }
 
-/** None has rested for long when it is measured: Node needs seconds to be as fast again as it was. */
+/** Interleaves the warm-ups, because Node takes seconds to regain its speed after idling. */
 async function warmUpInTurn(subjects: readonly Subject[], ms: number): Promise<void> {
   for (let leftMs = ms; leftMs > 0; leftMs -= WARM_UP_TURN_MS) {
     const turnMs = Math.min(WARM_UP_TURN_MS, leftMs)
@@ -141,7 +137,7 @@ async function warmUpInTurn(subjects: readonly Subject[], ms: number): Promise<v
   }
 }
 
-/** The first measurement that others did not disturb too much, or else the one they disturbed least. */
+/** Returns the first measurement with acceptable background load, or else the least disturbed. */
 async function measureOnce(
   { system, row }: Subject,
   options: RowOptions,
@@ -156,7 +152,7 @@ async function measureOnce(
   return best
 }
 
-/** The rate at which all of a row are measured; null for as fast as each goes. */
+/** The open-loop rate for all systems of a row; null for a closed loop. */
 async function rateFor(store: Subject | undefined, plan: Plan): Promise<number | null> {
   if (!store?.row.isHalfRate) return null
   return (await measure(store.system, store.row, plan, null)).rate / 2

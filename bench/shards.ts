@@ -1,12 +1,10 @@
 /**
- * Seven servers with one, three and five copies of each key: how many operations a second they do,
- * and how many keys each server has.
+ * Measures throughput and keys per server on seven servers with replication factors 1, 3 and 5.
  *
  *     npm run bench:shards -- --ops 200000 --in-flight 50
  *
- * For each number of copies `store up` runs the cluster, on loopback, and this process is its client.
- * Each of several callers at once stores a value under a new key and reads it back, again and again,
- * so half of the operations are puts. Both results are drawn, too.
+ * `store up` runs each cluster on loopback. Concurrent callers each put a new key and read it back,
+ * so half of the operations are writes. Both results are also written as charts.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,9 +27,9 @@ import { alignRight } from './table.ts'
 const SERVERS = 7
 const COPIES = [1, 3, 5] as const
 const VALUE_BYTES = 100
-/** So often its progress is shown. */
+/** Number of progress lines. */
 const PARTS = 10
-/** Of a call: a busy machine may stand still for a while. */
+/** Call timeout; generous, because a busy machine may stall. */
 const TIMEOUT_MS = 30_000
 const REPLICATED_MS = 60_000
 
@@ -43,17 +41,17 @@ interface Flags {
 
 interface Result {
   readonly copies: number
-  /** Operations a second. */
+  /** Operations per second. */
   readonly rate: number
-  /** Of each server, in the order of their ports. */
+  /** Keys per server, in port order. */
   readonly keyCounts: readonly number[]
 }
 
 const flags = new Command('bench:shards')
-  .description('Measures seven servers with 1, 3 and 5 copies of each key.')
-  .option('--ops <count>', 'operations with each number of copies; half are puts', parseCount, 2e5)
-  .option('--in-flight <count>', 'operations at once', parseCount, 50)
-  .option('--svg <dir>', 'where copies-rate.svg and copies-keys.svg are written', 'docs/images')
+  .description('Measures seven servers with replication factors 1, 3 and 5.')
+  .option('--ops <count>', 'operations per replication factor; half are puts', parseCount, 2e5)
+  .option('--in-flight <count>', 'concurrent operations', parseCount, 50)
+  .option('--svg <dir>', 'output directory for copies-rate.svg and copies-keys.svg', 'docs/images')
   .parse()
   .opts<Flags>()
 
@@ -92,7 +90,7 @@ async function measure(copies: number): Promise<Result> {
   }
 }
 
-/** @returns operations a second. */
+/** @returns operations per second. */
 async function rateOf(client: Client, copies: number): Promise<number> {
   const keyCount = Math.ceil(flags.ops / 2)
   let begun = 0
@@ -116,7 +114,7 @@ async function rateOf(client: Client, copies: number): Promise<number> {
   return (2_000 * keyCount) / (performance.now() - startMs)
 }
 
-/** Waits until all servers of a shard have the same number of keys: some may be behind. */
+/** Waits until all replicas of each shard have the same key count, since followers may lag. */
 function countKeys({ members, shards }: ClusterStatus): Promise<number[]> {
   const inOrder = [...members].sort((a, b) => a.cport - b.cport)
   const groups = shards?.map((shard) => shard.members) ?? [members.map(({ id }) => id)]

@@ -1,7 +1,6 @@
 /**
- * The results as a picture: for each row a bar for this store and one for each of the
- * others, as long as its rate in that of the row's fastest, the rate and the ratio beside
- * it. Its colours follow the page's, light or dark. Pure.
+ * Renders the results as SVG: one bar per system and row, scaled to the row's fastest system and
+ * labelled with its throughput and ratio. Supports light and dark colour schemes. Pure.
  */
 import { type RowResult, ratioTo, type SubjectResult } from './results.ts'
 
@@ -43,7 +42,7 @@ export function drawResults(results: readonly RowResult[], title: string): strin
   return picture(title, y + MARGIN, parts)
 }
 
-/** The whole file, with the colours of its parts. */
+/** Wraps the elements in an SVG document with the style sheet. */
 export function picture(title: string, height: number, parts: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}" role="img" aria-label="${escapeText(title)}">`,

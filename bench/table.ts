@@ -1,4 +1,4 @@
-/** The results as text, a line for each system of each row. Pure. */
+/** Formats the results as a table with one line per row and system. Pure. */
 import { cpuOf, type RowResult, ratioTo, type SubjectResult } from './results.ts'
 
 const TITLES = [
@@ -20,15 +20,15 @@ const TITLES = [
 ] as const
 
 export const LEGEND = [
-  "ours is    this store's rate in the rates of the other, the median of the rounds",
-  'CPU        of each process (leader or master, followers or replicas, load balancer), and in all',
-  "ours takes this store's processor time an operation in that of the other, the median of the rounds",
-  'load       of one processor, what the load generator took',
-  'others     of all processors, what neither the system nor the bench took, the kernel and systems that only wait included',
-  'MiB        resident, all processes of the system',
-  'disk       bytes written to the disks of the machine, by whomever, a write',
-  'syncs      fdatasyncs of all logs of the system, a write; of others than this store at full speed in half rows, too; empty where nobody counts them',
-  'wire       bytes over loopback an operation, to clients and peers, and of all else that uses it',
+  "ours is    raftcached's throughput relative to this system's, median over the rounds",
+  'CPU        per process (leader or master, followers or replicas, load balancer), and in total',
+  "ours takes raftcached's CPU time per operation relative to this system's, median over the rounds",
+  "load       the load generator's use of one core",
+  'others     background use of all cores, including the kernel and idle systems',
+  'MiB        resident memory of all processes of the system',
+  'disk       bytes written to disk per write, counted for the whole machine',
+  'syncs      log syncs per write, empty if unknown; traced systems run at full speed even in half rows',
+  'wire       loopback bytes per operation, counted for the whole machine',
 ].join('\n')
 
 export function describeResults(results: readonly RowResult[]): string {
@@ -58,7 +58,7 @@ function cells(result: RowResult, { subject, median }: SubjectResult): string[] 
   ]
 }
 
-/** The first two columns begin at the left, all others end at the right. */
+/** Left-aligns the first two columns and right-aligns the rest. */
 export function alignRight(rows: readonly (readonly string[])[]): string {
   const widths: number[] = []
   for (const row of rows) {

@@ -1,7 +1,6 @@
 /**
- * What the bench asks of a client library: to set and to get, as often at once as it likes.
- * The functions call back in whatever way is the library's own, so that none pays for a
- * wrapper that its users would not need.
+ * The benchmark's interface to a client library. Each adapter uses the library's native style
+ * (callbacks or promises), so that none pays for a wrapper that its users would not need.
  */
 import type { Endpoint } from '../load/job.ts'
 import { connectMemcacheClient } from './memcache-client.ts'
@@ -10,7 +9,7 @@ import { connectRaftcached } from './raftcached.ts'
 
 export interface Library {
   set(key: string, value: string, done: Done): void
-  /** Fails where there is no value. */
+  /** Fails if the key is missing. */
   get(key: string, done: Done): void
 }
 
@@ -21,7 +20,7 @@ export interface Servers {
   readonly leader: Endpoint
 }
 
-/** By what the table calls them. */
+/** Keyed by the name shown in the results. */
 export const LIBRARIES: Readonly<Record<string, (servers: Servers) => Promise<Library>>> = {
   raftcached: connectRaftcached,
   'memcached, 10 connections': (servers) => connectMemcached(servers, 10),
@@ -43,9 +42,9 @@ export interface LibraryJob {
 }
 
 export interface LibraryResult {
-  /** Calls a second. */
+  /** Calls per second. */
   readonly rate: number
-  /** Processor time of the program for each call. */
+  /** Client CPU time per call. */
   readonly cpuUs: number
 }
 

@@ -1,7 +1,6 @@
 /**
- * The program that uses a library: forked by bench/client.ts. Its job comes as the first
- * message, and it says when it is ready; each message after that has it measure once. A closed
- * loop: each call that ends makes room for the next.
+ * Closed-loop load generator for one library, forked by bench/client.ts. The first message is the
+ * job, which it answers with `ready`. Each later message starts one measurement.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import {
@@ -21,7 +20,7 @@ class Load {
   #count = 0
   #isOver = false
   #error: unknown = null
-  /** Calls made so far: they take the keys in turn. */
+  /** Number of calls started; selects the keys round-robin. */
   #begun = 0
   #inFlight = 0
   #finish = (): void => {}
@@ -41,7 +40,7 @@ class Load {
     await Promise.all(this.#keys.map(set))
   }
 
-  /** @throws what any call failed with. */
+  /** @throws the first error of any call. */
   async runFor(ms: number): Promise<LibraryResult> {
     const [startMs, before, countBefore] = [performance.now(), process.cpuUsage(), this.#count]
     this.#isOver = false
@@ -53,7 +52,7 @@ class Load {
     const { user, system } = process.cpuUsage(before)
     const count = this.#count - countBefore
     const rate = (1_000 * count) / (performance.now() - startMs)
-    // Those under way end while nobody measures.
+    // Drain the calls in flight outside the measurement.
     await new Promise<void>((resolve) => {
       this.#finish = resolve
       this.#isOver = true
@@ -66,7 +65,7 @@ class Load {
   #next(): void {
     const at = this.#begun++
     const key = this.#keys[at % this.#keys.length] as string
-    // All keys get both: in every round the one that was a set is a get.
+    // Each key alternates between set and get from one pass to the next.
     const isSet = (at + Math.floor(at / this.#keys.length)) % 2 === 0
     if (this.#job.work === 'get' || (this.#job.work !== 'set' && !isSet)) {
       this.#library.get(key, this.#done)

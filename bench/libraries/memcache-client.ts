@@ -3,7 +3,7 @@ import { MemcacheClient } from 'memcache-client'
 import type { Library, Servers } from './library.ts'
 
 const MISSING = new Error('no value')
-/** For good: by default it is a minute. */
+/** Never expire; the package's default is one minute. */
 const LIFETIME = { lifetime: 0 }
 
 export async function connectMemcacheClient({ leader }: Servers): Promise<Library> {

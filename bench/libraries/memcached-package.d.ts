@@ -1,4 +1,4 @@
-/** The package has no types: of it, what the bench uses. */
+/** The package ships no types. This declares the part that the benchmark uses. */
 declare module 'memcached' {
   export default class Memcached {
     constructor(server: string, options: { poolSize: number })

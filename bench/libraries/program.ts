@@ -1,4 +1,4 @@
-/** A program that uses a library (load.ts), as the bench sees it: a forked process. */
+/** Handle to a forked library load generator (load.ts). */
 import { type ChildProcess, fork } from 'node:child_process'
 import { join } from 'node:path'
 import type { LibraryJob, LibraryMessage, LibraryResult } from './library.ts'
@@ -15,17 +15,17 @@ export class LibraryProgram {
     this.#child.send(job)
   }
 
-  /** Waits until it is warm. @throws where it fails. */
+  /** Resolves after the warm-up. @throws if the process fails. */
   static async start(job: LibraryJob): Promise<LibraryProgram> {
     const program = new LibraryProgram(job)
-    await program.#hear()
+    await program.#nextMessage()
     return program
   }
 
   async measure(): Promise<LibraryResult> {
-    const heard = this.#hear()
+    const reply = this.#nextMessage()
     this.#child.send('measure')
-    const message = await heard
+    const message = await reply
     if (message.type !== 'result') throw new Error(`${this.#what}: no result`)
     return message.result
   }
@@ -34,7 +34,7 @@ export class LibraryProgram {
     if (this.#child.connected) this.#child.disconnect()
   }
 
-  #hear(): Promise<LibraryMessage> {
+  #nextMessage(): Promise<LibraryMessage> {
     return new Promise((resolve, reject) => {
       const onExit = (code: number | null) => fail(`ended early (${code})`)
       const fail = (why: string) => {

@@ -16,7 +16,7 @@ function packet(opcode: number, extras: Buffer, key: string, value: Buffer): Buf
   return Buffer.concat([header, extras, Buffer.from(key), value])
 }
 
-/** What every good reply to this opcode begins with: no key, status 0, and the length of what follows. */
+/** The prefix of a successful reply: no key, status 0, and the body length. */
 function head(opcode: number, extrasBytes: number, bodyBytes: number): Buffer {
   const bytes = Buffer.from([0x81, opcode, 0, 0, extrasBytes, 0, 0, 0, 0, 0, 0, 0])
   bytes.writeUInt32BE(bodyBytes, 8)

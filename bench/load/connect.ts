@@ -1,4 +1,4 @@
-/** Opens a connection to what is measured, with TLS where that wants it. */
+/** Connects to the system under test, with TLS if the endpoint has a CA. */
 import net from 'node:net'
 import tls from 'node:tls'
 import type { Endpoint } from './job.ts'

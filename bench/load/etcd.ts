@@ -2,13 +2,11 @@
  * etcd's version 3 API, Range and Put over gRPC, on one HTTP/2 connection whose frames are
  * written by hand (see http2.ts for why). Range is linearizable, which is etcd's default.
  *
- * A request is a HEADERS frame and its message in DATA frames; a good reply is HEADERS, the
- * message in DATA, and trailers that end the stream. Trailers without a message are an
- * error, and so is a message whose length is not that of what was asked for. What etcd says
- * of it is compressed and not decoded.
+ * A request is a HEADERS frame followed by DATA frames. A successful reply is HEADERS, DATA, and
+ * trailers that end the stream. A missing message or an unexpected length is an error; etcd's
+ * status text is compressed and is not decoded.
  *
- * In flight means streams. The first stream of a connection asks for nothing anybody
- * measures: with it the connection is known to work.
+ * Each request in flight is a stream. The first stream is an unmeasured connection check.
  *
  * Source: etcd's rpc.proto and kv.proto; gRPC's doc/PROTOCOL-HTTP2.md.
  */
@@ -41,14 +39,14 @@ import type { Session, SessionEvents } from './session.ts'
 
 const HELLO_STREAM = 1
 const FIRST_STREAM = 3
-/** A reply to a read is its value and at most so much around it. */
+/** Maximum size of a read reply beyond its value. */
 const REPLY_OVERHEAD_MAX = 200
-/** Replies that are under way, by their streams' numbers; of a stream that lags more, wrong. */
+/** Slots for replies in flight, by stream ID. A stream that lags further is miscounted. */
 const LAG_MAX = 65_536
-/** What may come on the connection before it is told that there is room again. */
+/** Connection-level flow control window for replies. */
 const RECEIVE_WINDOW = 2 ** 30
 
-/** The frames of a request, its stream's number to be filled in. */
+/** Encodes a request's frames; the stream ID is filled in later. */
 export const etcdFormat: RequestFormat = {
   read: (key) => encodeCall('Range', encodeBytesField(1, Buffer.from(key))),
   write: (key, value) =>
@@ -72,13 +70,13 @@ function encodeCall(method: string, message: Buffer): Buffer {
   const body = Buffer.concat([prefix, message])
   const frames = [encodeFrame(HEADERS, END_HEADERS, 0, Buffer.concat(fields))]
   for (let at = 0; at < body.length; at += PAYLOAD_MAX) {
-    const piece = body.subarray(at, at + PAYLOAD_MAX)
-    frames.push(encodeFrame(DATA, at + PAYLOAD_MAX >= body.length ? END_STREAM : 0, 0, piece))
+    const chunk = body.subarray(at, at + PAYLOAD_MAX)
+    frames.push(encodeFrame(DATA, at + PAYLOAD_MAX >= body.length ? END_STREAM : 0, 0, chunk))
   }
   return Buffer.concat(frames)
 }
 
-/** A field of a protocol buffer that holds bytes. */
+/** Encodes a length-delimited protobuf field. */
 function encodeBytesField(field: number, value: Buffer): Buffer {
   const head = [(field << 3) | 2]
   let length = value.length
@@ -86,7 +84,7 @@ function encodeBytesField(field: number, value: Buffer): Buffer {
   return Buffer.concat([Buffer.from([...head, length]), value])
 }
 
-/** DATA that has to wait until there is room for it. */
+/** A frame that is blocked by flow control. */
 interface Waiting {
   readonly stream: number
   readonly frame: Buffer
@@ -102,13 +100,13 @@ export class EtcdSession implements Session {
   readonly #startAt: number
   #requestAt: number
   #nextStream = FIRST_STREAM
-  /** Bytes of messages, by stream. */
+  /** Message bytes received, by stream. */
   readonly #messageBytes = new Int32Array(LAG_MAX)
   #received = 0
   #sendWindow = DEFAULT_WINDOW
   #streamWindow = DEFAULT_WINDOW
   #waiting: Waiting[] = []
-  /** What streams that are not sent whole may still send. */
+  /** Remaining send window of each partly sent stream. */
   readonly #windows = new Map<number, number>()
 
   constructor(script: Script, startAt: number, valueBytes: number, events: SessionEvents) {
@@ -141,7 +139,7 @@ export class EtcdSession implements Session {
       this.#messageBytes[this.#nextStream % LAG_MAX] = 0
       this.#nextStream += 2
       this.#requestAt = at + 1 === length ? 0 : at + 1
-      if (this.#waiting.length === 0 && this.#hasRoomFor(request)) requests.push(request)
+      if (this.#waiting.length === 0 && this.#reserveWindow(request)) requests.push(request)
       else this.#queue(request)
     }
     if (requests.length > 0) {
@@ -159,8 +157,8 @@ export class EtcdSession implements Session {
     this.#received = 0
   }
 
-  #hasRoomFor(request: Buffer): boolean {
-    const bytes = request.length // a little more than what counts
+  #reserveWindow(request: Buffer): boolean {
+    const bytes = request.length // slightly more than flow control counts
     if (bytes > this.#sendWindow || bytes > this.#streamWindow) return false
     this.#sendWindow -= dataBytesOf(request)
     return true
@@ -177,7 +175,7 @@ export class EtcdSession implements Session {
     })
   }
 
-  /** In order: one whose stream has no room holds up the others. */
+  /** Sends in order, so a stream with an exhausted window blocks the others. */
   #sendWaiting(): void {
     let sent = 0
     for (const { stream, frame, bytes, isLast } of this.#waiting) {
@@ -237,7 +235,7 @@ export class EtcdSession implements Session {
       }
       case GOAWAY:
       case RST_STREAM:
-        this.#events.onError(`etcd gave up ${type === GOAWAY ? 'the connection' : 'a stream'}`)
+        this.#events.onError(`etcd closed ${type === GOAWAY ? 'the connection' : 'a stream'}`)
     }
   }
 
@@ -264,7 +262,7 @@ function setStream(frames: Buffer, stream: number): void {
   forEachFrame(frames, (frame) => frame.writeUInt32BE(stream, STREAM_OFFSET))
 }
 
-/** A request's frames without their headers and its header fields. */
+/** Total size of a request's DATA payloads. */
 function dataBytesOf(request: Buffer): number {
   let bytes = 0
   forEachFrame(request, (frame) => {

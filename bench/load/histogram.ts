@@ -1,6 +1,6 @@
 /**
- * Latencies, counted in buckets that are linear within each power of two: exact below
- * 12.8 µs, and within 1.6 % of the truth above, up to 214 s. Two of them can be added.
+ * Latency histogram with linear buckets within each power of two: exact below 12.8 µs, and accurate
+ * to 1.6 % up to 214 s.
  *
  * Source: the layout of HdrHistogram (Gil Tene), with 64 buckets to a power of two.
  */
@@ -38,7 +38,7 @@ export class Histogram {
     return this.counts.reduce((sum, count) => sum + count, 0)
   }
 
-  /** Milliseconds that this share of all took at the most; 0 of none. */
+  /** Returns the quantile in milliseconds, or 0 if the histogram is empty. */
   quantile(share: number): number {
     let left = Math.max(1, Math.ceil(share * this.count))
     for (const [bucket, count] of this.counts.entries()) {

@@ -1,9 +1,8 @@
 /**
- * Frames of HTTP/2, as far as a gRPC client needs them, by hand: Node's own http2 costs more
- * CPU a request than etcd does, and would be what is measured.
+ * The HTTP/2 framing that a gRPC client needs. Node's http2 module uses more CPU per request than
+ * etcd does, so it would be the bottleneck.
  *
- * Encoders return whole frames. `FrameReader` takes a stream cut anywhere; the payloads of
- * DATA and HEADERS, which a load generator only counts, are skipped.
+ * `FrameReader` accepts input split at any byte, and skips the payloads of DATA and HEADERS.
  *
  * Source: RFC 9113 (frames, flow control), RFC 7541 (header fields).
  */
@@ -20,13 +19,13 @@ export const END_STREAM = 1
 export const END_HEADERS = 4
 
 export const INITIAL_WINDOW_SIZE = 4
-/** Of a connection and of each stream, until something else is said. */
+/** Initial flow control window of a connection and of each stream. */
 export const DEFAULT_WINDOW = 65_535
 export const WINDOW_MAX = 2 ** 31 - 1
-/** Of a frame's payload, until something else is said. */
+/** Default maximum frame payload. */
 export const PAYLOAD_MAX = 16_384
 export const FRAME_HEADER_BYTES = 9
-/** Where in a frame the number of its stream is. */
+/** Offset of the stream ID in a frame. */
 export const STREAM_OFFSET = 5
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1')
@@ -57,7 +56,7 @@ export function encodeWindowUpdate(stream: number, bytes: number): Buffer {
   return encodeFrame(WINDOW_UPDATE, 0, stream, payload)
 }
 
-/** A header field, literal, not to be remembered by the other side, not compressed. */
+/** Encodes a literal header field without indexing or Huffman coding. */
 export function encodeField(name: string, value: string): Buffer {
   return Buffer.concat([Buffer.from([0]), encodeText(name), encodeText(value)])
 }
@@ -68,9 +67,9 @@ function encodeText(text: string): Buffer {
 }
 
 export interface FrameVisitor {
-  /** DATA or HEADERS, once all of its payload is there. */
+  /** Called for DATA or HEADERS once the whole payload has arrived. */
   onSkipped(type: number, flags: number, stream: number, bytes: number): void
-  /** Any other frame; `payload` is a copy, cut at 4 KiB. */
+  /** Called for other frames; `payload` is a copy, truncated at 4 KiB. */
   onFrame(type: number, flags: number, stream: number, payload: Buffer): void
 }
 

@@ -1,16 +1,13 @@
 /**
- * The load generator: one process of its own, so that what it costs is measured apart from
- * what it asks. Forked by the bench; a job comes as a message, and messages say how far it
- * is (job.ts).
+ * The load generator. It runs as a forked process, so that its CPU time is measured separately.
+ * job.ts defines its messages.
  *
- * Cheap, or it would be what is measured: requests are made before, all that go out
- * together on a connection are one write, all connections read into one buffer, replies are
- * counted without making strings, and latencies into buckets.
+ * To avoid being the bottleneck, it encodes requests in advance, sends each burst in one write,
+ * shares one read buffer, and counts replies without creating strings.
  *
- * Closed loop: a reply makes room for the next request, and a latency is from the write of
- * a request to the read of its reply. Open loop: requests have their time, whatever became
- * of those before, and latencies count from that time, so that a pause of the server is seen
- * by all that should have been sent meanwhile. (See Gil Tene on "coordinated omission".)
+ * Closed loop: each reply triggers the next request, and latency is measured from the send.
+ * Open loop: requests follow a fixed schedule, and latency is measured from the scheduled time.
+ * This avoids coordinated omission (Gil Tene) when the server pauses.
  */
 
 import type net from 'node:net'
@@ -21,13 +18,13 @@ import { type ProtocolOfJob, protocolOf } from './protocols.ts'
 import { createDice, createScript, type Script } from './script.ts'
 import type { Session } from './session.ts'
 
-/** Shared by all: what is in it has been looked at when the callback returns. */
+/** Shared by all connections: each read is consumed before its callback returns. */
 const received = Buffer.allocUnsafe(256 * 1024)
 
-/** Requests of one connection from the oldest that is unanswered on; powers of two. */
+/** Maximum requests per connection since the oldest unanswered one; must be powers of two. */
 const CLOSED_LOOP_MAX = 4_096
 const OPEN_LOOP_MAX = 65_536
-/** How often the open loop sends what is due. Timers are no finer. */
+/** Send interval of the open loop, limited by timer resolution. */
 const PACE_MS = 1
 /** How long the last replies may take. */
 const DRAIN_MS = 10_000
@@ -139,7 +136,7 @@ class Load {
     if (this.isOver) return
     this.#errorCount++
     this.#firstError ??= what
-    // An error is no figure: there is nothing to wait for.
+    // An error invalidates the measurement, so stop early.
     this.#finish()
   }
 
@@ -163,12 +160,12 @@ class Connection {
   readonly #startAt: number
   readonly #socket: net.Socket
   readonly #session: Session
-  /** When the requests were sent, or should have been, by their numbers. */
+  /** Send time (open loop: scheduled time) of each request, by request number. */
   readonly #sentMs: Float64Array
   readonly #mask: number
   #sentCount = 0
   #repliedCount = 0
-  /** Replies of this read, and when it was; scheduled requests not sent yet. */
+  /** Replies in the current read, the time of that read, and scheduled requests not yet sent. */
   #freed = 0
   #nowMs = 0
   #scheduled = 0
@@ -261,7 +258,7 @@ function delay(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-// Whoever asked for it has the result, or is gone.
+// The parent has the result, or has exited.
 process.once('disconnect', () => process.exit())
 process.once('message', async (job: Job) => {
   const say = (message: LoadMessage) => process.send?.(message)

@@ -1,12 +1,11 @@
 /**
- * The requests that a run sends, made before it: one buffer with all of them, one behind
- * the other in an order drawn from a seed, so that several in a row are one piece of it
- * and nothing is made or copied while load is on. Each connection starts somewhere else
- * in it and goes round.
+ * A run's requests, encoded in advance into one buffer in a seeded random order. Consecutive
+ * requests are contiguous, so sending them needs no copy. Each connection starts at a different
+ * position and wraps around.
  */
 import type { Job } from './job.ts'
 
-/** A script is as long as fits into this, within bounds. */
+/** Target size of a script, subject to the length limits below. */
 const SCRIPT_BYTES = 32 * 1024 * 1024
 const LENGTH_MIN = 256
 const LENGTH_MAX = 32_768
@@ -26,7 +25,7 @@ export interface RequestFormat {
   write(key: string, value: Buffer): Buffer
 }
 
-/** All keys have the same length, and so have all replies to reads. */
+/** All keys have the same length, so all read replies do too. */
 export function keyOf(n: number): string {
   return `key-${String(n).padStart(8, '0')}`
 }
@@ -55,7 +54,7 @@ export function createScript(job: Job, format: RequestFormat): Script {
   return { length, bytes: Buffer.concat(requests), offsets, writes }
 }
 
-/** Lehmer's generator (Park and Miller, 48271): the same numbers every time. */
+/** Deterministic Lehmer generator (Park and Miller, multiplier 48271). */
 export function createDice(seed: number): (below: number) => number {
   let state = (seed % 2_147_483_646) + 1
   return (below) => {

@@ -1,10 +1,7 @@
 /**
- * A connection whose replies come in the order of the requests and have a known length:
- * memcached's text protocol and Redis's.
- *
- * Replies are recognized by how they begin and end and counted by their length, whole and
- * at any cut, without a string or a copy of them. Anything else is an error, which goes to
- * the end of its line.
+ * A session for protocols whose replies arrive in order and have a known length. Replies are
+ * checked by prefix and suffix without copying, and may be split at any byte. Any other reply is
+ * an error that extends to the end of its line.
  */
 
 import type { RequestFormat, Script } from './script.ts'
@@ -17,7 +14,7 @@ export interface ReplyShape {
 }
 
 export interface TextProtocol extends RequestFormat {
-  /** What a read of a value of this length is answered with. */
+  /** The expected reply to a read of a value of this length. */
   readShape(key: string, valueBytes: number): ReplyShape
   readonly writeShape: ReplyShape
 }
@@ -29,16 +26,16 @@ export class TextSession implements Session {
   readonly #script: Script
   readonly #events: SessionEvents
   readonly #shapes: readonly [ReplyShape, ReplyShape]
-  /** Where in the script the connection is with its requests, and with its replies. */
+  /** Script positions of the next request and the next reply. */
   #requestAt: number
   #replyAt: number
-  /** Of the next reply. */
+  /** Request number of the next reply. */
   #number = 0
-  /** What there is of the reply that is under way. */
+  /** Bytes received of the current reply. */
   #have = 0
   #error: string | null = null
 
-  /** @param shapes of replies to reads and to writes */
+  /** @param shapes The expected replies to a read and to a write. */
   constructor(
     script: Script,
     startAt: number,
@@ -74,7 +71,7 @@ export class TextSession implements Session {
       const shape = this.#shapes[this.#script.writes[this.#replyAt] === 1 ? 1 : 0]
       const taken = Math.min(shape.bytes - this.#have, length - position)
       if (!this.#fits(shape, bytes, position, taken)) {
-        // What was taken for this reply before is not at hand any more, and was as expected.
+        // The earlier bytes of this reply are gone, but they matched the expected prefix.
         this.#error = shape.head.toString('latin1', 0, Math.min(this.#have, shape.head.length))
         continue
       }
@@ -84,7 +81,7 @@ export class TextSession implements Session {
     }
   }
 
-  /** Whether these bytes are what the reply has there, as far as that is known. */
+  /** Whether these bytes match the expected prefix and suffix where they overlap them. */
   #fits({ bytes: size, head, tail }: ReplyShape, bytes: Buffer, from: number, count: number) {
     const have = this.#have
     const headEnd = Math.min(head.length, have + count)

@@ -1,9 +1,7 @@
 /**
- * What it takes Node to log and replicate, and nothing else: a leader that takes requests of
- * a known length, writes their bytes to a file and to two followers, who write them too, and
- * answers what it and one of them have synced. Nobody reads a key, keeps an item, verifies
- * anything or could be elected: the mark that writes to a store in Node are measured by. Syncs
- * and messages gather what comes meanwhile, as in the store.
+ * The baseline for writes: the minimum cost of logging and replication in Node. The leader writes
+ * fixed-length requests to a file and to two followers, and replies once it and one follower have
+ * synced them. It batches like raftcached, but has no parsing, items, checksums or elections.
  *
  *     node bare-log.js follower FILE PORT
  *     node bare-log.js leader FILE PORT REQUEST_BYTES FOLLOWER_PORT FOLLOWER_PORT
@@ -12,17 +10,17 @@ import { fdatasync, openSync, writev } from 'node:fs'
 import net from 'node:net'
 
 const HOST = '127.0.0.1'
-/** Then the file begins anew. */
+/** At this size, writing wraps around to the start of the file. */
 const FILE_BYTES = 64 * 1024 * 1024
 const CHUNKS_AT_ONCE = 1_000
 const REPLY = 'STORED\r\n'
 const COUNT_BYTES = 8
-/** So long the leader waits at the most for what clients that were answered send next. */
-const GATHER_MS = 2
+/** Maximum batching delay. */
+const BATCH_DELAY_MS = 2
 
-/** A file that grows by what it is given. */
+/** An append-only file with group commit. */
 class Log {
-  /** Of all bytes ever given, those that are synced. */
+  /** Total bytes synced since the start. */
   syncedBytes = 0
   #queuedBytes = 0
   #queue: Buffer[] = []
@@ -64,7 +62,7 @@ class Log {
   }
 }
 
-/** Who connects has a file of its own, and hears how much of what it sent is synced. */
+/** Logs the bytes of each connection, and replies with the number synced. */
 function follow(path: string, port: number): void {
   const server = net.createServer({ noDelay: true }, (socket) => {
     const log = new Log(path, () => {
@@ -80,9 +78,9 @@ function follow(path: string, port: number): void {
 
 interface Client {
   readonly socket: net.Socket
-  /** What came of a request that is not complete. */
+  /** Bytes received of an incomplete request. */
   partBytes: number
-  /** Requests to answer in this turn. */
+  /** Requests to answer in this event loop iteration. */
   dueCount: number
 }
 
@@ -113,15 +111,15 @@ class Leader {
   readonly #requestBytes: number
   readonly #log: Log
   readonly #followers: readonly Follower[]
-  /** What came and was not sent yet. */
-  #gathered: Buffer[] = []
+  /** Received bytes not yet replicated. */
+  #batch: Buffer[] = []
   #allBytes = 0
-  /** Requests that wait for what is synced up to `endBytes`, in order. */
+  /** Requests waiting for the log to be synced up to `endBytes`, in order. */
   #waiting: { readonly client: Client; readonly count: number; readonly endBytes: number }[] = []
   #isTurnDue = false
-  /** Requests and replies since the last turn. */
+  /** Requests and replies since the last event loop iteration. */
   #activity = 0
-  #gatheringSinceMs: number | null = null
+  #batchStartMs: number | null = null
 
   constructor(path: string, port: number, requestBytes: number, followerPorts: readonly number[]) {
     this.#requestBytes = requestBytes
@@ -137,7 +135,7 @@ class Leader {
       const bytes = client.partBytes + chunk.length
       const count = Math.floor(bytes / this.#requestBytes)
       client.partBytes = bytes % this.#requestBytes
-      this.#gathered.push(chunk)
+      this.#batch.push(chunk)
       this.#allBytes += chunk.length
       this.#activity++
       if (count > 0) this.#waiting.push({ client, count, endBytes: this.#allBytes })
@@ -150,25 +148,25 @@ class Leader {
     this.#isTurnDue = true
     setImmediate(() => {
       this.#isTurnDue = false
-      this.#gatheringSinceMs ??= performance.now()
+      this.#batchStartMs ??= performance.now()
       const isBusy = this.#activity > 0
       this.#activity = 0
-      if (isBusy && performance.now() - this.#gatheringSinceMs < GATHER_MS) this.#turnSoon()
+      if (isBusy && performance.now() - this.#batchStartMs < BATCH_DELAY_MS) this.#turnSoon()
       else this.#send()
     })
   }
 
   #send(): void {
-    const mustGather = this.#followers.every((each) => each.sentBytes > each.syncedBytes)
-    if (this.#gathered.length === 0 || mustGather) return
-    const bytes = Buffer.concat(this.#gathered)
-    this.#gathered = []
-    this.#gatheringSinceMs = null
+    const mustWait = this.#followers.every((each) => each.sentBytes > each.syncedBytes)
+    if (this.#batch.length === 0 || mustWait) return
+    const bytes = Buffer.concat(this.#batch)
+    this.#batch = []
+    this.#batchStartMs = null
     for (const follower of this.#followers) follower.send(bytes, this.#allBytes)
     this.#log.append([bytes])
   }
 
-  /** Answers what is on two of the three disks, its own among them. */
+  /** Replies to the requests that the leader and at least one follower have synced. */
   #advance(): void {
     const followed = Math.max(...this.#followers.map(({ syncedBytes }) => syncedBytes))
     const syncedBytes = Math.min(this.#log.syncedBytes, followed)
@@ -186,7 +184,7 @@ class Leader {
       client.socket.write(REPLY.repeat(client.dueCount), 'latin1')
       client.dueCount = 0
     }
-    if (this.#gathered.length > 0) this.#turnSoon()
+    if (this.#batch.length > 0) this.#turnSoon()
   }
 }
 

@@ -1,7 +1,5 @@
 /**
- * A server of nothing but Node's sockets: whatever line it gets, it answers the bytes that a
- * store would answer to a get of a value of this length. As anyone would write it: the
- * mark that a store in Node is measured by.
+ * The baseline for reads: a plain Node socket server that answers every line with a fixed get reply.
  *
  *     node bare-server.js PORT VALUE_BYTES
  */

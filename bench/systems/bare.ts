@@ -1,7 +1,4 @@
-/**
- * What Node's sockets and files cost, and nothing else: for reads the server of
- * bare-server.ts, for writes the three of bare-log.ts.
- */
+/** Starts the bare Node baselines: bare-server.ts for reads, three of bare-log.ts for writes. */
 import { join } from 'node:path'
 import { freePorts } from '../../test/support/ports.ts'
 import { memcachedProtocol } from '../load/memcached.ts'

@@ -1,7 +1,6 @@
 /**
- * Three members of etcd with its default settings, except that the database may grow to
- * 8 GiB, which it recommends not to exceed: rows of large values write more than the 2 GiB
- * after which it takes no more by default.
+ * Three etcd members with default settings, except for the recommended maximum quota of 8 GiB:
+ * the rows with large values exceed the default of 2 GiB.
  */
 
 import { freePorts } from '../../test/support/ports.ts'
@@ -40,7 +39,7 @@ export async function startEtcd(): Promise<System> {
         ...['--quota-backend-bytes', QUOTA_BYTES],
       ])
     }
-    await programs.ready('three members of etcd that are well', () => etcd.isHealthy())
+    await programs.ready('three healthy etcd members', () => etcd.isHealthy())
     return etcd
   } catch (error) {
     await programs.stop()
@@ -82,7 +81,7 @@ class Etcd implements System {
     }))
   }
 
-  /** Of the write-ahead logs; the databases are synced ten times a second besides. */
+  /** Counts write-ahead log syncs only; etcd also syncs its database ten times per second. */
   async syncCount(): Promise<number | null> {
     let sum = 0
     for (const { port } of this.#members) {
@@ -105,6 +104,6 @@ class Etcd implements System {
       const { leader, header } = status as { leader: string; header: { member_id: string } }
       if (leader === header.member_id) return member
     }
-    throw new Error('none of the members of etcd leads')
+    throw new Error('etcd has no leader')
   }
 }

@@ -8,13 +8,13 @@ export interface FixedParts {
   readonly name: SystemName
   readonly protocol: Protocol
   readonly programs: Programs
-  /** Where requests go; the leader's first. */
+  /** The leader's endpoint comes first. */
   readonly endpoints: readonly [Endpoint, ...Endpoint[]]
-  /** Of each program, by its name. */
+  /** Role by program name. */
   readonly roles: Readonly<Record<string, string>>
 }
 
-/** One that syncs nothing. */
+/** A system that never syncs. */
 export class FixedSystem implements System {
   readonly name: SystemName
   readonly protocol: Protocol
@@ -48,7 +48,7 @@ export class FixedSystem implements System {
   }
 }
 
-/** One that syncs, and does not count how often. */
+/** A system that syncs but has no counter for it. */
 export class SyncingSystem extends FixedSystem {
   async traceSyncs(): Promise<() => Promise<number | null>> {
     return traceSyncs((await this.processes()).map(({ pid }) => pid))

@@ -1,7 +1,4 @@
-/**
- * Programs that the bench starts: found on the path, run in a directory of their own with
- * what they write in a file there, ended by pid.
- */
+/** Runs the benchmark's child processes, each with its own directory and log file. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import {
@@ -26,7 +23,7 @@ const LOG_CHARACTERS = 2_000
 export const READY_MS = 60_000
 const ASK_TIMEOUT_MS = 5_000
 
-/** null where it is not installed. */
+/** Searches PATH. @returns null if the program is not installed. */
 export function findProgram(name: string): string | null {
   const directories = (process.env.PATH ?? '').split(delimiter)
   return directories.map((directory) => join(directory, name)).find(isExecutable) ?? null
@@ -41,18 +38,18 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Programs that belong together. */
+/** A group of processes that are stopped together. */
 export class Programs {
   readonly directory = mkdtempSync(join(tmpdir(), 'raftcached-bench-'))
   readonly #children = new Map<string, ChildProcess>()
   readonly #endSignal: NodeJS.Signals
 
-  /** @param endSignal Ends each of them; SIGTERM for one that has to end others first. */
+  /** @param endSignal Use SIGTERM for a program that must stop its own children. */
   constructor(endSignal: NodeJS.Signals = 'SIGKILL') {
     this.#endSignal = endSignal
   }
 
-  /** @param args of the program whose directory this is, named like it. */
+  /** @param args Builds the arguments from the program's directory. */
   start(
     name: string,
     path: string,
@@ -70,7 +67,7 @@ export class Programs {
     return this.#children.get(name)?.pid ?? 0
   }
 
-  /** Waits until it gives something; where one of them ends before, says what that wrote. */
+  /** Polls until `test` returns a value. Throws with the logs on a timeout or if a process exits. */
   async ready<T>(what: string, test: () => Promise<T | null | false>): Promise<T> {
     const look = async () => this.#ended() ?? test()
     const found = await eventually<T | Error>(what, look, READY_MS).catch(asError)
@@ -87,7 +84,7 @@ export class Programs {
     return null
   }
 
-  /** Ends them and removes their directories. */
+  /** Stops the processes and removes their directories. */
   readonly stop = atEnd(async () => {
     await Promise.all([...this.#children.values()].map((child) => kill(child, this.#endSignal)))
     rmSync(this.directory, { recursive: true, force: true })
@@ -102,7 +99,7 @@ function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error))
 }
 
-/** Sends a request on a connection of its own, and returns the reply once it ends so. */
+/** Sends a request on a new connection, and returns the reply once it matches `end`. */
 export function ask(endpoint: Endpoint, request: string, end: RegExp): Promise<string> {
   return new Promise((resolve, reject) => {
     let reply = ''

@@ -1,7 +1,4 @@
-/**
- * This store, or another build of it: a load balancer and three servers, each a process of the built
- * commands as `store up` has them, with the settings and the durability they have by default.
- */
+/** A load balancer and three raftcached servers, as separate processes with default settings. */
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -32,12 +29,12 @@ export async function startBuild(options: StartOptions): Promise<System> {
   return start('build', options.build, options)
 }
 
-/** The same with six servers, three for each of two shards. */
+/** Starts two shards of three servers each. */
 export function startShards(options: StartOptions): Promise<System> {
   return start('shards', OWN, options, 2)
 }
 
-/** The same with a cluster key; `tls` has TLS for clients too. */
+/** Starts a cluster with a cluster key; `tls` also enables TLS for clients. */
 export async function startGuarded(name: 'key' | 'tls', { reads }: StartOptions): Promise<System> {
   const cluster = await TestCluster.prepare(3)
   addKey(cluster)

@@ -1,7 +1,6 @@
 /**
- * Redis that syncs every write (appendfsync always), with two replicas, which get writes
- * after they were acknowledged and do the same. No snapshots; everything else by default,
- * but for a delay of seconds before replicas get their first copy.
+ * Redis with `appendfsync always` and two asynchronous replicas. Snapshots and the delay before the
+ * initial replica sync are disabled; other settings are the defaults.
  */
 
 import { freePorts } from '../../test/support/ports.ts'

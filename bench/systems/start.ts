@@ -18,7 +18,7 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   bare: startBare,
 }
 
-/** @throws UnavailableError where it is not installed, or can't do what is asked for. */
+/** @throws UnavailableError if the system is not installed or does not support the options. */
 export function startSystem(name: SystemName, options: StartOptions): Promise<System> {
   return STARTS[name](options)
 }

@@ -1,10 +1,10 @@
-/** Counts syncs of processes that do not count them, where strace is installed and allowed. */
+/** Counts a process's syncs with strace, if that is installed and permitted. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { eventually } from '../../test/support/eventually.ts'
 import { findProgram } from './programs.ts'
 
-/** @returns what ends the watching and gives the number of calls; null where it can't be had. */
+/** @returns a function that stops tracing and returns the count, or null if tracing failed. */
 export async function traceSyncs(pids: readonly number[]): Promise<() => Promise<number | null>> {
   const path = findProgram('strace')
   if (path === null) return async () => null
@@ -30,7 +30,7 @@ export async function traceSyncs(pids: readonly number[]): Promise<() => Promise
   }
 }
 
-/** Of the table that strace ends with: share, seconds, microseconds a call, calls, errors, name. */
+/** Parses strace's summary. Columns: % time, seconds, usecs/call, calls, errors, syscall. */
 function countCalls(text: string): number {
   const calls = text.matchAll(/^\s*[\d.]+\s+[\d.]+\s+\d+\s+(\d+)\s.*\bf(?:data)?sync$/gm)
   return [...calls].reduce((sum, [, count]) => sum + Number(count), 0)

@@ -1,15 +1,14 @@
 /**
- * What the bench needs of anything that it measures. A system is started for a row and
- * stopped after it: it runs on loopback with its data below the system's temporary
- * directory, all of them on one disk.
+ * The interface to a system under test. Each system is started for one row, runs on loopback, and
+ * keeps its data in the temporary directory, so that all use the same disk.
  */
 import type { Place } from '../../test/support/cluster.ts'
 import type { Endpoint, Kind, Protocol } from '../load/job.ts'
 
-/** This store again: under `leader` asked at its leader alone, under `text` by clients that speak text. */
+/** `leader` and `text` are raftcached again: queried at its leader, or with the text protocol. */
 export type SubjectName = SystemName | 'leader' | 'text'
 
-/** `build` is another build of this store, `shards` this one with two shards, `key` with a cluster key, and `tls` with TLS too. */
+/** Variants of raftcached: another `build`, two `shards`, a cluster `key`, and key plus `tls`. */
 export type SystemName =
   | 'raftcached'
   | 'shards'
@@ -22,7 +21,7 @@ export type SystemName =
   | 'bare'
 
 export interface NamedProcess {
-  /** What it is in its system, such as leader; the same process may change. */
+  /** The current role, such as leader. */
   readonly role: string
   readonly pid: number
 }
@@ -31,25 +30,24 @@ export interface System {
   readonly name: SystemName
   readonly protocol: Protocol
   leader(): Promise<Endpoint>
-  /** All that take requests, whoever leads. */
+  /** All endpoints that accept requests. */
   everyone(): readonly Endpoint[]
   processes(): Promise<readonly NamedProcess[]>
-  /** Syncs of all logs since the start; null where nobody counts them. */
+  /** Total log syncs since the start; null if the system has no counter. */
   syncCount(): Promise<number | null>
-  /** For those that do not count: watched by strace. @returns what ends that, and says how many. */
+  /** Counts syncs with strace instead. @returns a function that stops and returns the count. */
   traceSyncs?(): Promise<() => Promise<number | null>>
-  /** Ends all its processes and removes its data. */
+  /** Stops all processes and removes their data. */
   stop(): Promise<void>
 }
 
 export interface StartOptions {
   readonly kind: Kind
-  /** Of every value that will be stored. */
   readonly valueBytes: number
   readonly reads: 'quorum' | 'lease'
-  /** Runs processes of the other build, where there is one. */
+  /** How to run the other build, if any. */
   readonly build?: Place | null
 }
 
-/** Says what is missing, for a system that can't be started in this way here. */
+/** The system cannot be started with these options on this machine. */
 export class UnavailableError extends Error {}
