@@ -1,9 +1,9 @@
-/** A connection to a server for one request, and whatever is answered in time. */
+/** Sends one request on a new connection, and reports what was received by the timeout. */
 import { CLIENT_PORT } from './cluster.ts'
 import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
-const PATIENCE_MS = 3_000
+const TIMEOUT_MS = 3_000
 
 export function ask(
   world: World,
@@ -11,7 +11,7 @@ export function ask(
   to: Host,
   request: string,
   onReply: (reply: string) => void,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = TIMEOUT_MS,
 ): void {
   let reply = ''
   const stream = network.connect(
@@ -25,7 +25,7 @@ export function ask(
     },
   )
   stream.write(request)
-  world.after(patienceMs, () => {
+  world.after(timeoutMs, () => {
     stream.destroy()
     onReply(reply)
   })

@@ -1,7 +1,4 @@
-/**
- * What must hold at every moment of a run. A checker throws a Violation that
- * names itself.
- */
+/** Invariants checked throughout a run. A checker throws a Violation that starts with its name. */
 import { crc32 } from 'node:zlib'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
@@ -14,54 +11,54 @@ import { DATA, type ServerProcess, Violation } from './cluster.ts'
 import type { Host } from './host.ts'
 import { Ownership } from './ownership.ts'
 
-/** With shards there are many sessions, and a digest for each entry would take a tenth of the time. */
+/** Sharded runs have many sessions; a digest per entry would cost a tenth of the run time. */
 const DIGEST_EVERY = 4
 
 interface Committed {
   readonly record: string
-  /** Digest of the items once it is applied; null if none was made. */
+  /** Digest of the state after this entry; null if skipped. */
   readonly digest: number | null
   readonly timeMs: number
 }
 
-/** A vote that leaves its voter. */
+/** A vote as sent on the wire. */
 export interface GivenVote {
   readonly voter: string
   readonly term: number
   readonly candidate: string
 }
 
-/** @returns the vote that a datagram gives; null where it gives none. */
+/** @returns the vote that a datagram grants, or null. */
 export function voteIn(bytes: Uint8Array): GivenVote | null {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   if (text.indexOf('"type":"vote') === -1) return null
   const { type, from, to, term, granted } = JSON.parse(text.toString())
-  // A candidate that asks for votes has given itself its own.
+  // A vote request implies that the candidate voted for itself.
   if (type === 'vote') return { voter: from, term, candidate: from }
   return granted === true ? { voter: from, term, candidate: to } : null
 }
 
 export class Checkers {
-  /** Of all shards: a server may have belonged to another one before it got an empty disk. */
+  /** The servers of all shards: one may have been in this shard before its disk was replaced. */
   readonly #servers: readonly ServerProcess[]
-  /** The id of the group; null for the first one, before there is any. */
+  /** The Raft group to check; null for all servers. */
   readonly group: string | null
   readonly #ownership: Ownership
   readonly #watched = new WeakSet<StateMachine>()
-  /** Of each server the node that runs, or ran last. */
-  readonly #lastNodes = new Map<ServerProcess, Replica>()
+  /** Each server's current or most recent replica. */
+  readonly #lastReplicas = new Map<ServerProcess, Replica>()
   readonly #leaders = new Map<number, string>()
   readonly #votes = new Map<string, string>()
-  /** By log index; what was applied anywhere is the same everywhere, for ever. */
+  /** By log index. An entry applied on any server must be identical on all, permanently. */
   readonly #committed = new Map<number, Committed>()
-  /** Of those that lead: where they stood at the event before. */
+  /** Each leader's indexes at the previous event. */
   readonly #leading = new WeakMap<Replica, { configIndex: number; commitIndex: number }>()
   readonly #items = new WeakMap<Replica, StateMachine['items']>()
   #lastConfig: { readonly index: number; readonly config: Config } | null = null
   #pending: unknown = null
-  /** The newest entry that was applied anywhere. */
+  /** The highest index applied on any server. */
   #appliedIndex = 0
-  /** Events at which a lease held. */
+  /** Number of events at which a lease was valid. */
   leaseCount = 0
 
   constructor(
@@ -82,18 +79,18 @@ export class Checkers {
     return this.group === null || group === this.group
   }
 
-  /** Throws what was found where nothing may be thrown. */
+  /** Throws a violation that was deferred because it was found inside server code. */
   checkPending(): void {
     if (this.#pending) throw this.#pending
   }
 
-  /** After each event, for each member that runs. */
+  /** Call after each event, for each running member. */
   check(server: ServerProcess, node: Replica): void {
     const { host } = server
-    // It gets another one with a snapshot.
+    // Installing a snapshot replaces the state machine.
     if (!this.#watched.has(node.machine)) {
       this.#watch(host, node)
-      this.#lastNodes.set(server, node)
+      this.#lastReplicas.set(server, node)
     }
     if (server.isDamaged && !node.raft.log.isOwing) server.isDamaged = false
     if (node.raft.role === 'leader') {
@@ -103,7 +100,7 @@ export class Checkers {
     } else this.#leading.delete(node)
   }
 
-  /** Every vote on the wire. */
+  /** Call for every vote that is sent. */
   checkVote(from: Host, { voter, term, candidate }: GivenVote): void {
     const key = `${voter} ${term}`
     const known = this.#votes.get(key)
@@ -115,9 +112,9 @@ export class Checkers {
     }
   }
 
-  // ---------------------------------------------------------------- one each
+  // ---------------------------------------------------------------- invariants
 
-  /** One that is its own majority leads, for others, once its vote for itself is durable. */
+  /** A sole voter counts as leader only once its vote for itself is durable. */
   #checkLeader(host: Host, { raft }: Replica): void {
     const known = this.#leaders.get(raft.term)
     if (known === raft.id) return
@@ -157,7 +154,7 @@ export class Checkers {
     before.commitIndex = commitIndex
   }
 
-  /** While a leader's lease holds nobody leads in a later term, and what it serves at once is the newest. */
+  /** While a lease is valid, no later term has a leader, and local reads are not stale. */
   #checkLease(host: Host, node: Replica): void {
     const { raft, machine } = node
     if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
@@ -184,21 +181,21 @@ export class Checkers {
     const apply = machine.apply.bind(machine)
     machine.apply = (entry, onReply) => {
       const hasNumbered = entry.memory.subarray(entry.bodyStart, entry.end).includes('once ')
-      let lastPlace = machine.appliedPlace
+      let lastSequence = machine.appliedPlace
       let isAscending = true
       const reply = apply(entry, (reply, place) => {
-        // What was applied before keeps its place.
-        const isKept = machine.run?.isNew === false || (hasNumbered && place <= lastPlace)
+        // A duplicate command keeps its original sequence number.
+        const isKept = machine.run?.isNew === false || (hasNumbered && place <= lastSequence)
         if (!isKept) {
-          isAscending &&= place > lastPlace
-          lastPlace = place
+          isAscending &&= place > lastSequence
+          lastSequence = place
         }
         onReply?.(reply, place)
       })
-      // What is thrown here the node would take for its own failure.
+      // Defer a violation: the replica would treat an exception as its own failure.
       try {
-        if (!isAscending || lastPlace > machine.appliedPlace) {
-          fail('every command has a place of its own', `${host.name}, entry ${entry.index}`)
+        if (!isAscending || lastSequence > machine.appliedPlace) {
+          fail('every command has its own sequence number', `${host.name}, entry ${entry.index}`)
         }
         this.#applied(host, node, entry as LogEntry)
       } catch (error) {
@@ -247,25 +244,25 @@ export class Checkers {
     }
   }
 
-  /** What is applied anywhere is durable on a majority of the voters at that moment. */
+  /** An entry must be durable on a majority of the voters when it is first applied. */
   #checkDurable(node: Replica, entry: LogEntry): void {
     const holders = new Set<string | null>()
     for (const { host, id, isDamaged, lostIds, group } of this.#servers) {
       for (const lost of lostIds) holders.add(lost)
       if (group !== null && group !== this.group) continue
-      // What rotted since was durable when it was acknowledged.
+      // Data that was corrupted later was durable when it was acknowledged.
       if (isDamaged || host.disk.hasDurably(`${DATA}/groups`, entry.record)) holders.add(id)
     }
     const isMajority = (config: Config | undefined) => {
       const voters = voterIds(config ?? EMPTY_CONFIG)
       return voters.filter((id) => holders.has(id)).length > voters.length / 2
     }
-    // A configuration counts as soon as it is in the leader's log, committed or not: it was one of these.
+    // A configuration takes effect when the leader appends it, so any of these may have applied.
     const { log } = node.raft
     const before = [this.#lastConfig?.config, log.configAt(entry.index), log.config?.config]
     if (before.some(isMajority)) return
-    // A server may hear what is committed before it gets the configuration by which it is.
-    const leaders = [...this.#lastNodes.values()].filter(({ raft }) => raft.role === 'leader')
+    // A server may learn the commit index before the configuration that committed it.
+    const leaders = [...this.#lastReplicas.values()].filter(({ raft }) => raft.role === 'leader')
     if (leaders.some(({ raft }) => isMajority(raft.log.config?.config))) return
     const length = log.lastIndex - entry.index
     const between = Array.from({ length }, (_, at) => log.configAt(entry.index + at))
@@ -277,10 +274,10 @@ export class Checkers {
     }
   }
 
-  /** If all lost power now, nobody could be elected who lacks what is committed. */
+  /** After a total power loss now, no server that lacks a committed entry could be elected. */
   #checkCompleteness(entry: LogEntry): void {
     const logs = new Map<string, { readonly raft: Replica['raft']; readonly last: EntryId }>()
-    for (const [server, { raft }] of this.#lastNodes) {
+    for (const [server, { raft }] of this.#lastReplicas) {
       const { log } = raft
       const index = log.stableIndex
       if (!server.lostIds.has(raft.id)) {
@@ -292,9 +289,9 @@ export class Checkers {
       const isHeld = log.termAt(entry.index) === entry.term || log.base.index >= entry.index
       const holds = last.index >= entry.index && isHeld
       const config = log.configAt(last.index)
-      // What it owes it has to have durably before it stands.
-      const isOwing = !isUpToDate(last, log.owed)
-      if (holds || isOwing || !voterIds(config).includes(id)) continue
+      // A server cannot campaign until it has durably reached its repair target.
+      const needsRepair = !isUpToDate(last, log.owed)
+      if (holds || needsRepair || !voterIds(config).includes(id)) continue
       const votesFor = (voter: string) => {
         const their = logs.get(voter)
         return their ? isUpToDate(last, furthest(their.last, their.raft.log.owed)) : false
@@ -318,7 +315,7 @@ export class Checkers {
     this.#lastConfig = { index: entry.index, config: entry.config }
   }
 
-  /** Once faults are over: every replica holds the same. */
+  /** After the faults, all replicas must have the same state. */
   checkConverged(): void {
     const digests = this.#members.flatMap(({ node }) => (node ? [digestOf(node.machine)] : []))
     if (new Set(digests).size > 1)
@@ -332,7 +329,7 @@ export class Checkers {
     }
   }
 
-  /** For the last words of a failed run. */
+  /** Summarizes the members for the report of a failed run. */
   describe(): string {
     return this.#members
       .map(({ host, node, lastFailure }) => {

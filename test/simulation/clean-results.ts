@@ -1,4 +1,4 @@
-/** What tests run of the simulator: seeds one after the other, each without a violation. */
+/** Runs consecutive seeds for a test, and expects no violation. */
 import { expect } from 'vitest'
 import { type SimulationResult, simulate } from './simulation.ts'
 

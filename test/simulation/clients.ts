@@ -1,7 +1,6 @@
 /**
- * Clients of a simulated cluster: memcached's text protocol or its binary one over a
- * stream, one connection at a time, sometimes several requests in one write.
- * Everything they send and hear goes into the history.
+ * Simulated memcached clients (text or binary protocol). Each uses one connection at a time,
+ * sometimes pipelines requests, and records every request and reply in the history.
  */
 import { askBalancers } from '../../src/client/balancer-client.ts'
 import type { Address, Stream } from '../../src/io/io.ts'
@@ -20,19 +19,19 @@ import { type Answer, type Talk, TextTalk } from './talk.ts'
 import { type Mix, Workload } from './workload.ts'
 import type { World } from './world.ts'
 
-/** Some give up before a server does, some long after. */
-const PATIENCE_MS = [REQUEST_TIMEOUT_MS / 2, 2 * REQUEST_TIMEOUT_MS] as const
+/** Ranges from below the server's request timeout to well above it. */
+const TIMEOUT_MS = [REQUEST_TIMEOUT_MS / 2, 2 * REQUEST_TIMEOUT_MS] as const
 const BATCH_MAX = 6
-/** Of so many connections the client speaks binary. */
+/** Fraction of connections that use the binary protocol. */
 const BINARY_RATIO = 0.3
-/** Without waiting for answers, this many requests at the most. */
+/** Maximum requests in flight. */
 const PIPELINED_MAX = 24
 /**
- * Right after a fault they act so much more often than later: nothing is found in quiet times. So
- * they do while they are behind in what a run owes.
+ * Factor by which clients speed up right after a fault, when bugs are most likely to show, and
+ * while the run is behind its target operation count.
  */
-const HASTE = 4
-const HASTE_MS = 1_500
+const SPEEDUP = 4
+const SPEEDUP_MS = 1_500
 const OPERATIONS_PER_MS = 290 / 60_000
 
 export interface ClientStats {
@@ -40,11 +39,11 @@ export interface ClientStats {
   storedCount: number
   refusedCount: number
   unknownCount: number
-  /** Replies that are none of memcached's, or not to that request. */
+  /** Replies that are malformed or do not match their request. */
   readonly surprises: string[]
 }
 
-/** What was asked of one key or several, and not answered yet: one entry for each. */
+/** A request in flight, with one history entry per key. */
 type Request = readonly HistoryEntry[]
 
 export class SimClient {
@@ -63,8 +62,8 @@ export class SimClient {
   #generation = 0
   isStopped = false
   readonly #thinkMs: number
-  /** How often it does not wait for an answer before it asks again. */
-  readonly #goOnRatio: number
+  /** Probability of sending another request before the reply arrives. */
+  readonly #pipelineRatio: number
   readonly #faultMs: () => number
 
   constructor(
@@ -78,7 +77,7 @@ export class SimClient {
     stats: ClientStats,
     thinkMs: number,
     mix: Mix,
-    /** Only reads: no write that waits keeps it from what a server says meanwhile. */
+    /** A reader is never blocked by its own pending write, so it can observe stale reads. */
     isReader: boolean,
     faultMs: () => number,
   ) {
@@ -92,7 +91,7 @@ export class SimClient {
     this.#stats = stats
     this.#thinkMs = thinkMs
     this.#workload = new Workload(world.random, name, mix, isReader)
-    this.#goOnRatio = world.pick([0.1, 0.3, 0.9])
+    this.#pipelineRatio = world.pick([0.1, 0.3, 0.9])
     this.#faultMs = faultMs
     this.#think()
   }
@@ -101,9 +100,9 @@ export class SimClient {
     if (this.isStopped) return
     const world = this.#world
     const isBehind = this.#stats.operationCount < world.nowMs * OPERATIONS_PER_MS
-    const isHasty = isBehind || world.nowMs - this.#faultMs() < HASTE_MS
+    const isSpedUp = isBehind || world.nowMs - this.#faultMs() < SPEEDUP_MS
     const delayMs =
-      -Math.log(1 - world.random()) * (isHasty ? this.#thinkMs / HASTE : this.#thinkMs)
+      -Math.log(1 - world.random()) * (isSpedUp ? this.#thinkMs / SPEEDUP : this.#thinkMs)
     world.after(delayMs, () => this.#act())
   }
 
@@ -115,7 +114,7 @@ export class SimClient {
     this.#ask()
   }
 
-  /** Asks which server to use; where no balancer can tell, it tries any. */
+  /** Asks the load balancers for a server, and falls back to a random one. */
   #askBalancers(): void {
     const go = (server: Address) => {
       if (this.isStopped || this.#waiting.length > 0) return
@@ -133,24 +132,24 @@ export class SimClient {
     for (let sent = 0; sent < count; sent++) bytes += this.#begin()
     this.#stream?.write(bytes + this.#talk.end())
     const generation = ++this.#generation
-    this.#world.after(this.#world.between(...PATIENCE_MS), () => {
+    this.#world.after(this.#world.between(...TIMEOUT_MS), () => {
       if (generation === this.#generation && this.#waiting.length > 0) this.#giveUp('no answer')
     })
-    this.#maybeGoOn(generation)
+    this.#maybePipeline(generation)
   }
 
-  #maybeGoOn(generation: number): void {
+  #maybePipeline(generation: number): void {
     const world = this.#world
-    if (!world.chance(this.#goOnRatio)) return
+    if (!world.chance(this.#pipelineRatio)) return
     world.after(world.between(0, world.chance(0.7) ? 40 : 600), () => {
       const count = this.#waiting.length
       if (generation !== this.#generation || count === 0 || count >= PIPELINED_MAX) return
       this.#stream?.write(this.#begin() + this.#talk.end())
-      this.#maybeGoOn(generation)
+      this.#maybePipeline(generation)
     })
   }
 
-  /** Mostly one that runs: a refused connection teaches nothing. */
+  /** Prefers a running server, because a refused connection tests nothing. */
   #chooseServer(): Address {
     const running = this.#servers.filter(({ host }) => host.isUp)
     const isAny = running.length === 0 || this.#world.chance(0.1)
@@ -176,7 +175,7 @@ export class SimClient {
     this.#stream = stream
   }
 
-  /** The rest of what was sent stays unknown. */
+  /** Closes the connection; the outcome of its pending requests stays unknown. */
   #giveUp(why: string): void {
     for (const [entry] of this.#waiting as [HistoryEntry][]) {
       this.#stats.unknownCount++
@@ -260,7 +259,7 @@ function forTrace(bytes: string): string {
   return bytes.trimEnd().replace('\r\n', ' ')
 }
 
-/** The first that a load balancer names. */
+/** Parses the first server in a load balancer's reply. */
 function readServer([line = '']: readonly string[]): Address {
   const [, host, port] = /^(.+):(\d+)$/.exec(line) ?? []
   if (!host || line.startsWith('SERVER_ERROR')) throw new Error(line)

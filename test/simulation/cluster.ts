@@ -1,7 +1,4 @@
-/**
- * The processes of a simulated cluster: the servers and load balancers that are
- * shipped, each on a host of its own, started again when they end.
- */
+/** Runs the real server and load balancer code on simulated hosts, restarting it after an exit. */
 
 import type { Logger } from '../../src/io/logger.ts'
 import { type CoordinatorTiming, DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
@@ -24,7 +21,7 @@ const BALANCER_PORT = 5001
 export const DATA = 'data'
 export const REQUEST_TIMEOUT_MS = 2_000
 
-/** Slower than real ones, to see more of a minute in less time; what they are to each other stays. */
+/** Slower than the defaults, in the same proportions, so that a simulated minute costs less CPU. */
 const TIMING: Omit<RaftTiming, 'gatherBytes'> = {
   heartbeatMs: 400,
   electionTimeoutMs: 1_200,
@@ -44,7 +41,7 @@ const BALANCER_TIMING: CoordinatorTiming = {
   offerMs: 2_000,
 }
 
-/** Quicker than real ones, to see it often in a minute with few writes. */
+/** More sensitive than the defaults, so that the rules trigger in a minute with few writes. */
 export const SLOWNESS: SlownessRules = { lateMs: 50, slowMs: 250, graceMs: 1_000, againMs: 4_000 }
 
 /** Far more than the log of a run, so that the reserve is never used up. */
@@ -53,16 +50,15 @@ export const DISK_RESERVE_BYTES = 16 * 1024 * 1024
 /** Thrown by checkers; ends the run. */
 export class Violation extends Error {}
 
-/** Something that runs as a process on a host. */
+/** A supervised process on a host. */
 export abstract class Process {
   readonly host: Host
   readonly world: World
   readonly network: SimNetwork
-  /** Why it ended by itself, if it did. */
+  /** The error of its last spontaneous exit. */
   lastFailure = ''
-  /** When it may start again. */
   #restartAtMs = 0
-  /** Nobody starts it again. */
+  /** If true, the process is never restarted. */
   #isRetired = false
 
   constructor(world: World, network: SimNetwork, name: string) {
@@ -71,7 +67,7 @@ export abstract class Process {
     this.host = new Host(world, network, name)
   }
 
-  /** What a supervisor does: starts it again after so long, unless it is lost. */
+  /** Schedules a restart, as a supervisor would, unless the process is retired. */
   startAfter(delayMs: number): void {
     this.#restartAtMs = this.world.nowMs + delayMs
     this.world.after(delayMs, () => this.#maybeStart())
@@ -96,7 +92,7 @@ export abstract class Process {
     this.host.kill()
   }
 
-  /** It ends, and stays so. */
+  /** Stops the process permanently. */
   retire(): void {
     this.#isRetired = true
     if (this.host.isUp) this.kill(0)
@@ -137,24 +133,24 @@ export abstract class Process {
   }
 }
 
-/** What all servers of a run are started with. */
+/** Settings shared by all servers of a run. */
 export interface Settings {
   readonly requestTimeoutMs: number
   readonly slowness: SlownessRules
   readonly evictAfterMs: number
-  /** Small ones are cut all the time, and peers need snapshots. */
+  /** Small segments cause frequent compaction and snapshot transfers. */
   readonly segmentBytes: number
   readonly snapshotPieceBytes: number
   readonly scrubIntervalMs: number
-  /** So many of the servers are of a version before, until they are upgraded, and speak that. */
+  /** Fraction of servers that use `oldProtocol` until they are upgraded. */
   readonly oldRatio: number
   readonly oldProtocol: number
   readonly limits: Limits
-  /** See RaftTiming; with little, appends overlap. */
+  /** See RaftTiming; a small value makes appends overlap. */
   readonly gatherBytes: number
-  /** What clients may take of a server's memory, if it is not the usual. */
+  /** Overrides the client memory limit. */
   readonly clientMemoryBytes?: number
-  /** Absent: each host is a zone. */
+  /** By default, each host is its own zone. */
   readonly zoneOf?: (host: string) => string | undefined
 }
 
@@ -162,19 +158,19 @@ export class ServerProcess extends Process {
   /** Options that a test sets for the next starts. */
   overrides: Partial<ServerOptions> = {}
   server: Server | null = null
-  /** When it ended the last time it was a member, and not at its start. */
+  /** Whether the last exit happened while it was a member, rather than during startup. */
   wasMember = false
-  /** Something of its rotted, and is not repaired yet. */
+  /** Its data is corrupt and not yet repaired. */
   isDamaged = false
-  /** Ids of those whose disk it was before. */
+  /** Server IDs that this process had earlier. */
   readonly lostIds = new Set<string>()
-  /** One that was started with a copy of its disk, beside it. */
+  /** A duplicate process that was started from a copy of its disk. */
   copy: ServerProcess | null = null
   #id: string | null = null
   #group: string | null = null
   readonly #balancerHosts: readonly string[]
   readonly #settings: Settings
-  /** It speaks the peers' protocol of a version before. */
+  /** Whether it uses an older peer protocol. */
   #isOld: boolean
   readonly #onFailure: (process: ServerProcess, error: Error) => void
 
@@ -193,7 +189,7 @@ export class ServerProcess extends Process {
     this.#onFailure = onFailure
   }
 
-  /** The id it was last known by; null before its first start. It has another one in each shard. */
+  /** Its last known ID, which changes with its shard; null before the first start. */
   get id(): string | null {
     const id = this.server?.id ?? this.#id
     if (id !== this.#id && this.#id !== null) this.lostIds.add(this.#id)
@@ -201,13 +197,13 @@ export class ServerProcess extends Process {
     return id
   }
 
-  /** The group it belongs to, or did last. */
+  /** Its current or most recent Raft group. */
   get group(): string | null {
     this.#group = this.server?.group ?? this.#group
     return this.#group
   }
 
-  /** Which shard it belongs to, or did last; 0 if there is one. */
+  /** Its current or most recent shard; 0 in an unsharded cluster. */
   get shard(): number {
     return shardOfGroup(this.group ?? '')
   }
@@ -216,7 +212,7 @@ export class ServerProcess extends Process {
     return this.host.isUp ? (this.server?.node ?? null) : null
   }
 
-  /** The old version runs no more; the next start is one of the new. */
+  /** Restarts an old-version server as the current version. */
   upgrade(): void {
     if (!this.#isOld) return
     this.#isOld = false
@@ -225,7 +221,7 @@ export class ServerProcess extends Process {
     else if (this.host.isUp) this.kill(downMs)
   }
 
-  /** A new disk is a new server. */
+  /** Replaces the disk with an empty one, which gives the server a new identity. */
   swapDisk(downMs: number): void {
     this.world.trace(this.host.name, () => 'gets an empty disk')
     if (this.#id !== null) this.lostIds.add(this.#id)
@@ -236,8 +232,8 @@ export class ServerProcess extends Process {
   }
 
   /**
-   * Somebody starts a copy of its disk on another machine.
-   * @param isClone Of the device: files don't know.
+   * Starts a copy of its disk on another host.
+   * @param isClone A block-level copy, which the files' metadata does not reveal.
    */
   startCopy(isClone: boolean): void {
     const { world, host } = this
@@ -254,7 +250,7 @@ export class ServerProcess extends Process {
     copy.startAfter(world.between(0, 3_000))
   }
 
-  /** A copy of its disk takes the place of it: what was written since is lost. */
+  /** Replaces its disk with an earlier copy, losing all later writes. */
   restoreCopy(copied: MemoryDisk, downMs: number): void {
     this.world.trace(this.host.name, () => 'gets a copy of its disk')
     this.isDamaged = true
@@ -295,10 +291,10 @@ export class ServerProcess extends Process {
     if (this.host.epoch !== epoch) return
     this.server = server
     this.#id = server.id
-    server.gateway.setMemoryLimit(limits.memoryBytes) // as it is by now
+    server.gateway.setMemoryLimit(limits.memoryBytes) // may have changed during startup
   }
 
-  /** What SIGTERM does: it finishes what it is at, and ends. */
+  /** Shuts down gracefully, as on SIGTERM. */
   stopCleanly(downMs: number): void {
     const { server, host, world } = this
     if (!server) return
@@ -322,7 +318,7 @@ export class ServerProcess extends Process {
 }
 
 export class BalancerProcess extends Process {
-  /** How many shards the cluster gets. */
+  /** Number of shards to bootstrap. */
   shards = 1
 
   async start(io: ReturnType<Host['boot']>, onFailure: (error: Error) => void): Promise<void> {
@@ -339,7 +335,7 @@ export class BalancerProcess extends Process {
     })
   }
 
-  /** Its next start finds an empty disk. */
+  /** Empties the disk for the next start. */
   forgetDisk(): void {
     this.host.disk = this.host.disk.emptied()
   }

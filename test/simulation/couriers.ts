@@ -1,6 +1,6 @@
 /**
- * What servers forward to the leader comes late, twice and out of order, now and then: more than streams
- * do by themselves. Each run of a session has a number, and counts once and in its turn all the same.
+ * Occasionally delays, duplicates and reorders forwarded writes, beyond what streams do. Each batch
+ * has a sequence number, and must still be applied exactly once and in order.
  */
 
 import type { Forward, PeerMessage } from '../../src/server/peers/peer-messages.ts'
@@ -23,7 +23,7 @@ export class Couriers {
     this.#servers = servers
   }
 
-  /** To be called after each event: servers start anew. */
+  /** Call after each event, to intercept the replicas of restarted servers. */
   check(): void {
     for (const server of this.#servers) {
       if (server.node && !this.#known.has(server.node)) this.#takeOver(server, server.node)
@@ -41,14 +41,14 @@ export class Couriers {
     node.receive = (message) => {
       if (message.type !== 'forward' || !message.session || this.isStopped) return receive(message)
       if (world.chance(LATE_RATIO)) return comeLate(withOwnBytes(message))
-      // One answer is for the message itself, so nobody gets that to the copy.
+      // Only the original should get a reply, so the duplicate has an unknown sender.
       if (world.chance(TWICE_RATIO)) comeLate({ ...withOwnBytes(message), from: 'nobody' })
       receive(message)
     }
   }
 }
 
-/** The memory of what was received is used again. */
+/** Copies the commands, because receive buffers are reused. */
 function withOwnBytes(message: Forward): Forward {
   const requests = message.requests.map(({ id, command }) => ({
     id,

@@ -1,7 +1,4 @@
-/**
- * What goes wrong in a simulated minute, drawn from the seed. Each kind begins
- * something and, where it lasts, ends it; `stop` ends all of it.
- */
+/** Injects faults drawn from the seed. Lasting faults end by themselves, or all at once on `stop`. */
 import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
 import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'
@@ -18,7 +15,7 @@ import type { SimNetwork } from './network.ts'
 import type { Turn } from './turns.ts'
 import type { World } from './world.ts'
 
-/** The others are those of shards/moving-run.ts. */
+/** The additional kinds come from shards/moving-run.ts. */
 export type FaultKind = DrawnKind | 'flush at a step' | 'out of memory' | 'recovery' | 'lost shard'
 
 type DrawnKind =
@@ -68,34 +65,34 @@ type DrawnKind =
   | 'slow loading'
   | 'moved keys'
 
-/** Of them at the most in a run, or nothing else would happen. */
+/** Limit per run, so that these crashes do not crowd out everything else. */
 const TURN_CRASHES_MAX = 30
-/** A run owes so many; where few could be carried out the next ones come sooner. */
+/** Target fault rate; faults are drawn more often while the run is behind it. */
 const FAULTS_PER_MS = 16 / 60_000
 
-/** Clocks run faster or slower by so much; with leases no more than their margin allows for, both ways. */
+/** Maximum clock drift in either direction; with leases, it stays within their safety margin. */
 const DRIFT_MAX = 0.1
 const LEASE_DRIFT_MAX = 0.049
-/** Longer than any machine is suspended, or a clock that is set back could hide that. */
+/** Longer than any suspend, which a backward clock jump could otherwise hide. */
 const JUMP_MS = [10_000, 3_600_000] as const
 
-/** Several things at once, to show that a lease lasts for too long; elsewhere they only keep all from working. */
-const IN_COMPANY: readonly DrawnKind[] = [
+/** Compound faults that expose overlong leases. Without leases they would only cause outages. */
+const COMPOUND_KINDS: readonly DrawnKind[] = [
   'hidden leader',
   'forsaken leader',
   'unheard handover',
   'late answers',
 ]
-/** Where there are leases, so many of the faults are one of these. */
-const LEASE_KINDS = ['isolate', ...IN_COMPANY, 'pause leader', 'clock drift'] as const
+/** In runs with leases, `LEASE_KINDS_RATIO` of the faults are drawn from these. */
+const LEASE_KINDS = ['isolate', ...COMPOUND_KINDS, 'pause leader', 'clock drift'] as const
 const LEASE_KINDS_RATIO = 0.3
 
-/** A removal that was asked for may take so long. */
+/** How long a requested removal may take. */
 const REMOVAL_MS = 6_000
 
 export class Faults {
   readonly counts = new Map<FaultKind, number>()
-  /** What servers keep free. */
+  /** The servers' disk reserve. */
   readonly #reserveBytes: number
   readonly #world: World
   readonly #network: SimNetwork
@@ -105,13 +102,13 @@ export class Faults {
   readonly #kinds: Readonly<Record<DrawnKind, () => boolean>>
   readonly #meanMs: number
   #removalUntilMs = 0
-  /** How many of the turns end in a crash. */
+  /** Fraction of state transitions (see turns.ts) that are followed by a crash. */
   readonly #turnRatio: number
-  /** Whether reads are served under leases, some of the time. */
+  /** Whether the run uses lease reads some of the time. */
   readonly #hasLeases: boolean
-  /** Whether the keys are divided anew again and again. */
+  /** Whether the run reshards repeatedly. */
   readonly #movesKeys: boolean
-  /** When the last one happened. */
+  /** Time of the last fault. */
   lastMs = 0
   #isStopped = false
 
@@ -150,7 +147,7 @@ export class Faults {
       isolate: () => this.#isolate(),
       'hidden leader': () => this.#hideLeader(),
       'forsaken leader': () => this.#forsakeLeader(),
-      'unheard handover': () => this.#handOverUnheard(),
+      'unheard handover': () => this.#transferUnacknowledged(),
       'late answers': () => this.#delayAnswers(),
       'one-way cut': () => this.#oneWayCut(),
       loss: () => this.#weather({ lossRatio: world.between(0.02, 0.4) }, { lossRatio: 0 }),
@@ -172,7 +169,7 @@ export class Faults {
       'write failure': () => this.#onRunning(({ host }) => host.disk.fail('write', 1, 'EIO')),
       'disk full': () =>
         this.#onRunning(({ host }) => {
-          // It takes nothing, or what fits into a quota.
+          // Either every write fails, or writes succeed up to a quota.
           if (world.chance(0.5)) host.disk.isFull = true
           else host.disk.quotaBytes = host.disk.usedBytes + world.integer(0, 10_000)
           this.#later(() => {
@@ -180,7 +177,7 @@ export class Faults {
             host.disk.quotaBytes = Number.POSITIVE_INFINITY
           })
         }),
-      'out of room': () => this.#outOfRoom(),
+      'out of room': () => this.#exhaustDiskSpace(),
       'slow disk': () => this.#onAny((server) => this.#slowDisk(server)),
       'bit flip': () => this.#flipBit(),
       'disk swap': () => this.#swapDisk(),
@@ -201,7 +198,7 @@ export class Faults {
       'balancer replaced': () => this.#replaceBalancer(),
       'late votes': () =>
         this.#weather({ voteDelayMs: world.between(10, 1_000) }, { voteDelayMs: 0 }),
-      'crash at a turn': () => false, // comes with the turn
+      'crash at a turn': () => false, // injected by `atTurn`
       removal: () => this.#remove(),
       'read mode': () => this.#changeReadMode(),
       'copied disk': () => copyDisk(this.#setting),
@@ -220,14 +217,14 @@ export class Faults {
     if (this.#movesKeys) this.#moveKeys()
   }
 
-  /** Where there are shards keys move nearly all the time. */
+  /** Keeps a migration in progress for most of a sharded run. */
   #moveKeys(): void {
     if (this.#isStopped) return
     if (moveKeys(this.#setting)) this.#count('moved keys')
     this.#world.after(this.#world.between(200, 5_000), () => this.#moveKeys())
   }
 
-  /** No more faults, and an end to those that last. */
+  /** Stops injecting faults and ends those in progress. */
   stop(): void {
     this.#isStopped = true
     this.#network.cuts.clear()
@@ -268,8 +265,8 @@ export class Faults {
   #next(): void {
     if (this.#isStopped) return
     const all = Object.keys(this.#kinds) as DrawnKind[]
-    const kinds = all.filter((kind) => this.#hasLeases || !IN_COMPANY.includes(kind))
-    // Now and then two at once.
+    const kinds = all.filter((kind) => this.#hasLeases || !COMPOUND_KINDS.includes(kind))
+    // Occasionally inject two at once.
     for (let left = this.#world.chance(0.2) ? 2 : 1; left > 0; left--) {
       const isOfLeases = this.#hasLeases && this.#world.chance(LEASE_KINDS_RATIO)
       const kind = this.#world.pick(isOfLeases ? LEASE_KINDS : kinds)
@@ -286,7 +283,7 @@ export class Faults {
     this.lastMs = this.#world.nowMs
   }
 
-  /** A server is at one of the moments at which a crash hurts most. */
+  /** Possibly crashes a server at a state transition, where a crash is most dangerous. */
   atTurn(server: ServerProcess, turn: Turn): void {
     const world = this.#world
     if (this.#isStopped || this.#turnRatio === 0 || !world.chance(this.#turnRatio)) return
@@ -294,7 +291,7 @@ export class Faults {
     if (done >= TURN_CRASHES_MAX) return
     const { host } = server
     const { epoch } = host
-    // Now, while it is being written, when it has just left, or while a slow disk is still at it.
+    // Crash at once, during the write, just after the send, or during a slow sync.
     world.after(world.between(0, world.pick([1, 8, 8, 500])), () => {
       if (host.epoch !== epoch || !host.isUp || this.#isStopped) return
       this.#count('crash at a turn')
@@ -305,7 +302,7 @@ export class Faults {
     })
   }
 
-  // ---------------------------------------------------------------- on whom
+  // ---------------------------------------------------------------- targets
 
   #onRunning(what: (server: ServerProcess) => void): boolean {
     const running = this.#servers.filter(({ host }) => host.isUp)
@@ -341,12 +338,12 @@ export class Faults {
   }
 
   #all(what: (server: ServerProcess) => void): boolean {
-    if (this.#world.chance(0.5)) return false // costly: it takes seconds to come back
+    if (this.#world.chance(0.5)) return false // expensive: recovery takes seconds
     for (const server of this.#servers) if (server.host.isUp) what(server)
     return true
   }
 
-  // ---------------------------------------------------------------- what
+  // ---------------------------------------------------------------- faults
 
   #downMs(): number {
     return this.#world.chance(0.7)
@@ -366,7 +363,7 @@ export class Faults {
     })
   }
 
-  /** Its process, or the whole machine: then its monotonic clock stands still. */
+  /** Pauses the process, or suspends its machine, which also stops the monotonic clock. */
   #pause(process: Process): void {
     const { host } = process
     const { epoch } = host
@@ -389,7 +386,7 @@ export class Faults {
     const names = this.#world.shuffle(this.#hostNames)
     const size = this.#world.integer(1, names.length - 1)
     const [left, right] = [names.slice(0, size), names.slice(size)]
-    // Whole, or with some pairs spared.
+    // A complete partition, or one that spares some pairs.
     const sparedRatio = this.#world.chance(0.5) ? 0 : this.#world.between(0.1, 0.5)
     const pairs = left.flatMap((a) => right.map((b) => [a, b] as const))
     const cut = pairs.filter(() => !this.#world.chance(sparedRatio))
@@ -405,16 +402,16 @@ export class Faults {
   #isolate(): boolean {
     return this.#onLeader((server) => {
       const { host } = server
-      if (this.#world.chance(0.3)) this.#slowDisk(server) // trouble comes in company
+      if (this.#world.chance(0.3)) this.#slowDisk(server)
       this.#cut(bothWays(host, this.#othersThan(server)))
-      // As a switch does that answers for whoever is gone.
+      // Sometimes reset the connections, as a switch may do for an unreachable host.
       if (this.#world.chance(0.7)) return
       const streams = [...this.#network.streams].filter((stream) => stream.host === host)
       for (const stream of streams) this.#network.breakStream(stream)
     })
   }
 
-  /** One server hears its leader no more, and stands. Now and then those restart whom it asks. */
+  /** Cuts one server off from the leader so that it campaigns; sometimes restarts the voters. */
   #hideLeader(): boolean {
     const world = this.#world
     return this.#onLeader((leader) => {
@@ -426,7 +423,7 @@ export class Faults {
     })
   }
 
-  /** Load balancers hear the leader no more, and ask others to stand; then it is cut off, and those restart. */
+  /** Cuts the leader off from the load balancers, then from its peers, which also restart. */
   #forsakeLeader(): boolean {
     const world = this.#world
     return this.#onLeader((leader) => {
@@ -441,8 +438,8 @@ export class Faults {
     })
   }
 
-  /** A leader hands over, and soon hears nothing more of what comes of it. */
-  #handOverUnheard(): boolean {
+  /** Starts a leadership transfer, then drops all peer messages to the old leader. */
+  #transferUnacknowledged(): boolean {
     const world = this.#world
     return this.#onLeader((leader) => {
       const { host } = leader
@@ -455,7 +452,7 @@ export class Faults {
     })
   }
 
-  /** What is sent to the leader comes late, and then what it sends comes no more. */
+  /** Delays messages to the leader, then drops messages from it. */
   #delayAnswers(): boolean {
     const world = this.#world
     return this.#onLeader((leader) => {
@@ -497,9 +494,9 @@ export class Faults {
     return true
   }
 
-  /** Something else fills disks, into what the servers keep free, and is removed again. */
-  #outOfRoom(): boolean {
-    // There is little between what is free on small disks and what is kept free.
+  /** Temporarily fills disks with other data, until part of the servers' reserve is used. */
+  #exhaustDiskSpace(): boolean {
+    // Small disks have too little free space beyond the reserve.
     if (this.#servers.some(({ host }) => host.disk.diskBytes < Number.POSITIVE_INFINITY))
       return false
     const victims = this.#world.chance(0.3)
@@ -523,8 +520,8 @@ export class Faults {
   }
 
   /**
-   * Whether one more voter of a shard may be without what it had: the others are a quorum that has it,
-   * also if a voter less is wanted at this very moment. A copy needs all other voters, to confirm it.
+   * Whether one more voter of a shard may lose its data: the others must form a quorum that has it,
+   * even if a voter is being removed. A copied disk needs all other voters to confirm it.
    */
   #mayLoseOne(group: string | null): boolean {
     const servers = this.#servers.filter((each) => each.group === group)
@@ -540,14 +537,14 @@ export class Faults {
     return 2 * (lostCount + 1) < voterCount
   }
 
-  /** One that may be without what it had, if there is any. */
+  /** Picks a server; returns it only if it may safely lose its data. */
   #losable(): ServerProcess | null {
     const sound = this.#servers.filter(({ isDamaged }) => !isDamaged)
     const server = sound.length === 0 ? null : this.#world.pick(sound)
     return server && this.#mayLoseOne(server.group) ? server : null
   }
 
-  /** Rot: in the log before a seal, or it can't be told from a torn tail. */
+  /** Corrupts a file. In the log, only before the last seal: later, it looks like a torn write. */
   #flipBit(): boolean {
     const server = this.#losable()
     if (!server || !this.#world.chance(0.6)) return false
@@ -567,7 +564,7 @@ export class Faults {
     return true
   }
 
-  /** Its data is gone for good, and it comes back as another server. */
+  /** Destroys a server's data; it returns with a new identity. */
   #swapDisk(): boolean {
     const server = this.#losable()
     if (!server || !this.#world.chance(0.6)) return false
@@ -575,10 +572,10 @@ export class Faults {
     return true
   }
 
-  /** Somebody takes a server out of the cluster; started again, it comes back. */
+  /** Removes a server from the cluster. It rejoins after its restart. */
   #remove(): boolean {
     if (lostCountOf(this.#servers) > 0) {
-      return false // enough are missing
+      return false // a voter is already missing
     }
     const { id } = this.#world.pick(this.#servers)
     this.#removalUntilMs = this.#world.nowMs + REMOVAL_MS
@@ -591,14 +588,14 @@ export class Faults {
     })
   }
 
-  /** Reads are confirmed by a quorum for a while. */
+  /** Switches to quorum reads for a while. */
   #changeReadMode(): boolean {
     if (!this.#hasLeases) return false
     this.#later(() => this.#askForLeases())
     return this.#onLeader(({ node }) => node?.admin.changeReadMode('quorum'))
   }
 
-  /** Until it is done. */
+  /** Enables lease reads, retrying until that succeeds. */
   #askForLeases(): void {
     let isDone = this.#isStopped
     this.#onLeader(({ node }) => {
@@ -607,7 +604,7 @@ export class Faults {
     if (!isDone) this.#world.after(300, () => this.#askForLeases())
   }
 
-  /** Its disk is gone with it; the servers tell the new one who they are. */
+  /** Replaces a load balancer and its disk; the servers register with the new one. */
   #replaceBalancer(): boolean {
     const joined = this.#servers.filter(({ node }) => (node?.raft.log.lastIndex ?? 0) > 0)
     if (joined.length < this.#servers.length) return false
@@ -618,7 +615,7 @@ export class Faults {
   }
 }
 
-/** Of one shard: voters that are gone with their disk, and damaged ones. */
+/** Counts a shard's voters whose disks are lost or corrupt. */
 function lostCountOf(servers: readonly ServerProcess[]): number {
   const running = new Set(servers.map(({ id }) => id))
   const isGone = (id: string) => !running.has(id)

@@ -1,9 +1,7 @@
 /**
- * A client that sends hundreds of plain sets in one write, now and then, and takes what is
- * answered: more than one entry of the log may hold. Some send so long values that servers
- * forget what they have applied, and read it from their logs for who lags, or one as long as may be
- * at a time. On small disks it overwrites many keys, so that the log needs all the room there is.
- * Nobody else reads or writes its keys.
+ * A client with private keys that occasionally pipelines more sets than fit in one log entry.
+ * With large values, servers evict applied entries from memory and must read the log for lagging
+ * followers. On small disks it overwrites many keys, so that the log needs all the free space.
  */
 import { ask } from './ask.ts'
 import type { ServerProcess } from './cluster.ts'
@@ -12,13 +10,13 @@ import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'
 
 const PAUSE_MS = [1_000, 8_000] as const
-/** Several keys are there to fill a disk. */
+/** The shorter pause used when filling a disk. */
 const FILLING_PAUSE_MS = [200, 1_500] as const
-/** More than an entry takes (`GROUP_COMMANDS_MAX`). */
+/** More than fit in one entry (`GROUP_COMMANDS_MAX`). */
 const SETS = [257, 600] as const
-/** Of several keys so many sets are sent at once. */
+/** Sets per burst when there are several keys. */
 const KEYS_AT_ONCE = 30
-/** From here on a value is sent alone. */
+/** Values of at least this size are sent one at a time. */
 const LARGE_BYTES = 10_000
 
 export class Filler {
@@ -31,7 +29,7 @@ export class Filler {
   readonly #keyCount: number
   isStopped = false
 
-  /** @param surprises Takes replies that are none to a set. */
+  /** @param surprises Collects invalid replies. */
   constructor(
     world: World,
     network: SimNetwork,

@@ -1,7 +1,4 @@
-/**
- * What the machines of a run are like, and the links between them: good in most, and in some as bad as
- * the docs allow, from the start to the end.
- */
+/** A run's disks and links: usually fast, but sometimes as poor as the documentation allows. */
 import type { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'
@@ -12,30 +9,29 @@ const SLOWEST_SYNC_MS = [80, 2_000] as const
 const THIN_RATIO = 0.1
 /** From 1 Mbit/s to 10. */
 const THIN_BYTES_PER_MS = [125, 1_250] as const
-/** A value takes so long at the most, and is never longer than the store allows. */
+/** Maximum transfer time of one value, which bounds the value size on slow links. */
 const VALUE_MS = 2_000
 const VALUE_BYTES_MAX = 1_000_000
 const SMALL_RATIO = 0.06
-/** What somebody keeps on small disks; next to it all else is little. */
+/** The data set for small disks, which dwarfs all other data. */
 export const DATA_KEYS = 100
 export const DATA_VALUE_BYTES = 8_000
 const DATA_BYTES = DATA_KEYS * DATA_VALUE_BYTES
 /** How large small disks are, as a multiple of the data. */
 const SMALL_DISKS = [2.5, 6] as const
-/** The longest segment of the log. */
+/** Maximum size of a log segment. */
 export const SEGMENT_BYTES_MAX = 1_000_000
-/** Where progress is owed: four times the data, two segments and the reserve (docs/guides/size.md). */
+/** Guarantees progress: four times the data, two segments and the reserve (docs/guides/size.md). */
 const ENOUGH_BYTES = 4 * DATA_BYTES + 2 * SEGMENT_BYTES_MAX + (SMALL_DISKS[1] * DATA_BYTES) / 8
 
 export interface Hardware {
   readonly syncDelayMs: readonly [number, number]
-  /** Infinity: nobody waits for a link. */
+  /** Link bandwidth; Infinity for unlimited. */
   readonly bytesPerMs: number
-  /** The longest value that is sent. */
   readonly valueBytesMax: number
-  /** Infinity: there is always room. */
+  /** Disk capacity; Infinity for unlimited. */
   readonly diskBytes: number
-  /** What a request, and what a recovery may take longer for it. */
+  /** Extra time that a request and a recovery are allowed on this hardware. */
   readonly moreRequestMs: number
   readonly moreHealMs: number
 }
@@ -55,7 +51,7 @@ export function drawHardware(world: World): Hardware {
   const isSmall = world.chance(SMALL_RATIO)
   const slowestMs = isSlow ? world.between(...SLOWEST_SYNC_MS) : GOOD_SYNC_MS[1]
   const bytesPerMs = isThin ? world.between(...THIN_BYTES_PER_MS) : Number.POSITIVE_INFINITY
-  // A server that was away is sent all data, next to what comes meanwhile.
+  // A returning server needs a full snapshot, in addition to ongoing writes.
   const copyMs = isSmall ? (5 * DATA_BYTES) / bytesPerMs : 0
   return {
     syncDelayMs: isSlow ? [slowestMs / 2, slowestMs] : GOOD_SYNC_MS,
@@ -64,13 +60,13 @@ export function drawHardware(world: World): Hardware {
     diskBytes: isSmall
       ? Math.floor(world.between(...SMALL_DISKS) * DATA_BYTES)
       : Number.POSITIVE_INFINITY,
-    // A write waits for the sync before its own, and may come with the first of a term.
+    // A write waits for the previous sync, and possibly for the first entry of a term.
     moreRequestMs: (isSlow ? 5 * slowestMs : 0) + (isThin ? 2 * VALUE_MS : 0),
     moreHealMs: (isSlow ? 100 * slowestMs : 0) + (isThin ? 10 * VALUE_MS : 0) + copyMs,
   }
 }
 
-/** Somebody makes disks larger on which writes are refused now and then. */
+/** Enlarges the disks enough that no write is refused. */
 export function withRoom(hardware: Hardware): Hardware {
   return { ...hardware, diskBytes: Math.max(hardware.diskBytes, ENOUGH_BYTES) }
 }

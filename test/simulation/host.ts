@@ -1,7 +1,6 @@
 /**
- * A simulated machine with one process on it: a clock of its own, a disk, and a
- * life that can end at any moment. What a process had asked for before it died
- * never reaches the next one.
+ * A simulated machine with its own clocks, a disk and one process, which can die at any moment.
+ * Callbacks of a dead process never reach its successor.
  */
 import type { Disk, Io } from '../../src/io/io.ts'
 import {
@@ -15,7 +14,7 @@ import type { World } from './world.ts'
 
 /** Some day in 2027. */
 const WALL_START_MS = 1_800_000_000_000
-/** So long it may take until a server has noted on its disk that the clock was set. */
+/** How long a server may take to persist a wall clock change. */
 const NOTED_MS = 10_000
 const LOAD_POLL_MS = 100
 
@@ -23,43 +22,42 @@ export class Host {
   readonly name: string
   readonly world: World
   disk: MemoryDisk
-  /** What a disk in this machine is made with. */
   readonly diskOptions: MemoryDiskOptions
-  /** Counts the lives of its process. */
+  /** Identifies the process incarnation; incremented on every start and exit. */
   epoch = 0
   isUp = false
-  /** The machine itself is down: nobody tells its peers. */
+  /** The machine itself is down, so its peers get no connection reset. */
   isSilent = false
   #wallOffsetMs = 0
   #clockSetMs = Number.NEGATIVE_INFINITY
-  /** Its wall clock was set, and it lost power before it can have noted that. */
+  /** It lost power before a wall clock change was certain to be persisted. */
   hasForgottenTime = false
-  /** Something was thrown that nobody caught: a real process ends by that. */
+  /** Called on an uncaught exception, which would end a real process. */
   onCrash: (error: Error) => void = (error) => {
     throw error
   }
-  /** How long its disk takes for a sync; and without faults. */
+  /** Current sync latency; `usualSyncDelayMs` is the latency without faults. */
   syncDelayMs: readonly [number, number] = [0.2, 3]
   usualSyncDelayMs = this.syncDelayMs
-  /** While this returns true, a server that starts cannot open its log or its keystore file. */
+  /** While this returns true, a starting server cannot open its log or its snapshot. */
   isLoadDelayed: () => boolean = () => false
   /** The `epoch` of the last process that had to wait for that. */
   loadingEpoch = -1
-  /** The longest that it takes to open a complete snapshot, during which a server has no items. */
+  /** Maximum time to open a received snapshot, during which the server has no items. */
   snapshotLoadMs = 0
   readonly #network: SimNetwork
-  /** Its oscillator, by which both clocks run: so fast since `#ranAtMs`, when it had run `#ranMs`. */
+  /** The oscillator drives both clocks. It read `#ranMs` at `#ranAtMs`, and runs at this rate. */
   #clockRate = 1
   #ranMs = 0
   #ranAtMs = 0
-  /** What the monotonic clock of this life began with, less what it has stood still. */
+  /** The monotonic clock's random start value, minus the time spent suspended. */
   #monotonicOffsetMs = 0
-  /** Where the oscillator was when the machine started. */
+  /** Oscillator reading at boot. */
   #startedMs = 0
-  /** Where the oscillator was when the machine was suspended. */
+  /** Oscillator reading when the machine was suspended. */
   #suspendedAtMs: number | null = null
   #isPaused = false
-  /** What a stopped process will find when it goes on. */
+  /** Callbacks deferred while the process is paused. */
   #backlog: (() => void)[] = []
 
   constructor(world: World, network: SimNetwork, name: string) {
@@ -74,7 +72,7 @@ export class Host {
     this.disk = new MemoryDisk(this.diskOptions)
   }
 
-  /** A new process starts. @returns what it may use for as long as it lives. */
+  /** Starts a new process. @returns its I/O, which is valid until it dies. */
   boot(): Io {
     this.epoch++
     this.isUp = true
@@ -128,7 +126,7 @@ export class Host {
     return (this.#suspendedAtMs ?? this.#oscillatorMs) + this.#monotonicOffsetMs
   }
 
-  /** Goes on while the machine is suspended. */
+  /** Time since boot, including suspension. */
   get #passedMs(): number {
     return this.#oscillatorMs - this.#startedMs
   }
@@ -137,20 +135,20 @@ export class Host {
     return Math.floor(WALL_START_MS + this.#oscillatorMs + this.#wallOffsetMs)
   }
 
-  /** Somebody sets its wall clock, by so much. */
+  /** Shifts the wall clock by `byMs`. */
   setWallClock(byMs: number): void {
     this.#wallOffsetMs += byMs
     this.#clockSetMs = this.world.nowMs
   }
 
-  /** From now on its clocks run so fast; they never go back for that. */
+  /** Changes the rate of both clocks without making them jump. */
   setClockRate(rate: number): void {
     this.#ranMs = this.#oscillatorMs
     this.#ranAtMs = this.world.nowMs
     this.#clockRate = rate
   }
 
-  /** Runs something for the process of that life: now, when it goes on, or never. */
+  /** Runs `fn` in that incarnation: now, after its pause, or never if it has died. */
   run(epoch: number, fn: () => void): void {
     if (epoch !== this.epoch || !this.isUp) return
     if (this.#isPaused) {
@@ -164,13 +162,13 @@ export class Host {
     }
   }
 
-  /** The process ends. What it had written stays readable. */
+  /** Kills the process. Unsynced writes survive. */
   kill(): void {
     this.#die(false)
     this.disk = this.disk.kill()
   }
 
-  /** The machine ends: what was not synced meets its fate. */
+  /** Cuts the power. `policy` decides what happens to unsynced writes. */
   losePower(policy: CrashPolicy): void {
     this.#die(true)
     this.#startedMs = this.#oscillatorMs
@@ -182,7 +180,7 @@ export class Host {
     this.#isPaused = true
   }
 
-  /** Of the whole machine: its monotonic clock stands still, as Linux' does, and its wall clock goes on. */
+  /** Suspends the machine. As on Linux, the monotonic clock stops and the wall clock continues. */
   suspend(): void {
     this.pause()
     this.#suspendedAtMs ??= this.#oscillatorMs
@@ -215,7 +213,7 @@ export class Host {
 
   #diskLatency({ kind, path, bytes }: Mutation): Promise<void> {
     const { epoch, world } = this
-    // Numbers of inodes differ from one run of a seed to the next.
+    // This file contains inode numbers, which would make traces nondeterministic.
     const isPlace = path.endsWith('/place.tmp')
     const text = bytes && !isPlace && JSON.stringify(bytes.toString('latin1', 0, 200))
     world.trace(this.name, () => `${kind} ${path} ${text ?? ''}`)
@@ -255,7 +253,7 @@ export class Host {
     })
   }
 
-  /** The disk, noting that promises are about. */
+  /** Wraps the disk so that every call sets `world.hasPromises`. */
   #watched(disk: MemoryDisk): Disk {
     const { world } = this
     const delayOf = (path: string) => {

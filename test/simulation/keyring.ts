@@ -1,7 +1,6 @@
 /**
- * The cluster keys of a run, and the people around them: an operator who brings a key in by two rounds of
- * restarts, and then replaces it again and again, one machine after the other; and somebody who records
- * datagrams and sends them again, to any member.
+ * Simulates cluster key management: an operator enables a key with two rolling restarts, then
+ * rotates it repeatedly, one machine at a time. Recorded datagrams are also replayed to any member.
  */
 import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
 import { headOf, subkeyOf, unseal } from '../../src/auth/seal.ts'
@@ -18,7 +17,7 @@ interface Held {
   file: readonly string[]
 }
 
-/** Sealed datagrams of other lengths are not about votes, and are not opened. */
+/** Encrypted datagrams outside this size range are not votes, so they are not decrypted. */
 const VOTE_BYTES = { min: 150, max: 300 } as const
 
 export class Keyring {
@@ -32,15 +31,15 @@ export class Keyring {
   readonly #all = new ClusterKeys(this.#file)
   #lastTo: Address | null = null
 
-  constructor(world: World, network: SimNetwork, isThereAtFirst: boolean) {
+  constructor(world: World, network: SimNetwork, startsWithKey: boolean) {
     this.#world = world
     this.#network = network
-    this.#stage = isThereAtFirst ? 'sealed' : 'none'
+    this.#stage = startsWithKey ? 'sealed' : 'none'
     network.keyring = this
     world.after(world.between(3_000, 20_000), () => this.#step())
   }
 
-  /** For a process that starts now. */
+  /** Returns the keys for a process that is starting. */
   keysFor(process: Process): ClusterKeys | undefined {
     const [stage, file] = [this.#stage, this.#file]
     const keys = stage === 'none' ? undefined : new ClusterKeys(file, stage === 'both')
@@ -48,7 +47,7 @@ export class Keyring {
     return keys
   }
 
-  /** Brings one process up to date; if all are, begins the next step. */
+  /** Updates one process, or begins the next stage if all are up to date. */
   #step(): void {
     if (this.isStopped) return
     const world = this.#world
@@ -75,7 +74,7 @@ export class Keyring {
     this.#world.trace('!', () => `keys: ${this.#stage}, ${this.#file}`)
   }
 
-  /** Sees a datagram on its way. @returns its content, if it may be about a vote. */
+  /** Observes a datagram in transit. @returns its plaintext if it could be a vote. */
   see(sent: Uint8Array, from: Address, to: Address): Uint8Array {
     const bytes = Buffer.from(sent.buffer, sent.byteOffset, sent.length)
     const head = headOf(bytes)

@@ -1,6 +1,6 @@
 /**
- * A client that stores items with a lifetime, and looks whether they live as long: not less, and not
- * longer, whatever is done to the clocks of the servers. Nobody else reads or writes its keys.
+ * A client with private keys that checks that items expire on time, neither early nor late,
+ * regardless of changes to the servers' clocks.
  */
 import { ask } from './ask.ts'
 import type { ServerProcess } from './cluster.ts'
@@ -10,9 +10,9 @@ import type { World } from './world.ts'
 
 const PAUSE_MS = [2_000, 10_000] as const
 const LIFETIMES_S = [5, 45] as const
-/** Oscillators run wrong by so much. */
+/** Tolerance for clock drift. */
 const DRIFT = 0.12
-/** Log time stands still for whoever reads while no disk takes entries, and is told in whole seconds. */
+/** Log time stalls while no disk accepts entries, and has a resolution of one second. */
 const SLACK_MS = 15_000
 
 interface Mortal {
@@ -31,7 +31,7 @@ export class Lifetimes {
   #count = 0
   isStopped = false
 
-  /** @param mayVanish Others may flush all there is. */
+  /** @param mayVanish Whether other clients may send `flush_all`. */
   constructor(
     world: World,
     network: SimNetwork,
@@ -73,7 +73,7 @@ export class Lifetimes {
     if (this.isStopped) return
     const askedMs = this.#world.nowMs
     this.#ask(`get ${key}\r\n`, (reply) => {
-      // Nobody can know how much time has passed where clocks were set just before the power went.
+      // Elapsed time is unknowable if a clock was set just before a power loss.
       if (this.#servers.some(({ host }) => host.hasForgottenTime)) return
       const atMostMs = this.#world.nowMs - sentMs
       const atLeastMs = askedMs - (storedMs ?? askedMs)

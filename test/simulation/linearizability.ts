@@ -1,18 +1,13 @@
 /**
- * Is a history of operations on one key what a single copy could have answered?
+ * Checks whether the history of one key is linearizable with respect to model.ts.
  *
- * In: operations with the times they were asked and answered. Out: null, or those
- * that could not be placed.
+ * Uses Wing and Gong's search: an operation takes effect between its start and its end, or, if its
+ * outcome is unknown, at any later time or never. With Lowe's memoization, each pair of completed
+ * operations and resulting state is explored once.
  *
- * Wing and Gong's search: an operation may take effect at any moment between its
- * start and its end, one whose outcome is unknown at any later moment or never.
- * With Lowe's memoization: a set of operations done and the state they led to is
- * explored once. What an operation does and answers is said in model.ts.
- *
- * What is called unknown here need not happen: operations of unknown outcome, and
- * that an item vanishes. Any run of those before a known operation can be put in
- * order so that each is needed where it stands: none can be left out, or change
- * places with what follows it, to the same effect. Only such runs are searched.
+ * "Unknown" steps are optional: operations of unknown outcome, and the expiry of an item. Any run
+ * of them before a known operation can be reduced until no step can be dropped, or swapped with its
+ * successor, without changing the result. Only such minimal runs are searched.
  */
 import {
   EMPTY,
@@ -40,20 +35,20 @@ export interface HistoryEntry {
   readonly startMs: number
   /** Infinity while unknown. */
   endMs: number
-  /** The one sent before it on the same connection, on whatever key: takes effect first. */
+  /** The previous request on this connection, for any key. It must take effect first. */
   readonly after?: HistoryEntry | undefined
 }
 
-/** A search that takes more steps than this is given up, and says so. */
+/** The search throws UndecidedError after this many steps. */
 const STEPS_MAX = 2_000_000
-/** With more than this looked at, a run of unknown operations is taken to lead on. */
+/** After this many steps, a run of unknown operations is assumed to be needed. */
 const RUN_STEPS_MAX = 2_000
-/** Stands for an operation: the item vanishes. */
+/** Pseudo-operation: the item expires or is flushed. */
 const VANISH = -1
 export class UndecidedError extends Error {}
 
 /**
- * @returns null where the history is linearizable, else the operations that could not be placed.
+ * @returns null if the history is linearizable, else the operations that could not be ordered.
  * @throws UndecidedError after too many steps.
  */
 export function findViolation(history: readonly HistoryEntry[]): HistoryEntry[] | null {
@@ -65,7 +60,7 @@ export function findViolation(history: readonly HistoryEntry[]): HistoryEntry[] 
   return new Search(entries).run()
 }
 
-/** The operations of `history` by key, with those on all keys that can matter to it. */
+/** Groups `history` by key, adding each `flush_all` to the keys that it can affect. */
 export function byKey<Entry extends HistoryEntry>(history: readonly Entry[]): Map<string, Entry[]> {
   const found = new Map<string, Entry[]>()
   const onAll = history.filter(({ key }) => key === '*')
@@ -82,7 +77,7 @@ export function byKey<Entry extends HistoryEntry>(history: readonly Entry[]): Ma
     const before = onAll.filter((entry) => entry.endMs < startMs)
     const lastStartMs = Math.max(...before.map((entry) => entry.startMs))
     for (const entry of onAll) {
-      // Of those before, each takes the place of one that ended before it began.
+      // An earlier flush is superseded by any other that started after it ended.
       if (entry.startMs <= endMs && entry.endMs >= Math.min(startMs, lastStartMs)) {
         entries.push(entry)
       }
@@ -91,23 +86,23 @@ export function byKey<Entry extends HistoryEntry>(history: readonly Entry[]): Ma
   return found
 }
 
-/** Unknown operations one after the other; where it leads with the first of them, and without. */
+/** A sequence of unknown operations, and its result with and without the first of them. */
 interface Run {
   readonly state: State
-  /** undefined where the others can't be then. */
+  /** undefined if the rest is impossible without the first. */
   readonly without: State | undefined
-  /** Those that made a number of a number. */
+  /** The steps that left a numeric value. */
   readonly sums: readonly number[]
 }
 
-/** A choice that was made, and the others that were open then. */
+/** A backtracking point: the choice made, and the remaining alternatives. */
 interface Level {
   readonly placed: number
   readonly before: State
   readonly others: Choices
 }
 
-/** Known operations are tried before any that is unknown is looked at. */
+/** Known operations are tried before unknown ones. */
 interface Choices {
   readonly open: number[]
   hasUnknown: boolean
@@ -117,10 +112,10 @@ interface Choices {
 class Search {
   readonly #entries: readonly HistoryEntry[]
   readonly #previous: readonly number[]
-  /** Equal for operations of unknown outcome that can stand for each other. */
+  /** Interchangeable operations of unknown outcome have the same class. */
   readonly #classes: readonly string[]
   readonly #shown: Shown
-  readonly #owed: Owed
+  readonly #pendingReplies: Owed
   readonly #done: Uint8Array
   readonly #seen = new Set<string>()
   readonly #stack: Level[] = []
@@ -130,14 +125,14 @@ class Search {
   /** Known operations still to be placed. */
   #left: number
   #numbers = new ReachableNumbers([], [])
-  /** Of the search, and of looking into runs. */
+  /** Includes the steps spent exploring runs. */
   #steps = 0
 
   constructor(entries: readonly HistoryEntry[]) {
     this.#entries = entries
     this.#previous = previousOf(entries)
     this.#shown = new Shown(entries)
-    this.#owed = new Owed(entries)
+    this.#pendingReplies = new Owed(entries)
     this.#classes = entries.map(({ operation }) => this.#shown.classOf(operation))
     this.#done = new Uint8Array(entries.length)
     this.#left = entries.filter(({ reply }) => reply !== undefined).length
@@ -175,8 +170,8 @@ class Search {
   }
 
   /**
-   * Known operations that can be next. One that fits and never changes anything is taken
-   * at once, without an alternative: wherever it could stand later it can stand here.
+   * Returns the known operations that can come next. A matching read-only operation is chosen
+   * without alternatives: if it is valid later, it is also valid now.
    */
   #known(): Choices {
     const open: number[] = []
@@ -185,7 +180,7 @@ class Search {
       if (reply === undefined) continue
       const after = this.#step(this.#state, at)
       if (after === undefined) continue
-      // One that tells a cas unique might tell it of another version.
+      // A read that reveals a CAS unique changes the state: it may have seen another version.
       if (isOnlyRead(operation, reply) && isSame(after, this.#state)) {
         return { open: [at], hasUnknown: true }
       }
@@ -194,10 +189,10 @@ class Search {
     return { open, hasUnknown: false }
   }
 
-  /** Operations that no known one must come before. */
+  /** Returns the pending operations that no pending known operation must precede. */
   #window(): number[] {
     const window: number[] = []
-    // No operation that starts after some undone one has ended can be next.
+    // An operation cannot be next if it starts after a pending one has ended.
     let earliestEndMs = Number.POSITIVE_INFINITY
     while (this.#done[this.#first] === 1) this.#first++
     for (let at = this.#first; at < this.#entries.length; at++) {
@@ -211,7 +206,7 @@ class Search {
     return window
   }
 
-  /** What is unknown and can be next, as the first of a run that is needed. */
+  /** Returns the unknown operations that can start a needed run. */
   #unknown(): number[] {
     const window = this.#window()
     const known = window.filter((at) => this.#entries[at]?.reply !== undefined)
@@ -224,7 +219,7 @@ class Search {
     return this.#different(unknown).filter((at) => this.#leadsOn(at, known, unknown))
   }
 
-  /** Of operations of unknown outcome that can stand for each other, the first is enough. */
+  /** Keeps only the first operation of each class. */
   #different(unknown: readonly number[]): number[] {
     const seen = new Set<string>()
     return unknown.filter((at) => {
@@ -237,21 +232,21 @@ class Search {
   }
 
   /**
-   * Whether some run that begins with `at` is needed by a known operation. It is followed
-   * together with the same run without `at`: where both come to the same, `at` is not needed.
-   * Of more runs than there are (an operation may be in one twice) none is left out.
+   * Whether a known operation needs some run that starts with `at`. Each run is compared with the
+   * same run without `at`; if both reach the same state, `at` is not needed. This overapproximates
+   * (a run may repeat an operation), so no real run is missed.
    */
   #leadsOn(at: number, known: readonly number[], unknown: readonly number[]): boolean {
     const after = this.#step(this.#state, at)
     if (after === undefined || isSame(after, this.#state)) return false
-    if (!this.#owed.allows(after, this.#done) || this.#isIdleSum(this.#state, at, after))
+    if (!this.#pendingReplies.allows(after, this.#done) || this.#isIdleSum(this.#state, at, after))
       return false
     if (known.some((next) => this.#isNeeded(this.#state, at, after, next))) return true
     const seen = new Set<string>()
     const runs: Run[] = [{ state: after, without: this.#state, sums: [] }]
     let stepCount = 0
     for (const run of runs) {
-      // Numbers could grow for ever: what made them is in a run no more often than it is there.
+      // Use each arithmetic operation only once per run, or numbers could grow without bound.
       const left = unknown.filter((other) => other !== at && !run.sums.includes(other))
       for (const next of this.#different(left)) {
         this.#steps++
@@ -262,7 +257,7 @@ class Search {
         const without = run.without && this.#step(run.without, next)
         if (without && isSame(without, state)) continue
         if (run === runs[0] && without && next < at) {
-          // Where both orders lead to the same, one is enough.
+          // If the two operations commute, one order is enough.
           const swapped = this.#step(without, at)
           if (swapped && isSame(swapped, state)) continue
         }
@@ -275,7 +270,7 @@ class Search {
         const isSum = next !== VANISH && isNumeric(state.item?.value ?? '')
         const sums = isSum ? [...run.sums, next].sort((a, b) => a - b) : run.sums
         const name = [nameOf(state), without && nameOf(without), sums].join()
-        if (seen.has(name) || !this.#owed.allows(state, this.#done)) continue
+        if (seen.has(name) || !this.#pendingReplies.allows(state, this.#done)) continue
         seen.add(name)
         runs.push({ state, without, sums })
       }
@@ -283,7 +278,7 @@ class Search {
     return false
   }
 
-  /** Whether all that happened is that a number became one that leads to none of those to come. */
+  /** Whether the step only changed a number to one that cannot lead to any upcoming reply. */
   #isIdleSum(before: State, at: number, after: State): boolean {
     const operation = this.#entries[at]?.operation
     if (!operation || !isOnlySum(operation) || this.#shown.hasJoins) return false
@@ -295,7 +290,7 @@ class Search {
     return isSame({ ...before, item: { ...before.item, value } }, after)
   }
 
-  /** Whether `next` can follow `at`, and not as well without it, or before it. */
+  /** Whether `next` can follow `at`, and dropping or swapping `at` would change the result. */
   #isNeeded(before: State, at: number, after: State, next: number): boolean {
     const end = this.#step(after, next)
     if (end === undefined) return false
@@ -318,7 +313,7 @@ class Search {
     if (after === undefined) return false
     if (at !== VANISH) this.#done[at] = 1
     const key = `${Buffer.from(this.#done.buffer).toString('latin1')}${nameOf(after)}`
-    if (this.#seen.has(key) || !this.#owed.allows(after, this.#done)) {
+    if (this.#seen.has(key) || !this.#pendingReplies.allows(after, this.#done)) {
       if (at !== VANISH) this.#done[at] = 0
       return false
     }
@@ -338,7 +333,7 @@ class Search {
   }
 }
 
-/** Of each operation, the last known one on this key that its connection sent before it; -1 for none. */
+/** For each operation, the previous known one on the same key and connection, or -1. */
 function previousOf(entries: readonly HistoryEntry[]): number[] {
   const numberOf = new Map(entries.map((entry, at) => [entry, at]))
   return entries.map(({ after }) => {

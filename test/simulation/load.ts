@@ -1,7 +1,4 @@
-/**
- * A client that writes as fast as it is answered, some sets at a time: more than a follower that was away
- * can be brought in passing. Nobody else reads or writes its keys.
- */
+/** A client with private keys that writes at full speed, so a restarted follower must catch up. */
 import { CLIENT_PORT, type ServerProcess } from './cluster.ts'
 import { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
@@ -9,7 +6,7 @@ import type { World } from './world.ts'
 
 const SETS_AT_ONCE = 8
 const VALUE_BYTES = 400
-const PATIENCE_MS = 500
+const TIMEOUT_MS = 500
 
 export class Load {
   isStopped = false
@@ -37,16 +34,16 @@ export class Load {
     const world = this.#world
     const leader = this.#servers.find(({ node }) => node?.raft.role === 'leader')
     const { host } = leader ?? world.pick(this.#servers)
-    let owed = 0
-    let heardMs = world.nowMs
+    let pending = 0
+    let lastReplyMs = world.nowMs
     let isOver = false
     const stream = this.#io.network.connect(
       { host: host.name, port: CLIENT_PORT },
       {
         onData: (chunk) => {
-          heardMs = world.nowMs
-          owed -= chunk.filter((byte) => byte === 10).length
-          if (owed <= 0) write()
+          lastReplyMs = world.nowMs
+          pending -= chunk.filter((byte) => byte === 10).length
+          if (pending <= 0) write()
         },
         onEnd: () => {},
         onClose: () => {},
@@ -54,7 +51,7 @@ export class Load {
     )
     const write = () => {
       if (this.isStopped) return
-      owed = SETS_AT_ONCE
+      pending = SETS_AT_ONCE
       const value = 'x'.repeat(VALUE_BYTES)
       const sets = Array.from(
         { length: SETS_AT_ONCE },
@@ -64,7 +61,7 @@ export class Load {
     }
     const watch = () => {
       if (isOver) return
-      if (!this.isStopped && world.nowMs - heardMs < PATIENCE_MS) return world.after(100, watch)
+      if (!this.isStopped && world.nowMs - lastReplyMs < TIMEOUT_MS) return world.after(100, watch)
       isOver = true
       stream.destroy()
       if (!this.isStopped) this.#connect()

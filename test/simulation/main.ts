@@ -1,13 +1,13 @@
 /**
  * npm run sim -- --seeds 1-500      runs those seeds
- * npm run sim -- --shards           only those of them that have shards
- * npm run sim -- --minutes 40       ends after so long; without --seeds it goes on until then
- * npm run sim -- --seed 17 --trace  replays one, every event as a line of text
+ * npm run sim -- --shards           runs only the sharded seeds
+ * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
+ * npm run sim -- --seed 17 --trace  replays one seed and prints every event
  * npm run sim -- --bug NAME         plants a bug and counts the seeds until it is found
- * npm run sim -- --bugs             all of them, or with --shards those about shards, as a table
+ * npm run sim -- --bugs             does so for every bug (with --shards: every sharding bug)
  *
- * Exit status 1 at the first violation, with the seed, the checker that spoke,
- * and the last events; with --bug, when the bug is not found.
+ * Exits with status 1 at the first violation, printing the seed, the checker and the last events.
+ * With --bug, exits with status 1 if the bug is not found.
  */
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -18,9 +18,9 @@ import { CANARIES, type Canary, plant } from './canaries.ts'
 import { SHARDS_EVERY, type SimulationResult, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
-/** A bug that so many seeds do not find means a weak simulator. */
+/** A planted bug must be found within this many seeds. */
 const BUG_SEEDS_MAX = 2_000
-/** Most of what a run makes dies soon: with more room for it less is moved about. */
+/** Most objects are short-lived, so a larger young generation reduces GC copying. */
 const YOUNG_MB = 64
 const COMPILED = join(import.meta.dirname, '..', '..')
 
@@ -34,7 +34,6 @@ interface Flags {
   readonly bugs?: boolean
 }
 
-/** So many seeds, from the first on. */
 interface Seeds {
   readonly first: number
   readonly count: number
@@ -54,11 +53,8 @@ async function main(): Promise<number> {
   const program = new Command('sim')
     .description('Runs the cluster under simulated time and faults, from seeds.')
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
-    .option(
-      '--shards',
-      'only seeds with shards, which is every fourth; with --bugs, only bugs of shards',
-    )
-    .option('--minutes <number>', 'begin no seed after so long', Number)
+    .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
+    .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
     .option('--bug <name>', `plant a bug: ${CANARIES.map(({ name }) => name).join(', ')}`)
@@ -101,7 +97,7 @@ async function checkSeeds(seeds: Seeds, minutes?: number): Promise<number> {
   const { results, failed, seconds } = await runSeeds(seeds, COMPILED, minutes)
   process.stdout.write(`${describe(results)}\n`)
   const rate = (results.length / seconds).toFixed(1)
-  process.stdout.write(`${results.length} seeds in ${seconds.toFixed(1)} s, ${rate} a second\n`)
+  process.stdout.write(`${results.length} seeds in ${seconds.toFixed(1)} s, ${rate} per second\n`)
   const undecided = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)
   if (undecided.length > 0) {
     process.stdout.write(`${undecided.length} histories undecided: seeds ${undecided.join(' ')}\n`)
@@ -132,7 +128,7 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
   return missedCount === 0 ? 0 : 1
 }
 
-/** Runs seeds, spread over the processors, up to the first violation. */
+/** Runs seeds on all cores until the first violation. */
 async function runSeeds(
   { first, count, step }: Seeds,
   compiled: string,
@@ -145,7 +141,7 @@ async function runSeeds(
   const main = pathToFileURL(join(compiled, 'test', 'simulation', 'main.js'))
   await new Promise<void>((resolve, reject) => {
     let begunCount = 0
-    // One seed at a time, as some take a hundred times as long as others.
+    // Assign one seed at a time, because run times vary a hundredfold.
     const begin = (worker: Worker) => worker.postMessage(first + step * begunCount++)
     while (workers.length < Math.min(availableParallelism(), count)) {
       const worker = new Worker(main, { resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB } })
@@ -186,7 +182,7 @@ function describe(results: readonly SimulationResult[]): string {
   return [
     `${sum} faults: ${faults.join(', ')}`,
     `${total.operationCount} operations checked: ${total.storedCount} stored, ${total.refusedCount} refused, ${total.unknownCount} of unknown outcome; ${events} events, ${Math.round((100 * leases) / events)} % under a lease`,
-    `${results.reduce((pieces, { pieceCount }) => pieces + pieceCount, 0)} pieces moved between shards`,
-    `at least ${operationsMin} operations and ${faultsMin} faults a seed`,
+    `${results.reduce((sum, { pieceCount }) => sum + pieceCount, 0)} batches migrated between shards`,
+    `at least ${operationsMin} operations and ${faultsMin} faults per seed`,
   ].join('\n')
 }

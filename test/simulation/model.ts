@@ -1,27 +1,22 @@
 /**
- * What memcached's commands do to one item: the sequential model that histories
- * are checked against.
+ * The sequential model of one memcached item, which histories are checked against. Pure.
  *
- * In: a state, an operation, and the reply it got, or none where that is unknown.
- * Out: the state after it, or undefined where it can't have answered so. Pure.
- *
- * Time is no part of it: an item that has an expiry, and any item while a delayed
- * flush_all is pending, may vanish at any moment (`vanish`). Cas uniques are not
- * chosen by the model: a version's is '' until a reply tells it. Those that the log
- * gives grow from version to version; those that a client chose (E) are known at once.
+ * Time is not modelled: an item with an expiry, or any item while a delayed flush_all is pending,
+ * may vanish at any moment. The model does not choose CAS uniques: a version's unique is '' until a
+ * reply reveals it. Uniques from the log increase; those chosen by a client (E) are known at once.
  */
 
 interface Storing {
   readonly value: string
-  /** Seconds; 0 or none: for good; negative: gone at once. */
+  /** In seconds. 0 or absent: never expires; negative: expires immediately. */
   readonly exptime?: number
   readonly flags?: number
 }
 
 interface Comparing {
-  /** C: only where the item has this cas unique. */
+  /** C: applies only if the item has this CAS unique. */
   readonly compare?: string
-  /** E: the cas unique that the new version gets. */
+  /** E: the CAS unique of the new version. */
   readonly explicit?: string
 }
 
@@ -31,7 +26,7 @@ export type Operation =
   | ({ readonly kind: 'cas'; readonly unique: string } & Storing)
   | { readonly kind: 'incr' | 'decr'; readonly delta: number }
   | { readonly kind: 'touch' | 'gat' | 'gats'; readonly exptime: number }
-  /** Seconds; 0: now. An operation on every key. */
+  /** Affects every key. `delay` is in seconds; 0 is immediate. */
   | { readonly kind: 'flush_all'; readonly delay: number }
   | MetaGet
   | MetaSet
@@ -45,7 +40,7 @@ interface MetaGet {
   readonly exptime?: number
   /** N */
   readonly vivify?: number
-  /** R: more than any expiry that is ever set, so that whatever expires is due. */
+  /** R: longer than any expiry in use, so every expiring item is due for recaching. */
   readonly recache?: number
   /** E, for the item that N creates. */
   readonly explicit?: string
@@ -55,9 +50,9 @@ export interface MetaSet extends Storing, Comparing {
   readonly kind: 'ms'
   /** Set, add (E), replace, append, prepend. */
   readonly mode: 'S' | 'E' | 'R' | 'A' | 'P'
-  /** I: with a compare below the item's, stored as stale. */
+  /** I: if `compare` is below the item's unique, stores the value as stale. */
   readonly isStale?: boolean
-  /** K: an item that is there keeps its expiry. */
+  /** K: an existing item keeps its expiry. */
   readonly isKept?: boolean
   /** N, for append and prepend. */
   readonly vivify?: number
@@ -65,9 +60,9 @@ export interface MetaSet extends Storing, Comparing {
 
 interface MetaDelete extends Comparing {
   readonly kind: 'md'
-  /** I: marked stale instead. */
+  /** I: marks the item stale instead of deleting it. */
   readonly isStale?: boolean
-  /** x: the value goes, the item stays. */
+  /** x: removes the value but keeps the item. */
   readonly isEmptied?: boolean
   /** T, with I. */
   readonly exptime?: number
@@ -82,7 +77,7 @@ interface MetaArithmetic extends Comparing {
   readonly exptime?: number
 }
 
-/** A reply about one key: what is undefined was not told; of a hit the value always is. */
+/** A reply for one key. Fields that it did not include are undefined; a hit always has a value. */
 export interface Reply {
   /** Its first word; VALUE and END for a hit and a miss. */
   readonly status: string
@@ -90,42 +85,45 @@ export interface Reply {
   readonly flags?: number
   readonly unique?: string
   readonly isMortal?: boolean
-  /** Of Z, X and W, in that order. */
+  /** The flags Z, X and W, in that order. */
   readonly marks?: string
 }
 
 export interface Item {
   readonly value: string
-  /** '' until a reply has told. */
+  /** '' until a reply reveals it. */
   readonly unique: string
   readonly flags: number
   readonly isMortal: boolean
   readonly isStale: boolean
-  /** Somebody was told that it is his to renew it. */
+  /** A client has won the right to recache the item (W). */
   readonly isWon: boolean
 }
 
 export interface State {
   readonly item: Item | null
   readonly isFlushPending: boolean
-  /** The newest cas unique that is known and that the log gave. */
+  /** The highest known CAS unique assigned by the log. */
   readonly newest: number
 }
 
 export const EMPTY: State = { item: null, isFlushPending: false, newest: 0 }
 
-/** No log is so long: a cas unique from here on was chosen by a client. */
+/** No log is this long, so a CAS unique from here on was chosen by a client. */
 export const EXPLICIT_MIN = 1_000_000_000_000
 
-/** @returns undefined where nothing can vanish. */
+/** @returns undefined if the item cannot expire or be flushed. */
 export function vanish(state: State): State | undefined {
   const { item, isFlushPending, newest } = state
   if (!item || !(item.isMortal || isFlushPending)) return undefined
-  // Where it can have expired, the flush is still to come: that allows more.
+  // If the item could have expired, keep the flush pending, which permits more histories.
   return { item: null, isFlushPending: item.isMortal && isFlushPending, newest }
 }
 
-/** @param reply none: unknown, but it happened. */
+/**
+ * @param reply undefined if the operation took effect but its reply is unknown.
+ * @returns the next state, or undefined if the reply is impossible.
+ */
 export function step(
   state: State,
   operation: Operation,
@@ -148,13 +146,13 @@ export function step(
 
 const REFUSALS = /^(END|EN|NOT_STORED|NS|EXISTS|EX|NOT_FOUND|NF|CLIENT_ERROR)$/
 
-/** Whether an operation that answered so changes nothing, in whatever state. */
+/** Whether an operation with this reply leaves every state unchanged. */
 export function isOnlyRead({ kind, exptime }: { kind: string; exptime?: number }, reply: Reply) {
   if (REFUSALS.test(reply.status) || kind === 'get' || kind === 'gets') return true
   return kind === 'mg' && exptime === undefined && reply.marks?.includes('W') === false
 }
 
-/** Whether it changes nothing of an item but its number and its cas unique. */
+/** Whether the operation changes only an item's number and CAS unique. */
 export function isOnlySum(operation: Operation): boolean {
   if (operation.kind === 'ma') {
     return operation.exptime === undefined && operation.explicit === undefined
@@ -184,7 +182,7 @@ export function isNumeric(value: string): boolean {
 interface Result {
   readonly status: string
   readonly after: State
-  /** The item that a reply may tell of. */
+  /** The item that the reply describes. */
   readonly shown?: Item
   readonly marks?: string
 }
@@ -238,7 +236,7 @@ function run(state: State, operation: Operation): Result {
     case 'ma':
       return arithmetic(state, operation)
     case 'flush_all':
-      // A later one takes the place of one that is pending.
+      // A new flush replaces a pending one.
       if (operation.delay > 0) return { status: 'OK', after: { ...state, isFlushPending: true } }
       return { status: 'OK', after: { ...state, item: null, isFlushPending: false } }
   }
@@ -323,7 +321,7 @@ function metaDelete(state: State, operation: MetaDelete): Result {
   if (!isEmptied && !isStale) return { status: 'HD', after: { ...state, item: null } }
   let item: Item = state.item
   if (isEmptied) {
-    // Unlike all other changes it leaves the cas unique.
+    // Unlike all other changes, this keeps the CAS unique.
     const unique = explicit === '' ? item.unique : explicit
     item = { value: '', unique, flags: 0, isMortal: false, isStale: false, isWon: false }
   }
@@ -375,7 +373,7 @@ function isExplicit(unique: string): boolean {
   return Number(unique) >= EXPLICIT_MIN
 }
 
-/** What nobody has read yet is newer than all that was read, of those that the log gave. */
+/** An unrevealed unique is higher than every revealed unique from the log. */
 function isBelow(compare: string, { unique }: Item): boolean {
   return unique === '' ? !isExplicit(compare) : BigInt(compare) < BigInt(unique)
 }

@@ -1,12 +1,10 @@
 /**
- * A simulated network: datagrams that are lost, late, doubled and out of order;
- * streams that keep their order and may stall or break; links that are cut,
- * each direction for itself.
+ * A simulated network. Datagrams can be lost, delayed, duplicated and reordered. Streams keep their
+ * order but can stall or break. Links can be cut in each direction separately.
  *
- * A cut stalls streams, as TCP does; nobody is told. A process that dies tells
- * its peers (its kernel closes the connections), a machine that dies does not:
- * who sends to it learns when it is back. Hosts are known by name, as the shipped
- * code knows them: name servers may be silent, and a host may move to another address.
+ * As with TCP, a cut stalls streams silently. When a process dies, its kernel resets its
+ * connections; when a machine dies, a sender finds out only after it is back. Hosts are addressed
+ * by name, DNS can be unavailable, and a host can change its address.
  */
 
 import { type HostAddress, HostAddresses, type OnFound } from '../../src/io/host-addresses.ts'
@@ -25,25 +23,25 @@ import type { Keyring } from './keyring.ts'
 import type { World } from './world.ts'
 
 const RETRY_MS = 120
-/** What is sent into a cut is tried again ever later, as TCP does. */
+/** Limit of the exponential retransmission backoff on a cut link. */
 const RETRY_MS_MAX = 4_000
 const DRAIN_BYTES = 64 * 1024
-/** Of what a thin link takes in so long a piece is made. */
-const PIECE_MS = 10
-/** Until a resolver gives up; and how often it asks again. */
+/** A bandwidth-limited link delivers one chunk per this interval. */
+const CHUNK_MS = 10
+/** The resolver's timeout and retry interval. */
 const LOOK_UP_MS_MAX = 10_000
 const ASK_AGAIN_MS = 500
 
-/** How bad the network is. */
+/** Current network conditions. */
 export interface Weather {
   lossRatio: number
   doubleRatio: number
   delayMsMin: number
   delayMsMax: number
-  /** A message now and then takes so long. */
+  /** Fraction of messages with an extra delay of up to `spikeMs`. */
   spikeRatio: number
   spikeMs: number
-  /** What candidates ask and are answered takes up to so long besides. */
+  /** Maximum extra delay of vote requests and responses. */
   voteDelayMs: number
 }
 
@@ -74,29 +72,29 @@ export class SimNetwork {
   }
   /** `from>to` for each direction that is cut. */
   readonly cuts = new Set<string>()
-  /** Datagrams to these hosts take so much longer. */
+  /** Extra delay of datagrams to these hosts. */
   readonly slowTo = new Map<string, number>()
-  /** How much each stream to these hosts takes, in bytes a millisecond. */
+  /** Bandwidth of each stream to these hosts, in bytes per millisecond. */
   readonly thinTo = new Map<string, number>()
   readonly streams = new Set<SimStream>()
-  /** Sees every datagram that is sent, lost or not. @returns whether it is about a vote. */
+  /** Called for every datagram sent, even a lost one. @returns whether it is a vote message. */
   onDatagram: (from: Host, bytes: Uint8Array) => boolean = () => false
-  /** Sees all bytes that are sent; `stream` is null for a datagram. */
+  /** Called for all bytes sent; `stream` is null for a datagram. */
   onSent: ((bytes: Uint8Array, to: Address, stream: SimStream | null) => void) | null = null
-  /** null where members have no key. */
+  /** null if the cluster has no key. */
   keyring: Keyring | null = null
-  /** What the first process has said that took another one for broken. */
+  /** The first log line in which a process rejected a peer's message as invalid. */
   senseless: string | null = null
-  /** Name servers do not answer. */
+  /** Whether DNS is unavailable. */
   areNamesSilent: () => boolean = () => false
   bufferedBytesMax = 0
-  /** By all streams together. */
+  /** Total over all streams. */
   deliveredBytes = 0
   readonly world: World
   readonly #hosts = new Map<string, Host>()
   readonly #sockets = new Map<string, DatagramBinding>()
   readonly #listeners = new Map<string, ListenerBinding>()
-  /** How often a host has moved. */
+  /** How many times each host has changed its address. */
   readonly #moves = new Map<string, number>()
 
   constructor(world: World) {
@@ -118,7 +116,7 @@ export class SimNetwork {
     return this.cuts.has(`${from}>${to}`)
   }
 
-  /** From now on this host has another address. */
+  /** Gives the host a new address. */
   move(name: string): void {
     this.#moves.set(name, (this.#moves.get(name) ?? 0) + 1)
   }
@@ -131,7 +129,7 @@ export class SimNetwork {
     return found?.address === this.#addressOf(name).address
   }
 
-  /** The names that a process knows: none when it starts. */
+  /** Creates a process's DNS cache, which starts empty. */
   #namesFor(host: Host): HostAddresses {
     const { world } = this
     const { epoch } = host
@@ -164,7 +162,7 @@ export class SimNetwork {
     world.after(this.weather.delayMsMin, ask)
   }
 
-  /** What `host` sees in its present life. */
+  /** Returns the network interface of the host's current process. */
   endpoint(host: Host): Network {
     const { epoch } = host
     const names = this.#namesFor(host)
@@ -220,13 +218,13 @@ export class SimNetwork {
     }
   }
 
-  /** A datagram arrives now, whoever has sent it. */
+  /** Delivers a datagram immediately, from any sender. */
   inject(bytes: Buffer, from: Address, to: Address): void {
     const binding = this.#sockets.get(keyOf(to))
     binding?.host.run(binding.epoch, () => binding.onDatagram(bytes, from))
   }
 
-  /** Of TLS only this is simulated: a stream opens if both ends have its key. */
+  /** TLS is simulated only to this extent: a stream opens if both ends have its key. */
   #connect(
     host: Host,
     names: HostAddresses,
@@ -271,14 +269,14 @@ export class SimNetwork {
     return near
   }
 
-  /** A connection breaks: both ends learn, each in its time. */
+  /** Resets both ends of a connection. */
   breakStream(stream: SimStream): void {
     const error = new Error('read ECONNRESET')
     stream.closeWith(error)
     stream.peer?.closeWith(error)
   }
 
-  /** All streams of a process that ended: their peers hear of it, if the machine still runs. */
+  /** Drops a dead process's streams, and notifies their peers unless the machine is down too. */
   hostDied(host: Host, isSilent: boolean): void {
     for (const stream of this.streams) {
       if (stream.host !== host) continue
@@ -296,7 +294,7 @@ export class SimStream implements Stream {
   peer: SimStream | null = null
   keyId: string | undefined
   isClosed = false
-  /** Nothing of this end's leaves while it is set. */
+  /** While set, this end sends nothing. */
   isStalled = false
   readonly #network: SimNetwork
   #handler: StreamHandler | null = null
@@ -321,7 +319,7 @@ export class SimStream implements Stream {
     this.#handler = handler
   }
 
-  /** This is the end that was connected to. */
+  /** Initializes the accepting end. */
   accepted(peer: SimStream, hasSharedReads: boolean): void {
     this.peer = peer
     this.#isOpen = true
@@ -336,7 +334,7 @@ export class SimStream implements Stream {
     })
   }
 
-  /** The connecting end hears that it is open; what its process wrote leaves then and not sooner. */
+  /** Notifies the connecting end that the stream is open, and only then sends its queued data. */
   opened(): void {
     this.#network.world.after(this.#network.delayMs(), () => {
       this.#tell((handler) => {
@@ -356,7 +354,7 @@ export class SimStream implements Stream {
     if (this.isClosed || this.#isEnding || this.host.epoch !== this.epoch) return true
     this.#network.onSent?.(Buffer.concat(chunks), this.remote, this)
     for (const { buffer, byteOffset, length } of chunks) {
-      this.#queue.push(Buffer.from(buffer, byteOffset, length)) // not to be changed until it has left
+      this.#queue.push(Buffer.from(buffer, byteOffset, length)) // must not change until it is sent
       this.#queuedBytes += length
     }
     this.#network.bufferedBytesMax = Math.max(this.#network.bufferedBytesMax, this.#queuedBytes)
@@ -395,14 +393,14 @@ export class SimStream implements Stream {
     this.tellPeer()
   }
 
-  /** This end closes and its handler hears of it. */
+  /** Closes this end and notifies its handler. */
   closeWith(error: Error | null): void {
     if (this.isClosed) return
     this.abandon()
     this.#network.world.after(0, () => this.#tell((handler) => handler.onClose(error)))
   }
 
-  /** This end is gone, without a word to anybody. */
+  /** Closes this end without notifying either side. */
   abandon(): void {
     this.isClosed = true
     this.#queue = []
@@ -410,7 +408,7 @@ export class SimStream implements Stream {
     this.#network.streams.delete(this)
   }
 
-  /** The other end hears that this one is gone, as soon as the link lets it. */
+  /** Resets the other end as soon as the link allows. */
   tellPeer(): void {
     const { peer } = this
     if (!peer || peer.isClosed) return
@@ -424,7 +422,7 @@ export class SimStream implements Stream {
   }
 
   #tell(what: (handler: StreamHandler) => void): void {
-    this.#network.world.hasPromises = true // those of a stream of lines, and of who waits for one
+    this.#network.world.hasPromises = true // the handler may settle promises
     this.host.run(this.epoch, () => {
       if (this.#handler) what(this.#handler)
     })
@@ -437,7 +435,7 @@ export class SimStream implements Stream {
     this.#network.world.after(this.#network.delayMs(), () => this.#arrive())
   }
 
-  /** The first bytes of what is queued. */
+  /** Dequeues the first `count` bytes. */
   #take(count: number): Buffer {
     const taken: Buffer[] = []
     for (let left = count; left > 0; left -= taken.at(-1)?.length ?? left) {
@@ -450,7 +448,7 @@ export class SimStream implements Stream {
     return Buffer.concat(taken)
   }
 
-  /** What is queued reaches the other end, or has to wait. */
+  /** Delivers queued data to the other end, or schedules a retry. */
   #arrive(): void {
     this.#isSending = false
     const { peer } = this
@@ -475,10 +473,10 @@ export class SimStream implements Stream {
     this.#retryMs = RETRY_MS
     if (peer.#isPaused) return // its resume wakes this end
     const bytesPerMs = this.#network.thinTo.get(peer.host.name)
-    if (bytesPerMs !== undefined && this.#queuedBytes > bytesPerMs * PIECE_MS) {
-      peer.#deliver(this.#take(Math.ceil(bytesPerMs * PIECE_MS)))
+    if (bytesPerMs !== undefined && this.#queuedBytes > bytesPerMs * CHUNK_MS) {
+      peer.#deliver(this.#take(Math.ceil(bytesPerMs * CHUNK_MS)))
       this.#isSending = true
-      world.after(PIECE_MS, () => this.#arrive())
+      world.after(CHUNK_MS, () => this.#arrive())
       return
     }
     const all = Buffer.concat(this.#queue)

@@ -1,7 +1,6 @@
 /**
- * One copy of one item, with a real clock and real cas uniques: operations in, each
- * with the reply that memcached would give. Written apart from the model that
- * histories are checked against, so that the two hold each other.
+ * A reference implementation of one memcached item, with a clock and concrete CAS uniques. It is
+ * independent of model.ts, so that the two check each other.
  */
 import type { MetaSet, Operation, Reply } from './model.ts'
 
@@ -9,7 +8,7 @@ interface Held {
   value: string
   flags: number
   cas: bigint
-  /** Seconds of `nowS`; 0: never. */
+  /** Compared with `nowS`; 0 means never. */
   expiresS: number
   stale: boolean
   tokenSent: boolean
@@ -17,12 +16,12 @@ interface Held {
 
 export class OneCopy {
   nowS = 1
-  /** Taken already: no item has the first. */
+  /** Starts at 1, so that no item gets the first index. */
   #index = 1
   #held: Held | null = null
   #flushAtS = 0
 
-  /** Performs it; each takes an index of the log, whether it changes something or not. */
+  /** Executes an operation. Each consumes a log index, even if it changes nothing. */
   apply(operation: Operation): Reply {
     this.#index++
     this.#letGo()

@@ -1,8 +1,8 @@
-/** Operations of a history, as bytes for a server and as text for people. */
+/** Formats operations as requests and as readable text. */
 import type { HistoryEntry } from './linearizability.ts'
 import type { Operation, Reply } from './model.ts'
 
-/** The request in memcached's text protocol; one key, but for a get and its like. */
+/** Encodes a text protocol request. Only retrieval commands accept several keys. */
 export function encode(keys: readonly string[], operation: Operation): string {
   const key = keys.join(' ')
   switch (operation.kind) {
@@ -32,7 +32,7 @@ export function encode(keys: readonly string[], operation: Operation): string {
     }
     case 'mg': {
       const { exptime, vivify, recache, explicit } = operation
-      // What touches comes first, so that t tells of it.
+      // Flags that change the expiry come first, so that `t` reports the new value.
       const touches = [flag('T', exptime), flag('N', vivify), flag('R', recache)].join('')
       return `mg ${key}${touches}${flag('E', explicit)} v f c t\r\n`
     }
@@ -61,7 +61,6 @@ function flag(letter: string, token: string | number | undefined): string {
   return token === undefined ? '' : ` ${letter}${token}`
 }
 
-/** One line for a person. */
 export function describe({ key, operation }: HistoryEntry): string {
   return encode([key], operation).trimEnd().replace('\r\n', ' ')
 }

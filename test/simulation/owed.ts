@@ -1,12 +1,9 @@
 /**
- * What the replies that are still to be placed ask of the state: some can't come any more.
+ * Prunes the linearizability search: detects states from which a pending reply can no longer get
+ * its value or CAS unique. `allows` returns false only when that is certain.
  *
- * In: the history, and for a state the operations done. Out: whether all that are left
- * can still find their value and their cas unique (`allows`). It only says no where
- * that is certain, so that the search turns back at once instead of much later.
- *
- * A value only grows until another takes its place, and each operation makes its own
- * once. The cas uniques that the log gives only grow.
+ * It relies on three facts: a value only grows until it is replaced, each operation writes its
+ * value once, and CAS uniques from the log only increase.
  */
 import { EXPLICIT_MIN, type Operation, type Reply, type State } from './model.ts'
 import { isJoinedFrom } from './shown.ts'
@@ -17,27 +14,27 @@ interface Entry {
   readonly reply: Reply | undefined
 }
 
-interface OwedValue {
+interface RequiredValue {
   readonly value: string
-  /** Operations without which it can't come about. */
+  /** The operations required to produce the value. */
   readonly makers: readonly number[]
   readonly readers: readonly number[]
 }
 
-interface OwedUnique {
+interface RequiredUnique {
   readonly at: number
   readonly unique: string
 }
 
 export class Owed {
   readonly #sums: Sums
-  readonly #values: readonly OwedValue[]
-  /** From the oldest. */
-  readonly #uniques: readonly OwedUnique[]
+  readonly #values: readonly RequiredValue[]
+  /** In ascending order. */
+  readonly #uniques: readonly RequiredUnique[]
 
   constructor(entries: readonly Entry[]) {
     this.#sums = new Sums(entries.map(({ operation }) => operation))
-    this.#values = valuesOwed(entries, this.#sums)
+    this.#values = requiredValues(entries, this.#sums)
     this.#uniques = entries
       .map(({ reply }, at) => ({ at, unique: reply?.unique ?? '' }))
       .filter(({ unique }) => unique !== '' && Number(unique) < EXPLICIT_MIN)
@@ -57,7 +54,7 @@ export class Owed {
   }
 }
 
-function valuesOwed(entries: readonly Entry[], sums: Sums): OwedValue[] {
+function requiredValues(entries: readonly Entry[], sums: Sums): RequiredValue[] {
   if (sums.hasArithmetic && sums.hasJoins) return []
   const makersOf = groupBy(entries, ({ operation }) => madeBy(operation))
   const readersOf = groupBy(entries, ({ reply }) => reply?.value)
@@ -72,7 +69,7 @@ function valuesOwed(entries: readonly Entry[], sums: Sums): OwedValue[] {
   })
 }
 
-/** A value that it stores; '' is nobody's own. */
+/** The value that the operation stores; '' is not unique to any operation. */
 function madeBy(operation: Operation): string | undefined {
   if (operation.kind === 'ma') return String(operation.initial ?? 0)
   return 'value' in operation ? operation.value : undefined

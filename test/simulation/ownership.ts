@@ -1,6 +1,6 @@
 /**
- * What must hold of keys that move: no key ever has two shards, and once faults are over each has one; a piece
- * arrives with the items that it left with, and soon; no shard draws a CAS unique that a key may have had.
+ * Migration invariants: a key never has two owners, and has one after the faults; a batch arrives
+ * intact and within a time bound; no shard reuses a CAS unique that a key may have had.
  */
 import { crc32 } from 'node:zlib'
 import { originOf } from '../../src/protocol/cluster/cluster-id.ts'
@@ -21,7 +21,7 @@ import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
 import { newestPlan, wantedRange } from '../../src/server/shards/migration/planner.ts'
 import { fail } from './checkers.ts'
 
-/** An item with less time left may expire on its way. */
+/** An item with a shorter remaining lifetime may expire during its migration. */
 const MORTAL_MS = 600_000
 
 interface Known {
@@ -30,35 +30,35 @@ interface Known {
   readonly place: number
 }
 
-/** A piece as it was when it left. */
-interface Given {
+/** A migration batch as it left the source shard. */
+interface Batch {
   readonly id: number
   readonly range: HashRange
   readonly to: string
   readonly items: ReadonlyMap<string, { readonly text: string; readonly leftMs: number }>
   readonly flush: number
   readonly place: number
-  /** Since when nothing has been in its way. */
+  /** Start of the current fault-free period. */
   sinceMs: number | null
 }
 
 export class Ownership {
-  /** The newest configuration that was applied anywhere, by the first ids of the groups. */
+  /** The newest configuration applied on any server, by each group's original ID. */
   readonly #known = new Map<string, Known>()
-  /** What is on its way, by its giver. */
-  readonly #given = new Map<string, Given>()
-  /** Of groups that were lost and have no keys yet, the highest place that they had. */
-  readonly #lostPlaces = new Map<string, number>()
-  /** How many pieces have arrived. */
+  /** Batches in flight, by source shard. */
+  readonly #batches = new Map<string, Batch>()
+  /** The highest sequence number of each lost group that has not recovered its ranges yet. */
+  readonly #lostSequences = new Map<string, number>()
+  /** Number of batches imported. */
   takenCount = 0
-  onTaken = (_giver: string, _taker: string, _isFirst: boolean) => {}
+  onTaken = (_source: string, _target: string, _isFirst: boolean) => {}
   readonly #trace: (line: () => string) => void
 
   constructor(trace: (line: () => string) => void = () => {}) {
     this.#trace = trace
   }
 
-  /** To be called when a configuration was applied. @returns whether that was the first time. */
+  /** Call after a configuration is applied. @returns whether this is its first application. */
   applied(group: string, machine: StateMachine): boolean {
     const origin = originOf(group)
     const { configIndex: index, appliedPlace: place } = machine
@@ -74,40 +74,46 @@ export class Ownership {
         if (both) fail('a key has one shard', `${JSON.stringify([other.state, state])}`)
       }
     }
-    const { gift, taken = {}, isUnsure } = state.moves ?? {}
+    const { gift: outgoing, taken = {}, isUnsure } = state.moves ?? {}
     if (isUnsure) return true
-    if (place < (this.#lostPlaces.get(origin) ?? 0)) fail('CAS uniques only grow', group)
-    this.#lostPlaces.delete(origin)
-    for (const [giver, given] of this.#given) {
-      if (given.to !== origin || taken[giver]?.id !== given.id) continue
-      this.#given.delete(giver)
-      if (!taken[giver].isTaken) continue
+    if (place < (this.#lostSequences.get(origin) ?? 0)) fail('CAS uniques only grow', group)
+    this.#lostSequences.delete(origin)
+    for (const [source, batch] of this.#batches) {
+      if (batch.to !== origin || taken[source]?.id !== batch.id) continue
+      this.#batches.delete(source)
+      if (!taken[source].isTaken) continue
       this.takenCount++
-      this.onTaken(giver, origin, before !== undefined && rangesOf(before.state).length === 0)
-      if (index === machine.appliedIndex) checkArrived(given, machine)
+      this.onTaken(source, origin, before !== undefined && rangesOf(before.state).length === 0)
+      if (index === machine.appliedIndex) checkArrived(batch, machine)
     }
-    if (gift && gift.id !== before?.state.moves?.gift?.id) {
-      const items = itemsIn(machine, gift.range)
-      this.#given.set(origin, { ...gift, items, place, flush: machine.flushes.done, sinceMs: null })
+    if (outgoing && outgoing.id !== before?.state.moves?.gift?.id) {
+      const items = itemsIn(machine, outgoing.range)
+      this.#batches.set(origin, {
+        ...outgoing,
+        items,
+        place,
+        flush: machine.flushes.done,
+        sinceMs: null,
+      })
     }
     return true
   }
 
-  /** To be called often while there are no faults. */
+  /** Call regularly while there are no faults. */
   checkWaits(nowMs: number, boundMs: number): void {
-    for (const [giver, given] of this.#given) {
-      given.sinceMs ??= nowMs
-      if (nowMs - given.sinceMs <= boundMs) continue
-      fail('the wait for a piece is bounded', `${given.id} of ${giver}, more than ${boundMs} ms`)
+    for (const [source, batch] of this.#batches) {
+      batch.sinceMs ??= nowMs
+      if (nowMs - batch.sinceMs <= boundMs) continue
+      fail('the wait for a batch is bounded', `${batch.id} of ${source}, more than ${boundMs} ms`)
     }
   }
 
-  /** There is a fault. */
+  /** Restarts the time bounds; call during a fault. */
   excuseWaits(): void {
-    for (const given of this.#given.values()) given.sinceMs = null
+    for (const batch of this.#batches.values()) batch.sinceMs = null
   }
 
-  /** Whether all shards know this group, and one of the first two, which never end, can tell it of the others. */
+  /** Whether all shards know this group, and shard 0 or 1 (never retired) can help it recover. */
   mayLose(origin: string): boolean {
     const there = this.#there
     const isNamed = there.every(([each, { state }]) => groupsOf(state, each).includes(origin))
@@ -119,16 +125,19 @@ export class Ownership {
     )
   }
 
-  /** All disks of a group are gone. @returns whether writes to a hash may be lost with them. */
+  /** Records the loss of all of a group's disks. @returns whether a hash may have lost writes. */
   lose(origin: string): (hash: number) => boolean {
-    const place = Math.max(this.#known.get(origin)?.place ?? 0, this.#lostPlaces.get(origin) ?? 0)
-    this.#lostPlaces.set(origin, place)
+    const place = Math.max(
+      this.#known.get(origin)?.place ?? 0,
+      this.#lostSequences.get(origin) ?? 0,
+    )
+    this.#lostSequences.set(origin, place)
     this.#known.delete(origin)
-    this.#given.delete(origin)
+    this.#batches.delete(origin)
     const states = [...this.#known.values()].map(({ state }) => state)
-    const pieces = [...this.#given.values()].map(({ range }) => range)
+    const migrating = [...this.#batches.values()].map(({ range }) => range)
     return (hash) =>
-      !states.some((state) => hasHash(state, hash)) && !pieces.some((range) => isIn(range, hash))
+      !states.some((state) => hasHash(state, hash)) && !migrating.some((range) => isIn(range, hash))
   }
 
   hasEnded(group: string | null): boolean {
@@ -139,13 +148,13 @@ export class Ownership {
     return newestPlan([...this.#known.values()].map(({ state }) => state))
   }
 
-  /** A group that has ended may not have heard what became of its last gift. */
+  /** Excludes retired groups, which may never learn the outcome of their last migration. */
   get #there(): [origin: string, Known][] {
     const plan = this.#plan
     return [...this.#known].filter(([origin]) => plan?.groups.includes(origin) ?? true)
   }
 
-  /** Whether each shard has the keys that it is to have. */
+  /** Whether each shard owns exactly its planned range. */
   get isComplete(): boolean {
     const plan = this.#plan
     const states = this.#there.map(([, { state }]) => state)
@@ -170,7 +179,7 @@ export class Ownership {
   }
 }
 
-function itemsIn(machine: StateMachine, range: HashRange): Given['items'] {
+function itemsIn(machine: StateMachine, range: HashRange): Batch['items'] {
   const { items } = machine.itemsAfter(null, Number.POSITIVE_INFINITY, range)
   return new Map(
     items.map(([key, { flags, casUnique, marks, value, expiresAtMs }]) => {
@@ -180,11 +189,12 @@ function itemsIn(machine: StateMachine, range: HashRange): Given['items'] {
   )
 }
 
-function checkArrived(given: Given, machine: StateMachine): void {
-  const wrong = (what: string) => fail('items taken are items given', `piece ${given.id}: ${what}`)
-  if (machine.appliedPlace < given.place) fail('CAS uniques only grow', `piece ${given.id}`)
-  const left: Given['items'] = machine.flushes.done > given.flush ? new Map() : given.items
-  const came = itemsIn(machine, given.range)
+function checkArrived(batch: Batch, machine: StateMachine): void {
+  const wrong = (what: string) =>
+    fail('imported items equal exported items', `batch ${batch.id}: ${what}`)
+  if (machine.appliedPlace < batch.place) fail('CAS uniques only grow', `batch ${batch.id}`)
+  const left: Batch['items'] = machine.flushes.done > batch.flush ? new Map() : batch.items
+  const came = itemsIn(machine, batch.range)
   for (const [key, { text, leftMs }] of came) {
     const before = left.get(key)
     if (before?.text !== text || leftMs > before.leftMs) wrong(`${key} is another one`)

@@ -1,8 +1,7 @@
 /**
- * The binary protocol, as a simulated client speaks it. Some requests are quiet: their success, or of a
- * get the miss, is told by the answer to what follows. A noop follows the last one.
- *
- * What was answered is written as the text protocol has it, which model.ts knows.
+ * The client side of the binary protocol. A quiet request's success (for a get, its miss) is
+ * implied by the reply to a later request, so a noop follows the last one. Replies are translated
+ * to their text protocol form for model.ts.
  */
 import {
   longWord,
@@ -18,7 +17,7 @@ import type { Answer, Talk } from './talk.ts'
 
 const QUIET_RATIO = 0.4
 const NOOP = 0x0a
-/** An incr with this exptime makes no item. */
+/** An incr with this exptime does not create the item. */
 const NO_INITIAL = 0xffff_ffff
 
 const STATUS = {
@@ -32,7 +31,7 @@ const STATUS = {
   notDone: 0x86,
 } as const
 
-/** Opcodes: the one that is always answered, and the quiet one. */
+/** The normal and the quiet opcode of each command. */
 const OPCODES = {
   get: [0x00, 0x09],
   gets: [0x0c, 0x0d],
@@ -52,7 +51,7 @@ const MODES = { S: 'set', E: 'add', R: 'replace', A: 'append', P: 'prepend' } as
 
 interface Form {
   readonly opcode: number
-  /** None where silence would leave open what came of it. */
+  /** Absent if the lack of a reply would be ambiguous. */
   readonly quiet?: number
   readonly fields: RequestFields
 }
@@ -75,7 +74,7 @@ export class PacketTalk implements Talk {
   #count = 0
   #text = ''
 
-  /** @param onSurprise Told of what answers no request. */
+  /** @param onSurprise Called for a reply that matches no request. */
   constructor(random: () => number, onSurprise: (what: string) => void) {
     this.#random = random
     this.#onSurprise = onSurprise
@@ -137,7 +136,7 @@ export class PacketTalk implements Talk {
   }
 }
 
-/** @returns null where the binary protocol has no such operation. */
+/** @returns null if the binary protocol has no such operation. */
 function formOf(operation: Operation): Form | null {
   switch (operation.kind) {
     case 'get':
@@ -218,7 +217,7 @@ function isGet({ kind }: Operation): boolean {
   return kind === 'get' || kind === 'gets' || kind === 'gat' || kind === 'gats'
 }
 
-/** What it means that a quiet request was not answered: a miss, or success. */
+/** The implied reply to an unanswered quiet request: a miss or a success. */
 function silence({ operation }: Asked): Answer {
   const status = isGet(operation as Operation) ? 'END' : successOf(operation as Operation)
   return answered('silence', { status })
@@ -250,7 +249,7 @@ function answer(asked: Asked, operation: Operation, packet: ReplyPacket): Answer
       return as('unknown')
     case STATUS.outOfMemory:
     case STATUS.notDone: {
-      // These look first, and what failed then changed nothing.
+      // These commands read first, so a failure changed nothing.
       const isRead = isGet(operation) || operation.kind === 'touch'
       return as(isRead || /^(not stored|out of )/.test(value) ? 'refused' : 'surprise')
     }
@@ -277,7 +276,7 @@ function successOf(operation: Operation): string {
   }
 }
 
-/** What a packet says of the item; null if it is no answer to that. */
+/** Decodes a successful reply; null if it does not match the request. */
 function told(asked: Asked, operation: Operation, packet: ReplyPacket): Reply | null {
   const { extras, key, value, cas: unique } = packet
   const hasKey = operation.kind === 'gets' || operation.kind === 'gats'
@@ -295,7 +294,7 @@ function told(asked: Asked, operation: Operation, packet: ReplyPacket): Reply | 
     case 'ma':
       return value.length === 8 ? { status: 'VA', value: sumOf(value), unique } : null
     case 'touch':
-      // It tells the unique of a value that nobody may have read: the search does not keep those.
+      // Ignore the unique: its value may never be read, and the search does not track those.
       return extras.length === 4 && value === '' ? { status: 'TOUCHED' } : null
   }
   const status = successOf(operation)
@@ -313,7 +312,7 @@ function sumOf(value: string): string {
   return String(Buffer.from(value, 'latin1').readBigUInt64BE())
 }
 
-/** The first word that the text protocol has for a failure; null if it has none. */
+/** The text protocol's status word for a failure, or null if there is none. */
 function failureOf(operation: Operation, status: number): string | null {
   const isComparing = 'compare' in operation && operation.compare !== undefined
   const name = operation.kind === 'ms' ? MODES[operation.mode] : operation.kind

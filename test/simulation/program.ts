@@ -1,7 +1,6 @@
 /**
- * A program that uses the client library: it counts, with several calls at a time. No count may be higher
- * than the number of calls that can have counted, however often they were sent. Nobody else writes its
- * keys, of which each shard has one.
+ * Uses the client library to increment one private counter per shard, with concurrent calls.
+ * Despite retries, no counter may exceed the number of calls that could have been applied.
  */
 import { type Client, connect, StoreError } from '../../src/client/client.ts'
 import type { Io, StreamHandler } from '../../src/io/io.ts'
@@ -17,10 +16,10 @@ const CALLS_AT_ONCE_MAX = 4
 
 interface Counter {
   readonly key: string
-  /** Calls that counted since the item was made, and all that are under way or whose outcome is unknown. */
+  /** Successful calls since the item was created; `openCount` is those in flight or in doubt. */
   countedCount: number
   openCount: number
-  /** How often the item was made. */
+  /** How many times the item was created. */
   makeCount: number
 }
 
@@ -33,7 +32,7 @@ export class Program {
   readonly #counters: readonly Counter[]
   isStopped = false
 
-  /** @param surprises Takes counts that can't be. */
+  /** @param surprises Collects impossible counts. */
   constructor(
     world: World,
     network: SimNetwork,
@@ -78,7 +77,7 @@ export class Program {
     })
   }
 
-  /** @returns false if there is nothing to count with. */
+  /** @returns false if the counter does not exist. */
   async #count(client: Client, counter: Counter): Promise<boolean> {
     const { key, makeCount } = counter
     counter.openCount++
@@ -112,7 +111,7 @@ function keyIn(shard: number, shardCount: number): string {
   }
 }
 
-/** All that calls the library may settle promises. */
+/** Wraps `io` so that every callback into the library sets `world.hasPromises`. */
 export function settlingPromises(world: World, io: Io): Io {
   const settling =
     <T extends unknown[]>(run: (...args: T) => void) =>

@@ -1,16 +1,13 @@
 /**
- * From which numbers those that replies show next can be reached by arithmetic of unknown
- * outcome: a sum that leads to none of them can as well be made later.
- *
- * In: the replies that can be next, and the operations of unknown outcome. Out: yes where
- * it can't be told.
+ * Determines whether arithmetic of unknown outcome can turn a number into one that an upcoming
+ * reply shows. If not, the search can postpone that arithmetic. Answers yes when in doubt.
  */
 import { isNumeric, type Operation, type Reply } from './model.ts'
 
 const SUMS_MAX = 5_000
 
 export class ReachableNumbers {
-  /** null: any. */
+  /** null if any number is possible. */
   readonly #targets: readonly number[] | null
   readonly #sums = new Set([0])
   #reach = 0
@@ -32,13 +29,13 @@ export class ReachableNumbers {
 
   canBeFrom(value: string): boolean {
     const number = Number(value)
-    // Near 0 a subtraction stops.
+    // A decrement stops at 0, so small numbers are not predictable.
     if (!this.#targets || number < this.#reach || !Number.isSafeInteger(number)) return true
     return this.#targets.some((target) => this.#sums.has(target - number))
   }
 }
 
-/** The number that was there before a reply; -1 where that can't be told. */
+/** The number before the operation; -1 if the reply does not determine it. */
 function before(operation: Operation, { status, value = status }: Reply): number[] {
   if (!isNumeric(value)) return []
   const number = Number(value) - deltaOf(operation)

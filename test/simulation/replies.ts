@@ -1,7 +1,4 @@
-/**
- * Replies of a server: bytes in, replies as they were sent out, and what each says
- * about the keys that were asked for.
- */
+/** Parses text protocol replies, and matches them with the keys of their request. */
 import type { HistoryEntry } from './linearizability.ts'
 import type { Operation, Reply } from './model.ts'
 
@@ -12,13 +9,13 @@ interface Hit {
   readonly unique: string | undefined
 }
 
-/** To one request. */
+/** The reply to one request. */
 export interface WireReply {
   /** The last line that is not a value. */
   readonly line: string
-  /** Those of a get and its like. */
+  /** The items returned by a retrieval command. */
   readonly hits: readonly Hit[]
-  /** That of VA. */
+  /** The value of a VA reply. */
   readonly value: string | undefined
 }
 
@@ -30,7 +27,7 @@ export class ReplyReader {
     this.#text += chunk.toString('latin1')
   }
 
-  /** The next raw line; null until there is a whole one. */
+  /** The next raw line, or null if it is incomplete. */
   line(): string | null {
     const end = this.#text.indexOf('\r\n')
     if (end === -1) return null
@@ -39,7 +36,7 @@ export class ReplyReader {
     return line
   }
 
-  /** @returns null until there is a whole one. */
+  /** @returns the next reply, or null if it is incomplete. */
   next(): WireReply | null {
     for (;;) {
       const end = this.#text.indexOf('\r\n')
@@ -68,7 +65,7 @@ export class ReplyReader {
   }
 }
 
-/** What memcached may answer to each, by its first word. */
+/** The valid status words for each command. */
 export const STATUSES: Readonly<Record<Operation['kind'], readonly string[]>> = {
   get: ['END'],
   gets: ['END'],
@@ -91,13 +88,10 @@ export const STATUSES: Readonly<Record<Operation['kind'], readonly string[]>> = 
   ma: ['VA', 'EX', 'NF', 'CLIENT_ERROR'],
 }
 
-/** They first look, and what failed then changed nothing. */
+/** These commands read first, so a failure changed nothing. */
 const READS: readonly Operation['kind'][] = ['get', 'gets', 'gat', 'gats', 'mg']
 
-/**
- * What became of a request, one entry for each of its keys, in their order. Where it is
- * `answered` each has its reply then; where it is `refused` none of it ever happens.
- */
+/** `answered`: every entry of the request has its reply. `refused`: it never takes effect. */
 export type Outcome = 'answered' | 'refused' | 'unknown' | 'surprise'
 
 export function settle(entries: readonly HistoryEntry[], wire: WireReply, atMs: number): Outcome {
@@ -107,7 +101,7 @@ export function settle(entries: readonly HistoryEntry[], wire: WireReply, atMs: 
     if (line.startsWith('SERVER_ERROR outcome unknown')) return 'unknown'
     const isRead = READS.includes(operation.kind)
     if (!isRead && !/^SERVER_ERROR (not stored|out of )/.test(line)) return 'surprise'
-    return entries.length === 1 ? 'refused' : 'unknown' // of some of its keys, perhaps
+    return entries.length === 1 ? 'refused' : 'unknown' // some keys may have been touched
   }
   const [status = ''] = line.split(' ')
   const isNumber = (operation.kind === 'incr' || operation.kind === 'decr') && /^\d+$/.test(line)
@@ -148,7 +142,7 @@ function lineReply(status: string, { line, value }: WireReply): Reply {
   return told
 }
 
-/** A number that became shorter may be filled up with spaces: the model has none. */
+/** Removes the space padding of a number that became shorter; the model has no padding. */
 export function unpadded(value: string): string {
   return /^\d+ +$/.test(value) ? value.trimEnd() : value
 }

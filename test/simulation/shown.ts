@@ -1,17 +1,14 @@
 /**
- * What of an item's state can show in a history at all.
+ * Reduces the linearizability search by merging what no reply in the history can distinguish.
+ * `of` maps a state to its representative; `classOf` names interchangeable unknown operations.
  *
- * In: the history. Out: for a state, one that stands for it and for all that nobody
- * could tell from it, now or later (`of`); for an operation of unknown outcome, a name
- * that it shares with those that could have been instead of it (`classOf`).
- *
- * A text that is no part of any that was read never shows, nor does what is made of it;
- * a number from which all that was ever added or taken away leads to none that was read.
+ * A text is unobservable if no value that was read contains it. A number is unobservable if the
+ * history's arithmetic cannot turn it into one that was read.
  */
 import { isNumeric, type Operation, type Reply, type State } from './model.ts'
 import { joinedBy, Sums } from './sums.ts'
 
-/** A value that nobody has read, nor anything it is a part of. */
+/** Represents every unobservable text. */
 const UNREAD = '?'
 
 interface Entry {
@@ -23,13 +20,13 @@ export class Shown {
   readonly #values: readonly string[]
   readonly #numbers: readonly string[]
   readonly #isShown = new Map<string, boolean>()
-  /** Cas uniques that somebody compares with. */
+  /** CAS uniques that some operation compares with. */
   readonly #compared: ReadonlySet<string>
-  /** What is stored as stale takes over from the item before it who won, whatever that was. */
+  /** A stale store inherits `isWon` from the previous item, whatever its value. */
   readonly #hasLate: boolean
   readonly #hasEmptied: boolean
   readonly #sums: Sums
-  /** Stands for all numbers that do not show, and is as far away. */
+  /** Represents every unobservable number, and is itself out of reach of those that were read. */
   readonly #unreadNumber: string
 
   constructor(entries: readonly Entry[]) {
@@ -97,7 +94,7 @@ export class Shown {
     return read.includes(value)
   }
 
-  /** What may be stored as stale asks which of two is larger; what is emptied keeps its own. */
+  /** Whether a unique matters: a stale store orders uniques, and an emptied item keeps its own. */
   #keeps(unique: string): boolean {
     return this.#hasLate || this.#hasEmptied || this.#compared.has(unique)
   }
@@ -108,7 +105,7 @@ function comparedBy(operation: Operation): string[] {
   return 'compare' in operation && operation.compare !== undefined ? [operation.compare] : []
 }
 
-/** Whether it can be what was put together beginning with nothing. */
+/** Whether `value` is a concatenation of `parts`. */
 export function isJoinedFrom(value: string, parts: readonly string[]): boolean {
   if (value === '') return true
   return parts.some(

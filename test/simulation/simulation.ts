@@ -1,11 +1,8 @@
 /**
- * One seed: a cluster, its clients, a minute of faults, and then a while without
- * any in which everything has to come right.
+ * Runs one seed: a cluster and its clients, with a minute of faults and then a fault-free phase.
  *
- * Phase one is about safety: checkers speak at the first violation. In phase two
- * the faults stop and progress is owed: every server answers
- * writes and reads, all replicas hold the same, and what clients were told is
- * linearizable.
+ * Phase one checks safety, and stops at the first violation. Phase two checks liveness: every
+ * server must serve reads and writes, and replicas must converge. The history must be linearizable.
  */
 
 import { Checkers, fail, voteIn } from './checkers.ts'
@@ -48,55 +45,55 @@ import type { Mix } from './workload.ts'
 import { World } from './world.ts'
 
 const FAULTS_MS = 60_000
-/** Mostly three, as in most places; more cost more time and find little more. */
+/** Mostly three, as in production; larger clusters cost more time and find few more bugs. */
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
-/** Every so many seeds has shards, so many at most. */
+/** Every nth seed is sharded, with a shard count drawn from `SHARDS`. */
 export const SHARDS_EVERY = 4
 const SHARDS = [2, 2, 3, 4]
-/** Every so many seeds has a cluster key. */
+/** Every nth seed has a cluster key. */
 const KEY_EVERY = 3
-/** Within so long after the faults everything must work. */
+/** The cluster must recover within this time after the faults. */
 const HEAL_MS = 30_000
 const CONVERGE_MS = 5_000
-/** A move may first wait until a dead member is evicted, and then until servers count as too few. */
+/** A migration may first wait for a dead member's eviction, then for the shortage to be noticed. */
 const MOVE_MS = 10_000
-/** No piece is on its way for longer then, with the starts and elections that it has to wait for. */
-const PIECE_MS = 15_000
-/** On bad hardware nobody else comes to lead for so long. */
+/** Time limit for a batch after the faults, including restarts and elections. */
+const BATCH_MS = 15_000
+/** On slow hardware, leadership must stay stable for this long. */
 const STEADY_MS = 10_000
-/** A probe that has no answer by then asks again. */
+/** A probe's retry interval. */
 const PROBE_MS = 3_000
-/** Where nearly nothing worked under faults, clients go on for a while. */
+/** Clients continue after the faults until they have made this many operations. */
 const OPERATIONS_MIN = 200
-/** Of so many seeds the clients ask for nothing but plain commands. */
+/** Fraction of seeds that use only basic commands. */
 const PLAIN_RATIO = 0.4
 /** The peer protocols of the releases. */
 const RELEASED_PROTOCOLS = [6, 10]
-/** Of so many seeds the clusters come to serve reads under leases. */
+/** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
-/** Of so many seeds somebody sends hundreds of sets at once. */
+/** Fraction of seeds with a client that pipelines hundreds of sets. */
 const FILLER_RATIO = 0.3
-/** Of so many seeds a program uses the library. */
+/** Fraction of seeds with a program that uses the client library. */
 const PROGRAM_RATIO = 0.5
 const FILLER_VALUE_BYTES = [1, 1, 2_000, null] as const
 const STREAM_BYTES_MAX = 64 * 1024 * 1024
-/** As other servers say it, or a load balancer. */
-const IS_ONE_OF_TWO = /another process runs as|is a copy of its data/
+/** The exit message of a duplicate process, detected by a peer or by a load balancer. */
+const DUPLICATE_MESSAGE = /another process runs as|is a copy of its data/
 
 export interface SimulationResult {
   readonly seed: number
   readonly violation: string | null
-  /** The search for a linearization was given up. */
+  /** The linearizability search reached its step limit. */
   readonly isUndecided: boolean
-  /** Where things stood at the violation. */
+  /** The servers' state at the violation. */
   readonly state: string
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly stats: ClientStats
   readonly serverCount: number
-  /** How many pieces have moved from one shard to another. */
+  /** Number of batches migrated between shards. */
   readonly pieceCount: number
   readonly eventCount: number
-  /** At how many of the events a lease held. */
+  /** Number of events at which a lease was valid. */
   readonly leaseCount: number
   readonly simulatedMs: number
 }
@@ -108,7 +105,7 @@ export async function simulate(
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }
 
-/** Three of four seeds with shards are those of shards/moving-run.ts. */
+/** Three of every four sharded seeds run shards/moving-run.ts. */
 export function isMovingRun(seed: number): boolean {
   return seed % SHARDS_EVERY === 0 && (seed / SHARDS_EVERY) % 4 !== 1
 }
@@ -126,14 +123,14 @@ class Simulation {
   readonly #program: Program | null
   readonly #faults: Faults
   readonly #couriers: Couriers
-  /** For each shard. */
+  /** One per Raft group. */
   readonly #checkers: Checkers[] = []
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #history: HistoryEntry[] = []
   #unexpected: string | null = null
-  /** Servers of which there were two. */
+  /** IDs of the servers that were duplicated. */
   readonly #copiedIds = new Set<string | null>()
-  /** Those of memory are for phase one: probes need room. */
+  /** The memory limit is lifted in phase two, so that the probes can write. */
   readonly #limits = {
     memoryBytes: Number.POSITIVE_INFINITY,
     diskReserveBytes: DISK_RESERVE_BYTES,
@@ -154,14 +151,14 @@ class Simulation {
     this.#network = new SimNetwork(world)
     if (seed % KEY_EVERY === 0) new Keyring(world, this.#network, world.chance(0.6))
     const shardCount = seed % SHARDS_EVERY === 0 ? world.pick(SHARDS) : 1
-    const isDivided = shardCount > 1
-    const serverCount = isDivided
+    const isSharded = shardCount > 1
+    const serverCount = isSharded
       ? shardCount * world.integer(2, 3) + world.integer(0, 1)
       : world.pick(SERVER_COUNTS)
     const balancerNames = world.chance(0.4) ? ['lb1', 'lb2'] : ['lb1']
     this.#balancers = balancerNames.map((name) => new BalancerProcess(world, this.#network, name))
     for (const balancer of this.#balancers) balancer.shards = shardCount
-    // Room for some of the two to six items.
+    // Enough for only some of the two to six items.
     if (world.chance(0.2)) this.#limits.memoryBytes = world.integer(150, 500)
     const hasFiller = this.#limits.memoryBytes === Infinity && world.chance(FILLER_RATIO)
     this.#hardware = drawHardware(world)
@@ -173,13 +170,13 @@ class Simulation {
     const settings: Settings = {
       limits: this.#limits,
       requestTimeoutMs: REQUEST_TIMEOUT_MS + moreRequestMs,
-      // By chance a leader is often later than the others where all are slow.
+      // When all disks are slow, the leader is often the slowest by chance.
       slowness: { ...SLOWNESS, lateMs: SLOWNESS.lateMs + moreRequestMs },
       evictAfterMs: moreRequestMs > 0 ? 30_000 : world.pick([4_000, 8_000, 30_000]),
       segmentBytes: world.pick([1_000, 4_000, 16_000, SEGMENT_BYTES_MAX]),
-      // Much data in tiny pieces would take longer than a run.
+      // A large snapshot in tiny chunks would take longer than a run.
       snapshotPieceBytes: world.pick(isMuch ? [10_000, 100_000] : [100, 1_000, 100_000]),
-      oldRatio: !isDivided && world.chance(0.2) ? 0.5 : 0,
+      oldRatio: !isSharded && world.chance(0.2) ? 0.5 : 0,
       oldProtocol: world.pick(RELEASED_PROTOCOLS),
       scrubIntervalMs: world.pick([1_000, 10_000, 1_000_000]),
       gatherBytes: world.pick([0, 500, 256 * 1024]),
@@ -214,7 +211,7 @@ class Simulation {
       [...clientNames, 'program'],
       world.chance(LEASE_RATIO),
       this.#limits.diskReserveBytes,
-      isDivided,
+      isSharded,
     )
     this.#clients = clientNames.map(
       (name) =>
@@ -257,7 +254,7 @@ class Simulation {
       const vote = voteIn(bytes)
       if (!vote) return false
       const voter = this.#servers.find(({ host }) => host === from)
-      // A copy that others took for the original counts in its place.
+      // A copy's votes count only once it has replaced the original.
       if (voter) votes.checkVote(from, vote)
       if (voter) this.#faults.atTurn(voter, 'vote')
       return true
@@ -274,7 +271,7 @@ class Simulation {
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
       const { senseless } = this.#network
-      if (senseless) fail('no sound member is taken for a broken one', senseless)
+      if (senseless) fail('no valid message is rejected', senseless)
       if (overrun) fail('the disk reserve is never used up', overrun.host.name)
       if (this.#unexpected) fail('no process ends by itself', this.#unexpected)
     }
@@ -308,7 +305,7 @@ class Simulation {
   async #run(): Promise<void> {
     const world = this.#world
     world.trace('!', () => `seed ${this.#seed}: ${this.#servers.length} servers`)
-    // Some servers are there at once, some come later.
+    // Some servers start immediately, others later.
     for (const [at, server] of this.#servers.entries()) {
       const isEarly = at < 2 || world.chance(0.6)
       server.startAfter(isEarly ? world.between(0, 500) : world.between(0, 30_000))
@@ -351,7 +348,7 @@ class Simulation {
     }
   }
 
-  /** A copy that takes part is that server from now on; the original may live on for a while. */
+  /** A copy that has joined replaces the original, which may keep running for a while. */
   #takeCopies(): void {
     const original = this.#servers.find(({ copy }) => copy !== null)
     if (!original) return
@@ -364,17 +361,14 @@ class Simulation {
     this.#world.trace('!', () => `${copy.host.name} is the server from now on`)
     copy.isDamaged = true
     this.#servers[this.#servers.indexOf(original)] = copy
-    // With another disk since then, it is another server, which nobody has seen yet.
+    // If the original has a new disk, it is an unknown server by now, so retire it at once.
     const lastsMs = original.id === copy.id ? this.#world.between(0, 8_000) : 0
     this.#world.after(lastsMs, () => original.retire())
   }
 
-  /**
-   * A process may end by itself for a fault of its disk, at its start for a full one, or as one of two,
-   * and for nothing else.
-   */
+  /** A process may exit only on a disk error, on a full disk at startup, or as a duplicate. */
   #serverFailed(process: ServerProcess, error: Error): void {
-    if (this.#copiedIds.has(process.id) && IS_ONE_OF_TWO.test(error.message)) {
+    if (this.#copiedIds.has(process.id) && DUPLICATE_MESSAGE.test(error.message)) {
       const original = this.#servers.find(({ copy }) => copy === process)
       if (!original) return
       original.copy = null
@@ -388,7 +382,7 @@ class Simulation {
 
   // ---------------------------------------------------------------- phase two
 
-  /** Nobody can confirm a copied directory whose shard has ended. Its server asks for a person, who empties it. */
+  /** A copied directory of a retired shard cannot be confirmed, so the operator erases it. */
   #emptyOrphans(): void {
     for (const each of this.#servers) {
       const isWaiting = !each.node && each.server?.report().waits !== undefined
@@ -398,7 +392,7 @@ class Simulation {
   }
 
   #checkWaits(): void {
-    this.#ownership.checkWaits(this.#world.nowMs, PIECE_MS + this.#hardware.moreHealMs)
+    this.#ownership.checkWaits(this.#world.nowMs, BATCH_MS + this.#hardware.moreHealMs)
     this.#world.after(100, () => this.#checkWaits())
   }
 
@@ -406,7 +400,7 @@ class Simulation {
     const world = this.#world
     const { moreHealMs, moreRequestMs } = this.#hardware
     const deadlineMs = world.nowMs + HEAL_MS + moreHealMs
-    // A copy may still take a server's place here.
+    // A copy may still replace a server, so look the host up each time.
     const probes = this.#servers.map(
       (server, at) =>
         new Probe(
@@ -421,7 +415,7 @@ class Simulation {
     const stuck = probes.filter((probe) => !probe.isDone).map((probe) => probe.describe())
     if (stuck.length > 0) fail('progress once faults are over', stuck.join('; '))
     if (moreRequestMs > 0) await this.#checkLeaderStays()
-    // Where disks are slow there is always something on its way.
+    // With slow disks some write is always in flight, and replicas would never be level.
     for (const { host } of this.#servers) equip(host, this.#network, GOOD_HARDWARE)
     await world.runUntil(deadlineMs + MOVE_MS, () => this.#ownership.isComplete)
     await world.runUntil(Math.max(deadlineMs, world.nowMs) + CONVERGE_MS, () => this.#isConverged())
@@ -430,11 +424,11 @@ class Simulation {
     for (const each of this.#checkers) each.checkConverged()
   }
 
-  /** Slow disks and thin links are no reason to have another leader. */
+  /** Slow disks and slow links alone must not cause an election. */
   async #checkLeaderStays(): Promise<void> {
     const world = this.#world
     const terms = () => this.#servers.map(({ node }) => node?.raft.term ?? 0)
-    /** Of each group; servers may still change from one to another. */
+    /** The highest term per group, since servers may still change groups. */
     const highest = () => {
       const found = new Map<string, number>()
       for (const { server, node } of this.#servers) {
@@ -455,7 +449,7 @@ class Simulation {
     return this.#ownership.isComplete && this.#shards.every((servers) => this.#isLevel(servers))
   }
 
-  /** The servers of each group that there is. */
+  /** The servers, grouped by Raft group. */
   get #shards(): ServerProcess[][] {
     const groups = new Set(this.#servers.map(({ group }) => group))
     return [...groups].map((group) => this.#servers.filter((each) => each.group === group))
@@ -464,7 +458,7 @@ class Simulation {
   #isLevel(live: readonly ServerProcess[]): boolean {
     const leader = live.find(({ node }) => node?.raft.role === 'leader')?.node
     if (!leader || live.some(({ node }) => !node)) return false
-    // A group that has ended without a leader keeps its last piece until it hears that it was taken.
+    // A group retired without a leader keeps its last batch until it learns of the import.
     if (leader.machine.config.shard?.moves?.gift) return false
     const { commitIndex, lastIndex } = leader.raft.log
     const isLevel = live.every(({ node }) => node?.machine.appliedIndex === commitIndex)
@@ -498,7 +492,7 @@ class Probe {
   readonly #world: World
   readonly #server: () => Host
   readonly #io: ReturnType<Host['boot']>
-  readonly #patienceMs: number
+  readonly #timeoutMs: number
   #lastReply = ''
 
   constructor(
@@ -506,9 +500,9 @@ class Probe {
     network: SimNetwork,
     name: string,
     server: () => Host,
-    patienceMs: number,
+    timeoutMs: number,
   ) {
-    this.#patienceMs = patienceMs
+    this.#timeoutMs = timeoutMs
     this.#world = world
     this.#server = server
     this.#io = new Host(world, network, name).boot()
@@ -541,7 +535,7 @@ class Probe {
       },
     )
     stream.write(`set ${key} 0 0 ${value.length}\r\n${value}\r\nget ${key}\r\n`)
-    this.#world.after(this.#patienceMs, () => {
+    this.#world.after(this.#timeoutMs, () => {
       stream.destroy()
       this.#try()
     })

@@ -1,7 +1,4 @@
-/**
- * Three servers for each shard and a load balancer in simulated time, without faults: for tests that tell
- * a story.
- */
+/** A simulated cluster for scenario tests: three servers per shard, a load balancer, no faults. */
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import { Balancer } from '../../src/lb/lb.ts'
 import {
@@ -34,11 +31,11 @@ export const SETTINGS: Settings = {
 /** One client's connection. */
 export interface Talk {
   readonly send: (requests: string) => void
-  /** All that was answered. */
+  /** Everything received so far. */
   replies: string
 }
 
-/** A load balancer that founds shards of one copy. */
+/** A load balancer that bootstraps shards with a replication factor of 1. */
 class SingleCopyBalancer extends BalancerProcess {
   override async start(...[io, onFailure]: Parameters<BalancerProcess['start']>): Promise<void> {
     const { name: host } = this.host
@@ -56,15 +53,12 @@ export class SmallCluster {
   readonly world: World
   readonly network: SimNetwork
   readonly servers: readonly ServerProcess[]
-  /** The first one. */
+  /** The first of `balancers`. */
   readonly balancer: BalancerProcess
   readonly balancers: readonly BalancerProcess[]
   readonly #client: ReturnType<Host['boot']>
 
-  /**
-   * @param prepare What is to be so before anything starts.
-   * @param names Of the servers.
-   */
+  /** @param prepare Runs before any process starts. */
   constructor(
     prepare: (cluster: SmallCluster) => void = () => {},
     settings: Partial<Settings> = {},
@@ -93,7 +87,7 @@ export class SmallCluster {
     for (const process of [...this.balancers, ...this.servers]) process.startAfter(0)
   }
 
-  /** Some call others, and in a quiet world nobody would look after those. */
+  /** Drains promises every millisecond: in an idle cluster, chained promises would not run. */
   #settlePromises(): void {
     this.world.hasPromises = true
     this.world.after(1, () => this.#settlePromises())
@@ -122,7 +116,7 @@ export class SmallCluster {
     return this.world.runUntil(this.world.nowMs + ms)
   }
 
-  /** Waits until the leaders have brought everybody into the cluster. */
+  /** Waits until every shard has three voters. */
   async settle(): Promise<void> {
     const isSettled = () =>
       this.shards.every((_, shard) => {
@@ -150,8 +144,8 @@ export class SmallCluster {
   }
 
   /**
-   * Sends a request, again until it is not refused, and gives the reply.
-   * @param end What it ends with, if it may come in parts.
+   * Sends a request, retrying on errors, and returns the reply.
+   * @param end The suffix that marks a complete reply.
    */
   async ask(
     request: string,

@@ -1,10 +1,10 @@
 /**
- * Which numbers a history's arithmetic can make of which: none further away than all
- * that is ever added and taken away. A join (append, prepend) makes any of any.
+ * Bounds how far a history's arithmetic can move a number: by the sum of all its deltas. With a
+ * join (append or prepend), any number is reachable.
  */
 import { isNumeric, type Operation } from './model.ts'
 
-/** Past them a sum may wrap. */
+/** Arithmetic on larger numbers may wrap around. */
 export const NUMBER_MAX = 2n ** 63n
 
 export class Sums {
@@ -19,7 +19,7 @@ export class Sums {
     this.hasJoins = operations.some((operation) => joinedBy(operation) !== undefined)
   }
 
-  /** Whether a value can become another, without any that takes its place. */
+  /** Whether `from` can become `to` without being overwritten. */
   leadsTo(from: string, to: string): boolean {
     if (!this.hasArithmetic) return this.hasJoins ? to.includes(from) : to === from
     if (this.hasJoins) return true
@@ -31,7 +31,7 @@ export class Sums {
   }
 }
 
-/** What an operation joins to what is there. */
+/** The text that the operation appends or prepends, if any. */
 export function joinedBy(operation: Operation): string | undefined {
   const { kind } = operation
   if (kind === 'append' || kind === 'prepend') return operation.value

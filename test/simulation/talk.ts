@@ -1,11 +1,11 @@
-/** What a simulated client says and hears on one connection: memcached's text protocol, or its binary one. */
+/** The client side of one connection, in memcached's text or binary protocol. */
 import type { HistoryEntry } from './linearizability.ts'
 import type { Operation } from './model.ts'
 import { encode } from './operation.ts'
 import { type Outcome, ReplyReader, settle } from './replies.ts'
 
 export interface Talk {
-  /** For people. */
+  /** For traces. */
   readonly name: string
   /** Whether one request may have several keys. */
   readonly takesMany: boolean
@@ -13,17 +13,17 @@ export interface Talk {
   has(operation: Operation): boolean
   /** The bytes of a request, as latin1. */
   ask(keys: readonly string[], operation: Operation): string
-  /** What has to follow the last request of a write, so that all of them are answered. */
+  /** Bytes to send after a burst, so that all its requests get a reply. */
   end(): string
   push(chunk: Buffer): void
-  /** @returns what became of the first request that was not answered, or null while that is not known. */
+  /** @returns the result of the oldest pending request, or null if it is not known yet. */
   next(): Answer | null
 }
 
 export interface Answer {
-  /** For people. */
+  /** The reply as text, for traces. */
   readonly heard: string
-  /** Gives each entry its reply. */
+  /** Records the reply in each entry. */
   settle(entries: readonly HistoryEntry[], atMs: number): Outcome
 }
 

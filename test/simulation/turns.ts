@@ -1,7 +1,6 @@
 /**
- * Moments at which a crash hurts most: a term or a role that has just changed, a
- * tail that was cut off, a configuration or a vote that is about to reach the
- * disk or has just left. Random moments hardly ever hit them.
+ * Detects the state transitions at which a crash is most dangerous: a new term, role, vote or
+ * configuration, or a log truncation. Randomly timed crashes rarely hit them.
  */
 import type { ServerProcess } from './cluster.ts'
 
@@ -28,7 +27,7 @@ export class Turns {
     this.#onTurn = onTurn
   }
 
-  /** After each event. */
+  /** Call after each event. */
   check(): void {
     for (const server of this.#servers) {
       const { node } = server

@@ -1,4 +1,4 @@
-/** Two shards of three servers each and a load balancer in simulated time, for tests that tell a story. */
+/** A simulated cluster for scenario tests, with two shards of three servers each. */
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess, Settings } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'
@@ -27,7 +27,7 @@ export class TwoShards extends SmallCluster {
     await this.pass(3_000)
   }
 
-  /** Nothing passes between these servers any more. */
+  /** Cuts all links between the two sets of servers. */
   cut(some: readonly ServerProcess[], others: readonly ServerProcess[]): void {
     for (const { host: a } of some) {
       for (const { host: b } of others) {
@@ -37,7 +37,7 @@ export class TwoShards extends SmallCluster {
   }
 }
 
-/** A key of that shard. */
+/** Returns a key that hashes to `shard`. */
 export function keyOf(shard: number, name: string): string {
   let key = name
   while (shardOfKey(key, 2) !== shard) key += '+'

@@ -1,21 +1,20 @@
 /**
- * What clients ask: operations drawn for a key. Values are unique, so that whoever
- * reads one knows who wrote it; what is appended has a mark of its own too. Keys that
- * begin with n hold numbers.
+ * Draws random operations. Values, including appended ones, are unique, so a read identifies its
+ * writer. Keys that start with `n` hold numbers.
  */
 import { EXPLICIT_MIN, type MetaSet, type Operation } from './model.ts'
 
-/** What clients ask for: what memcached has had from the start, all that it has, or all there is. */
+/** The command set: basic commands, all of memcached's, or those plus raftcached's extensions. */
 export type Mix = 'plain' | 'memcached' | 'all'
 
-/** Of all there is, this much is plain: nothing finds more bugs. */
+/** Share of basic commands in the larger mixes; they find the most bugs. */
 const PLAIN_RATIO = 0.5
 /** R: longer than any expiry that is ever set. */
 const RECACHE_SECONDS = 60
-/** So that a sum tells how often each was added. */
+/** Powers of ten, so that a sum shows how often each was added. */
 const DELTAS = [1, 10, 100, 1_000] as const
 const KEYS_MAX = 3
-/** Little: each takes all keys at once. */
+/** Low, because a flush removes every key. */
 const FLUSH_RATIO = 0.02
 const FLAGS_MAX = 2 ** 32
 
@@ -25,10 +24,10 @@ export class Workload {
   readonly #mix: Mix
   readonly #isReader: boolean
   #valueCount = 0
-  /** Cas uniques seen, by key: the newest, and the one before it. */
+  /** CAS uniques seen, by key: the newest and the previous one. */
   readonly #uniques = new Map<string, readonly [string, string]>()
 
-  /** @param isReader only reads, of which some may change something: a touch, a win. */
+  /** @param isReader Draws only reads, though some of them touch an item or win a recache. */
   constructor(random: () => number, name: string, mix: Mix, isReader: boolean) {
     this.#random = random
     this.#name = name
@@ -50,12 +49,12 @@ export class Workload {
     return isNumber(key) ? this.#count(key) : this.#write(key)
   }
 
-  /** A cas of what was seen last. */
+  /** A `cas` against the newest unique seen. */
   compare(key: string): Operation {
     return { kind: 'cas', ...this.#fresh(key), unique: this.#newest(key) }
   }
 
-  /** The keys for it: one, or several where it takes them. */
+  /** Returns `key`, and sometimes more keys if the command accepts several. */
   keysFor(operation: Operation, key: string, pickKey: () => string): string[] {
     const keys = new Set([key])
     const takesMany = /^(get|gets|gat|gats)$/.test(operation.kind)
@@ -66,39 +65,39 @@ export class Workload {
   }
 
   #plain(key: string): Operation {
-    const dice = this.#random() * (this.#isReader ? 0.45 : 1)
-    if (dice < 0.3) return { kind: 'get' }
-    if (dice < 0.45) return { kind: 'gets' }
-    if (dice < 0.66) return { kind: 'set', ...this.#fresh(key) }
-    if (dice < 0.72) return { kind: 'set', ...this.#fresh(key), exptime: this.#seconds() }
-    if (dice < 0.8) return { kind: 'add', ...this.#fresh(key) }
-    if (dice < 0.92) return this.compare(key)
+    const roll = this.#random() * (this.#isReader ? 0.45 : 1)
+    if (roll < 0.3) return { kind: 'get' }
+    if (roll < 0.45) return { kind: 'gets' }
+    if (roll < 0.66) return { kind: 'set', ...this.#fresh(key) }
+    if (roll < 0.72) return { kind: 'set', ...this.#fresh(key), exptime: this.#seconds() }
+    if (roll < 0.8) return { kind: 'add', ...this.#fresh(key) }
+    if (roll < 0.92) return this.compare(key)
     return { kind: 'delete' }
   }
 
   #anyRead(): Operation {
-    const dice = this.#random()
+    const roll = this.#random()
     const exptime = this.#random() < 0.4 ? 0 : this.#seconds()
-    if (dice < 0.35) return { kind: 'mg' }
-    if (dice < 0.5) return { kind: 'gats', exptime }
-    if (dice < 0.6) return { kind: 'gat', exptime: this.#random() < 0.1 ? -1 : exptime }
-    if (dice < 0.7) return { kind: 'mg', exptime }
-    if (dice < 0.85 || this.#isReader) return { kind: 'mg', recache: RECACHE_SECONDS }
+    if (roll < 0.35) return { kind: 'mg' }
+    if (roll < 0.5) return { kind: 'gats', exptime }
+    if (roll < 0.6) return { kind: 'gat', exptime: this.#random() < 0.1 ? -1 : exptime }
+    if (roll < 0.7) return { kind: 'mg', exptime }
+    if (roll < 0.85 || this.#isReader) return { kind: 'mg', recache: RECACHE_SECONDS }
     return { kind: 'gets' }
   }
 
   #write(key: string): Operation {
-    const dice = this.#random()
-    if (dice < 0.14) return { kind: 'append', ...this.#fresh(key) }
-    if (dice < 0.22) return { kind: 'prepend', ...this.#fresh(key) }
-    if (dice < 0.28) return { kind: 'replace', ...this.#fresh(key), flags: this.#flags() }
-    if (dice < 0.36) return this.#touch()
-    if (dice < 0.5) return this.#vivify()
-    if (dice < 0.58) return { kind: 'md', isStale: true, ...this.#maybe('exptime') }
-    if (dice < 0.62) return { kind: 'md', isStale: true, compare: this.#newest(key) }
-    if (dice < 0.66) return { kind: 'md', compare: this.#newest(key), ...this.#maybe('explicit') }
-    if (dice < 0.7) return { kind: 'md', isEmptied: true, isStale: this.#random() < 0.5 }
-    if (dice < 0.76) return this.#renew(key)
+    const roll = this.#random()
+    if (roll < 0.14) return { kind: 'append', ...this.#fresh(key) }
+    if (roll < 0.22) return { kind: 'prepend', ...this.#fresh(key) }
+    if (roll < 0.28) return { kind: 'replace', ...this.#fresh(key), flags: this.#flags() }
+    if (roll < 0.36) return this.#touch()
+    if (roll < 0.5) return this.#vivify()
+    if (roll < 0.58) return { kind: 'md', isStale: true, ...this.#maybe('exptime') }
+    if (roll < 0.62) return { kind: 'md', isStale: true, compare: this.#newest(key) }
+    if (roll < 0.66) return { kind: 'md', compare: this.#newest(key), ...this.#maybe('explicit') }
+    if (roll < 0.7) return { kind: 'md', isEmptied: true, isStale: this.#random() < 0.5 }
+    if (roll < 0.76) return this.#renew(key)
     return this.#metaSet(key)
   }
 
@@ -111,7 +110,7 @@ export class Workload {
     }
   }
 
-  /** As one that won does, or one that comes too late. */
+  /** A recache, either by the winner or by a client with an outdated unique. */
   #renew(key: string): Operation {
     const [newest, older] = this.#uniques.get(key) ?? ['1', '1']
     const compare = this.#random() < 0.5 ? newest : older
@@ -135,11 +134,11 @@ export class Workload {
   }
 
   #count(key: string): Operation {
-    const dice = this.#random()
+    const roll = this.#random()
     const delta = this.#pick(DELTAS)
-    if (dice < 0.35) return { kind: 'incr', delta }
-    if (dice < 0.5) return { kind: 'decr', delta }
-    if (dice < 0.6) return this.#touch()
+    if (roll < 0.35) return { kind: 'incr', delta }
+    if (roll < 0.5) return { kind: 'decr', delta }
+    if (roll < 0.6) return this.#touch()
     const vivify = this.#random() < 0.5
     return {
       kind: 'ma',
@@ -161,7 +160,7 @@ export class Workload {
     return this.#random() < 0.15 ? { explicit: this.#explicit() } : {}
   }
 
-  /** Some are more than a double holds. */
+  /** Half of these uniques exceed the precision of a double. */
   #explicit(): string {
     const small = String(EXPLICIT_MIN + Math.floor(this.#random() * EXPLICIT_MIN))
     return this.#random() < 0.5 ? small : `9${small.padEnd(18, '1')}`

@@ -1,9 +1,8 @@
 /**
- * Simulated time: one queue of events for the whole world, and one source of dice.
+ * The simulation's event queue and its single random number generator.
  *
- * An event runs to its end before the next one starts, and all promises that it
- * settled have run too. Equal seeds give equal runs: nothing here or in what
- * runs here reads a real clock or real dice.
+ * Each event, and every promise that it settles, completes before the next starts. A seed is
+ * deterministic, because no simulated code reads a real clock or real randomness.
  */
 import { seededRandom } from '../support/random.ts'
 
@@ -16,15 +15,15 @@ interface Event {
 export class World {
   readonly random: () => number
   nowMs = 0
-  /** Set by whatever settles promises or calls code that does: they run before the next event. */
+  /** Set by code that may settle promises, so that they run before the next event. */
   hasPromises = false
-  /** Called with a line of text for each thing that happens, when somebody wants to read them. */
+  /** Receives a line for each traced event; null disables tracing. */
   onTrace: ((line: string) => void) | null = null
   /** Called after each event. */
   onEvent: () => void = () => {}
   eventCount = 0
   readonly #heap: Event[] = []
-  /** What runs at this very moment, in order. */
+  /** Callbacks due at the current time, in order. */
   #soon: (() => void)[] = []
   #order = 0
 
@@ -42,12 +41,12 @@ export class World {
     this.#siftUp(this.#heap.length - 1)
   }
 
-  /** Runs something at this moment, behind what is under way. */
+  /** Runs a callback at the current time, after the current event. */
   soon(run: () => void): void {
     this.#soon.push(run)
   }
 
-  /** Runs events up to `untilMs`, or until `isDone` says so. */
+  /** Runs events until `untilMs`, or until `isDone` returns true. */
   async runUntil(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     while (!isDone()) {
       if (this.#soon.length > 0) {
@@ -71,7 +70,7 @@ export class World {
     }
   }
 
-  /** @returns a promise only where promises have to settle: most events need none. */
+  /** @returns a promise only if promises must settle, which most events do not need. */
   #run(run: () => void): Promise<void> | null {
     this.eventCount++
     run()
@@ -80,13 +79,13 @@ export class World {
       return null
     }
     this.hasPromises = false
-    // A tick that a microtask asks for runs once all microtasks have; cheaper than a turn of the loop.
+    // A tick queued by a microtask runs after all microtasks, and is cheaper than setImmediate.
     return new Promise<void>((resolve) => {
       queueMicrotask(() => process.nextTick(resolve))
     }).then(() => this.onEvent())
   }
 
-  // ---------------------------------------------------------------- dice
+  // ---------------------------------------------------------------- randomness
 
   chance(ratio: number): boolean {
     return this.random() < ratio

@@ -1,4 +1,4 @@
-/** What happens to servers, disks, clocks and the network while programs make calls. */
+/** Server, disk, clock and network faults for the client library tests. */
 import type { Fault } from './world-of-calls.ts'
 
 export const kill: Fault = ({ world, servers }) =>

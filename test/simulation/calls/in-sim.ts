@@ -3,9 +3,7 @@ import type { Settings } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { ProgramIo } from './world-of-calls.ts'
 
-/**
- * Which runs a test makes: so few in CI, with LONG=1 eight, or those that SEEDS=100-120 says.
- */
+/** Seeds to run: `count` by default, eight with LONG=1, or a range such as SEEDS=100-120. */
 export function chosenSeeds(count: number): number[] {
   const { SEEDS, LONG } = process.env
   const [first = 1, last = first] = (SEEDS ?? `1-${LONG ? 8 : count}`).split('-').map(Number)
@@ -28,7 +26,7 @@ export function clientOf(
   return within(cluster, 5_000, connect('lb:5002', { ...options, io }))
 }
 
-/** What a promise comes to in so much simulated time. */
+/** Awaits a promise for at most `ms` of simulated time. */
 export async function within<T>(
   cluster: SmallCluster,
   ms: number,

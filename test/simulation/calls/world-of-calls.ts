@@ -1,8 +1,8 @@
 /**
- * Programs that use the client library in an unkind world, and a plain model of what each key has.
+ * Runs client library programs under faults, and checks them against a model of each key.
  *
- * Each key belongs to one lane of calls, so its value and each reply are known. After a call with an
- * unknown outcome the lane takes another key, and at the end the old one must have one of the two values.
+ * Each key belongs to one lane of sequential calls, so every reply is predictable. After an unknown
+ * outcome the lane switches to a new key, and the old key must end with one of the two values.
  */
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import type { Io } from '../../../src/io/io.ts'
@@ -15,7 +15,7 @@ import type { World } from '../world.ts'
 
 type State = string | null
 
-/** How much later than its timeout a call may end. */
+/** How long a call may exceed its timeout. */
 const LATE_MS = 60
 
 export interface Plan {
@@ -30,7 +30,7 @@ export interface Plan {
   readonly abortChance: number
   readonly largeChance: number
   readonly settings?: Partial<Settings>
-  /** How many shards the cluster has; absent: one. */
+  /** Number of shards; default 1. */
   readonly shards?: number
 }
 
@@ -108,7 +108,7 @@ export class Hunt {
     if (tookMs > 1_000) this.say(`close took ${tookMs} ms`)
   }
 
-  /** Programs that have ended keep nothing open. */
+  /** Checks that finished programs leak no timers or connections. */
   checkClosed(): void {
     const { network } = this.cluster
     for (const { name, openTimers } of this.programs) {
@@ -152,7 +152,7 @@ export class Hunt {
       if (new Set(sessions).size > 1) this.say('servers differ in their sessions')
     }
     if (cluster.shards.length > 1) return
-    // Sessions grow old only while something is written.
+    // Sessions expire only when writes advance the log time.
     for (let left = 17; left > 0; left--) {
       await cluster.pass(4_000)
       await cluster.ask('set last 0 0 1\r\n1\r\n')
@@ -222,7 +222,7 @@ class Lane {
   readonly #name: string
   #generation = 0
   #state: State = null
-  #piece = 0
+  #valueCount = 0
 
   constructor(hunt: Hunt, program: ProgramIo, client: Client, name: string) {
     this.#hunt = hunt
@@ -246,7 +246,7 @@ class Lane {
     this.#hunt.ended.set(this.#key, [this.#state])
   }
 
-  /** Makes a call whose reply is known. */
+  /** Makes a call and checks its reply against `expected`. */
   async #call<T>(
     what: string,
     after: State,
@@ -316,27 +316,27 @@ class Lane {
     const isThere = state !== null
     const isNumber = isThere && /^\d{1,15}$/.test(state)
     const isLarge = world.chance(this.#hunt.plan.largeChance)
-    const piece = `<${this.#piece++}${isLarge ? 'x'.repeat(world.integer(1_000, 200_000)) : ''}>`
+    const fragment = `<${this.#valueCount++}${isLarge ? 'x'.repeat(world.integer(1_000, 200_000)) : ''}>`
     const kept = (state?.length ?? 0) > 400_000 ? '' : state
     switch (world.integer(0, 13)) {
       case 0:
-        return this.#call('set', piece, undefined, (o) => client.set(key, piece, o))
+        return this.#call('set', fragment, undefined, (o) => client.set(key, fragment, o))
       case 1:
         return this.#call('add', state ?? '7', !isThere, (o) => client.add(key, '7', o))
       case 2:
-        return this.#call('replace', isThere ? piece : null, isThere, (o) =>
-          client.replace(key, piece, o),
+        return this.#call('replace', isThere ? fragment : null, isThere, (o) =>
+          client.replace(key, fragment, o),
         )
       case 3:
       case 4:
         if (kept === '') return this.#call('delete', null, isThere, (o) => client.delete(key, o))
-        return this.#call('append', isThere ? state + piece : null, isThere, (o) =>
-          client.append(key, piece, o),
+        return this.#call('append', isThere ? state + fragment : null, isThere, (o) =>
+          client.append(key, fragment, o),
         )
       case 5:
         if (kept === '') return this.#call('delete', null, isThere, (o) => client.delete(key, o))
-        return this.#call('prepend', isThere ? piece + state : null, isThere, (o) =>
-          client.prepend(key, piece, o),
+        return this.#call('prepend', isThere ? fragment + state : null, isThere, (o) =>
+          client.prepend(key, fragment, o),
         )
       case 6:
         if (world.chance(0.5)) return
@@ -355,9 +355,9 @@ class Lane {
         if (kept === '') return
         return this.#call(
           'update',
-          `${state ?? ''}${piece}`,
-          Buffer.from(`${state ?? ''}${piece}`),
-          (o) => client.update(key, (value) => `${value ?? ''}${piece}`, o),
+          `${state ?? ''}${fragment}`,
+          Buffer.from(`${state ?? ''}${fragment}`),
+          (o) => client.update(key, (value) => `${value ?? ''}${fragment}`, o),
         )
       case 10: {
         const item = await client.gets(key).catch(() => undefined)
@@ -365,8 +365,8 @@ class Lane {
         if ((item === null) === isThere) this.#hunt.say(`gets ${key}: ${item}, not ${shown(state)}`)
         if (!item) return
         const isRight = world.chance(0.8)
-        return this.#call('cas', isRight ? piece : state, isRight ? 'stored' : 'exists', (o) =>
-          client.cas(key, piece, item.casUnique + (isRight ? 0n : 1n), o),
+        return this.#call('cas', isRight ? fragment : state, isRight ? 'stored' : 'exists', (o) =>
+          client.cas(key, fragment, item.casUnique + (isRight ? 0n : 1n), o),
         )
       }
       default: {
@@ -381,7 +381,7 @@ class Lane {
     }
   }
 
-  /** Many at once: each number is the reply of one of them. */
+  /** Runs concurrent increments, each of which must return a distinct number. */
   async #incrMany(key: string, from: bigint, count: number): Promise<void> {
     const hunt = this.#hunt
     hunt.callCount += count

@@ -1,9 +1,9 @@
-/** A server's disk is copied, and the copy started beside it or in its place. */
+/** Copies a server's disk, and starts the copy alongside the original or instead of it. */
 import { voterIds } from '../../../src/server/raft/config.ts'
 import type { ServerProcess } from '../cluster.ts'
 import type { Fault } from './setting.ts'
 
-/** With fewer voters nobody could confirm it, but for a person. */
+/** With fewer voters, only an operator could confirm the copy. */
 const VOTERS_MIN = 3
 
 export const copyDisk: Fault = ({ world, servers, isStopped }) => {
@@ -13,7 +13,7 @@ export const copyDisk: Fault = ({ world, servers, isStopped }) => {
   if (world.chance(0.5)) {
     server.startCopy(world.chance(0.5))
     if (world.chance(0.5)) return true
-    // Nobody hears the original any more, for a while.
+    // Make the original unreachable for a while.
     world.after(world.between(0, 3_000), () => {
       if (isStopped() || !server.copy || !host.isUp) return
       if (world.chance(0.5)) return server.kill(world.between(1_000, 10_000))
@@ -33,7 +33,7 @@ export const copyDisk: Fault = ({ world, servers, isStopped }) => {
   return true
 }
 
-/** What a copy lacks the others have to have, and a voter that is gone could not confirm it. */
+/** All voters must be healthy: they hold what the copy lacks, and must all confirm it. */
 function areWhole(servers: readonly ServerProcess[]): boolean {
   const ids = new Set(servers.map(({ id }) => id))
   return servers.every(({ host, node, isDamaged, copy }) => {

@@ -1,4 +1,4 @@
-/** Somebody wants the keys divided otherwise: each shard has other ranges from then on, or there are more or fewer. */
+/** Requests a resharding, with new hash ranges and sometimes a different number of shards. */
 import { equalFirsts } from '../../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess } from '../cluster.ts'
 import type { World } from '../world.ts'
@@ -8,7 +8,7 @@ const SHARDS_MAX = 4
 
 export const moveKeys: Fault = ({ world, servers }) => divideAnew(world, servers)
 
-/** @param least So many shards stay. */
+/** @param least The minimum number of shards. */
 export function divideAnew(world: World, servers: readonly ServerProcess[], least = 1): boolean {
   const first = servers.find(({ shard, node }) => shard === 0 && node?.raft.role === 'leader')
   const { gateway, node } = first?.server ?? {}

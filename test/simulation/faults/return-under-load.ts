@@ -1,12 +1,12 @@
-/** A follower that was away comes back while a client writes as fast as it is answered. */
+/** Restarts a follower while a client writes at full speed. */
 import { Load } from '../load.ts'
 import type { Fault } from './setting.ts'
 
-/** Few: whoever compares replicas looks at all of them. */
+/** Few keys, because each digest of a replica reads all of them. */
 const KEYS = 10
 
 export const returnUnderLoad: Fault = ({ world, network, servers }) => {
-  if (!world.chance(0.3)) return false // each is as much work as all else in seconds
+  if (!world.chance(0.3)) return false // costs as much as several seconds of a normal run
   const followers = servers.filter(({ node }) => node?.raft.role === 'follower')
   if (followers.length === 0) return false
   const load = new Load(world, network, 'load', servers, KEYS)

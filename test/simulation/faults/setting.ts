@@ -1,4 +1,4 @@
-/** What a fault that has a file of its own is given. */
+/** The context passed to the faults in this directory. */
 import type { BalancerProcess, ServerProcess } from '../cluster.ts'
 import type { SimNetwork } from '../network.ts'
 import type { World } from '../world.ts'
@@ -8,11 +8,11 @@ export interface Setting {
   readonly network: SimNetwork
   readonly servers: readonly ServerProcess[]
   readonly balancers: readonly BalancerProcess[]
-  /** No new faults any more. */
+  /** Whether fault injection has ended. */
   isStopped(): boolean
-  /** Ends what was begun, after a while; `Faults.stop` ends everything at once, and calls none of these. */
+  /** Schedules the end of a fault. It is skipped after `Faults.stop`, which ends all faults. */
   later(end: () => void, lastsMs?: number): void
 }
 
-/** @returns whether it happened. */
+/** @returns whether the fault was injected. */
 export type Fault = (setting: Setting) => boolean

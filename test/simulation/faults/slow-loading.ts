@@ -10,7 +10,7 @@ import type { Fault, Setting } from './setting.ts'
 
 const WHOLE_CLUSTER_RATIO = 0.3
 const POLL_MS = 100
-/** A server registers every second, so a load balancer that can hear it for this long has heard it. */
+/** Servers register every second, so a load balancer knows any that is reachable this long. */
 const HEARD_MS = 1_500
 /** Empty servers run until this long after the restart. */
 const EMPTY_UNTIL_MS = 6_000

@@ -1,4 +1,4 @@
-/** Name servers do not answer for a while; the network is fine. Now and then a server moves meanwhile. */
+/** A DNS outage on a healthy network, during which a server sometimes changes its address. */
 import type { Fault } from './setting.ts'
 
 export const silenceNames: Fault = ({ world, network, servers, isStopped }) => {

@@ -1,7 +1,7 @@
 /**
- * A client with keys of its own, which sends long pipelines of all commands, as text or binary. Each reply has
- * to be one that model.ts allows. It adds time to that model: an item is gone once it has expired or was flushed,
- * and not before. After an outcome that is unknown a key is given up.
+ * A client with private keys that sends long text or binary pipelines of all commands. It checks
+ * each reply against model.ts, extended with time: an item must vanish when it expires or is
+ * flushed, and not before. A key is abandoned after an unknown outcome.
  */
 import { Host } from '../host.ts'
 import type { HistoryEntry } from '../linearizability.ts'
@@ -12,21 +12,21 @@ import { type Answer, type Talk, TextTalk } from '../talk.ts'
 import { Workload } from '../workload.ts'
 import { type Flush, Line, type Scene } from './scene.ts'
 
-/** Log time is counted from the entry before, and clocks tick in seconds. */
+/** Items may expire this early: log time is that of the previous entry, in whole seconds. */
 const EARLY_MS = 1_100
 
 export interface OwnerOptions {
   readonly keyCount: number
-  /** How many requests are sent at once. */
+  /** Maximum requests per burst. */
   readonly burstMax: number
   readonly valueBytesMax: number
-  /** Between two bursts. */
+  /** Maximum pause between bursts. */
   readonly restMs: number
-  /** Of a burst with a `flush_all`. */
+  /** Probability that a burst contains a `flush_all`. */
   readonly flushChance: number
 }
 
-/** What a key may have, and between which times that expires. */
+/** A possible state of a key, and the interval in which it expires. */
 interface Possible {
   readonly state: State
   readonly endMs: readonly [early: number, late: number]
@@ -52,7 +52,7 @@ export class Owner {
   readonly #io
   readonly #workload: Workload
   readonly #keys = new Map<string, Key>()
-  /** What is sent behind its own `flush_all` comes after that, answered or not. */
+  /** Its own flushes, which are ordered before its later requests even while unanswered. */
   readonly #ordered = new Set<Flush>()
   #madeCount = 0
   #line: Line | null = null
@@ -240,7 +240,7 @@ export class Owner {
     key.last = entry
   }
 
-  /** What the key may have when this request takes effect. */
+  /** The key's possible states when this request takes effect. */
   #possibleAt({ startMs, endMs }: HistoryEntry, { possible, last }: Key): Possible[] {
     const flushes = this.#scene
       .flushesSince(last?.startMs ?? 0)
@@ -255,11 +255,11 @@ export class Owner {
     })
   }
 
-  /** @returns null if it can't have been answered so. */
+  /** @returns null if the reply is impossible in that state. */
   #after(before: Possible, { operation, reply, startMs, endMs }: HistoryEntry): Possible | null {
     const state = step(before.state, operation, reply)
     if (!state?.item?.isMortal) return state ? { state, endMs: NEVER } : null
-    // Whether the operation gives it a lifetime shows on an item that has none.
+    // To see whether the operation sets an expiry, apply it to an item without one.
     const { item } = before.state
     const lasting = { ...before.state, item: item && { ...item, isMortal: false } }
     if (!step(lasting, operation, undefined)?.item?.isMortal) return { ...before, state }

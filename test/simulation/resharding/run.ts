@@ -1,9 +1,9 @@
 /**
- * One seed: somebody changes the number of shards again and again, cancels that and moves servers by hand, while
- * all kinds of clients go on (owner.ts, stock.ts, and programs on the library).
+ * Runs one seed in which an operator repeatedly reshards, cancels, and moves servers between
+ * shards, while clients run (owner.ts, stock.ts, and client library programs).
  *
- * A seed draws a cluster and a world for it. Where that has no faults and no limits, no client may hear an error.
- * In the end the move has to finish, all requests have to be answered, and nothing may be left over.
+ * Without faults or resource limits, no client may get an error. At the end, the resharding must
+ * finish, all requests must be answered, and no state may be left over.
  */
 
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
@@ -21,7 +21,7 @@ import { Stock } from './stock.ts'
 const SHARDS_MAX = 4
 const MIB = 1024 * 1024
 
-/** A load balancer ends, or all of them do, and may come back without what they knew. */
+/** Kills one or all load balancers, sometimes erasing their disks. */
 const loseBalancers: Fault = ({ world, balancers }) => {
   for (const balancer of world.chance(0.5) ? balancers : [world.pick(balancers)]) {
     balancer.kill(world.between(100, 15_000))
@@ -37,23 +37,23 @@ const setClocks: Fault = ({ world, servers }) => {
 const { upgrade, pauseLong, setClock, ...USUAL } = faults
 
 function drawShape(seed: number) {
-  const dice = new World(seed ^ 0x5eed)
-  const isSingle = dice.chance(0.2)
-  const serverCount = dice.pick(isSingle ? [2, 3, 4] : [4, 5, 6, 6, 7, 9])
+  const random = new World(seed ^ 0x5eed)
+  const isSingle = random.chance(0.2)
+  const serverCount = random.pick(isSingle ? [2, 3, 4] : [4, 5, 6, 6, 7, 9])
   const shardsMax = Math.min(SHARDS_MAX, isSingle ? serverCount : Math.floor(serverCount / 2))
   return {
-    ...{ isSingle, serverCount, shardsMax, shards: dice.pick([1, dice.integer(1, shardsMax)]) },
-    balancerCount: dice.pick([1, 2]),
-    trouble: dice.pick(['none', 'none', 'clocks', 'balancers', 'sleep', 'all', 'all'] as const),
-    hardware: dice.pick(['good', 'good', 'good', 'slow', 'thin', 'small', 'tight'] as const),
-    stock: dice.pick([
+    ...{ isSingle, serverCount, shardsMax, shards: random.pick([1, random.integer(1, shardsMax)]) },
+    balancerCount: random.pick([1, 2]),
+    trouble: random.pick(['none', 'none', 'clocks', 'balancers', 'sleep', 'all', 'all'] as const),
+    hardware: random.pick(['good', 'good', 'good', 'slow', 'thin', 'small', 'tight'] as const),
+    stock: random.pick([
       { keyCount: 300, valueBytesMax: 100 },
       { keyCount: 5_000, valueBytesMax: 10 },
       { keyCount: 100, valueBytesMax: 60_000 },
     ]),
-    hasFlushes: dice.chance(0.3),
-    hasLeases: dice.chance(0.3),
-    movesServers: dice.chance(0.3),
+    hasFlushes: random.chance(0.3),
+    hasLeases: random.chance(0.3),
+    movesServers: random.chance(0.3),
   }
 }
 
@@ -71,10 +71,10 @@ export class ReshardingRun {
   readonly scene: Scene
   readonly #limits = { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 }
   readonly #hunt: Hunt
-  /** How long anything may take once faults are over. */
-  readonly #patienceMs: number
-  /** What is asked for until it is done. */
-  #wish: (() => boolean) | null = null
+  /** Timeout for each wait after the faults. */
+  readonly #timeoutMs: number
+  /** The operator's current request, retried until it succeeds. */
+  #request: (() => boolean) | null = null
   #why = ''
 
   constructor(seed: number) {
@@ -88,12 +88,12 @@ export class ReshardingRun {
       ...(hardware === 'tight' && { clientMemoryBytes: MIB }),
     }
     this.shape = shape
-    this.#patienceMs = isSlow ? 600_000 : 120_000
+    this.#timeoutMs = isSlow ? 600_000 : 120_000
     const prepare = (cluster: SmallCluster) => this.#equip(cluster)
     this.cluster = new SmallCluster(prepare, settings, seed, shards, serverCount, shape)
     const isPunctual = !isSlow && (trouble === 'none' || trouble === 'clocks')
-    this.scene = new Scene(this.cluster, isPunctual ? 3_000 : this.#patienceMs)
-    const programs = shape.hasFlushes ? 0 : 1 // their model knows no flush_all
+    this.scene = new Scene(this.cluster, isPunctual ? 3_000 : this.#timeoutMs)
+    const programs = shape.hasFlushes ? 0 : 1 // their model does not support flush_all
     const plan = { seed, programs, lanes: 4, timeoutsMs: [isSlow ? 100_000 : 30_000] }
     const rest = { ms: 0, faults: [], faultEveryMs: [0, 0] as const }
     const chances = { idleChance: 0, abortChance: 0, largeChance: 0 }
@@ -113,14 +113,14 @@ export class ReshardingRun {
     for (const host of hosts) equip(host, network, hardware)
   }
 
-  /** @returns what was wrong. */
+  /** @returns the violations found. */
   async run(ms: number): Promise<string[]> {
     const { scene, shape } = this
     await this.#run(ms).catch((error: Error) => scene.say(error.stack ?? ''))
     const errors = [...scene.errors, ...this.#hunt.errors]
     const isKind = ['none', 'clocks'].includes(shape.trouble) && shape.hardware === 'good'
-    // A session ends with its shard: what was sent twice under one of its numbers stays unknown.
-    // And while the only server of a shard is down, no session is opened there: writes have no numbers.
+    // A session ends with its shard, so the outcome of a write retried in it stays unknown.
+    // While a shard's only server is down, no session can be opened, so writes are not idempotent.
     const unknown = shape.isSingle ? /session over|lost after it was sent/ : /session over/
     const wrongCalls = this.#hunt.wrong.filter((what) => !unknown.test(what))
     return [...scene.wrong, ...wrongCalls, ...(isKind ? errors : [])]
@@ -140,7 +140,7 @@ export class ReshardingRun {
     await this.#disturb(ms)
     this.#heal()
     const count = world.integer(1, shape.shardsMax)
-    await this.#until(() => (this.#divide(count) ? null : `no ${count} shards: ${this.#why}`))
+    await this.#until(() => (this.#reshard(count) ? null : `no ${count} shards: ${this.#why}`))
     scene.isStopped = true
     this.#hunt.isStopped = true
     const clients = [stock, ...owners]
@@ -169,9 +169,9 @@ export class ReshardingRun {
 
   async #until(whyNot: () => string | null): Promise<void> {
     const { world } = this.cluster
-    const endMs = world.nowMs + this.#patienceMs
+    const endMs = world.nowMs + this.#timeoutMs
     for (let why = whyNot(); why !== null; why = whyNot()) {
-      if (world.nowMs > endMs) throw new Error(`waited in vain: ${why}`)
+      if (world.nowMs > endMs) throw new Error(`timed out: ${why}`)
       await this.cluster.pass(100)
     }
   }
@@ -182,11 +182,11 @@ export class ReshardingRun {
     const { cluster, shape, scene } = this
     const { world } = cluster
     const endMs = world.nowMs + (shape.hardware === 'slow' ? 4 * ms : ms)
-    const wishChance = world.pick([0.01, 0.03, 0.1])
+    const requestChance = world.pick([0.01, 0.03, 0.1])
     const drawn = FAULTS[shape.trouble]
     while (world.nowMs < endMs && scene.wrong.length === 0) {
-      if (world.chance(this.#wish ? wishChance : 0.1)) this.#wish = this.#drawWish()
-      if (this.#wish?.()) this.#wish = null
+      if (world.chance(this.#request ? requestChance : 0.1)) this.#request = this.#drawRequest()
+      if (this.#request?.()) this.#request = null
       if (drawn.length > 0 && world.chance(0.04)) {
         const fault = world.pick(drawn)
         world.trace('!', () => fault.name)
@@ -196,13 +196,13 @@ export class ReshardingRun {
     }
   }
 
-  #drawWish(): () => boolean {
+  #drawRequest(): () => boolean {
     const { world, servers } = this.cluster
     const count = world.integer(1, this.shape.shardsMax)
     if (!this.shape.movesServers || world.chance(0.5)) {
       const wanted = world.chance(0.15) ? null : count
       world.trace('!', () => `shards ${wanted ?? '--cancel'}`)
-      return () => this.#divide(wanted)
+      return () => this.#reshard(wanted)
     }
     const { id, shard, host } = world.pick(servers)
     world.trace('!', () => `shards add ${host.name} ${count - 1}`)
@@ -212,7 +212,7 @@ export class ReshardingRun {
     }
   }
 
-  #divide(wanted: number | null): boolean {
+  #reshard(wanted: number | null): boolean {
     const { isDone = false, why } = this.#leaderOf(0)?.server?.gateway.divide(wanted) ?? {}
     this.#why = why ?? 'shard 0 has no leader'
     return isDone
@@ -220,7 +220,7 @@ export class ReshardingRun {
 
   #leaderOf(shard: number): ServerProcess | undefined {
     const own = this.cluster.servers.filter((server) => server.shard === shard)
-    // One that has slept may not know yet that another one leads.
+    // A leader that was paused may not know yet that it has been deposed.
     return own.find(({ host, node, group }) => {
       if (node?.raft.role !== 'leader' || host.isPaused) return false
       return own.every(
@@ -239,7 +239,7 @@ export class ReshardingRun {
     for (const { server } of this.cluster.servers) server?.gateway.setMemoryLimit(bytes)
   }
 
-  /** Slow disks and thin links stay. */
+  /** Ends the faults, except for slow disks and slow links. */
   #heal(): void {
     const { cluster } = this
     const thinTo = this.shape.hardware === 'thin' ? [...cluster.network.thinTo] : []
@@ -249,7 +249,7 @@ export class ReshardingRun {
     for (const { disk } of cluster.hosts) disk.diskBytes *= 10
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- final checks
 
   get #whyNotAllMembers(): string | null {
     const outside = this.cluster.servers.find(({ node, id }) => {
@@ -273,7 +273,7 @@ export class ReshardingRun {
         'lets requests wait': server?.gateway.isHolding,
         'is behind': appliedIndex !== leader.machine.appliedIndex,
         'differs from its leader': items.bytes !== leader.machine.items.bytes,
-        'has a gift left': node.machine.config.shard?.moves?.gift,
+        'has an unfinished migration': node.machine.config.shard?.moves?.gift,
         'is in a shard with too few servers': length < fair,
         'is in a shard with members that are gone': node.raft.config.members.length !== length,
       }

@@ -1,4 +1,4 @@
-/** What all clients of a run share: the cluster, what they have found wrong, and when keys may have been flushed. */
+/** State shared by the clients of a run: the cluster, violations, and the times of flushes. */
 import type { Stream } from '../../../src/io/io.ts'
 import { CLIENT_PORT } from '../cluster.ts'
 import type { Host } from '../host.ts'
@@ -6,21 +6,21 @@ import type { SmallCluster } from '../small-cluster.ts'
 
 const KEEPALIVE_MS = 5_000
 
-/** A `flush_all` takes effect between these times, at another moment for each key. */
+/** A `flush_all` takes effect within this interval, at a different moment for each key. */
 export interface Flush {
   readonly fromMs: number
   untilMs: number
-  /** It was answered, and no later one has taken its place. */
+  /** It was acknowledged, and no later flush has replaced it. */
   isCertain: boolean
 }
 
 export class Scene {
   readonly cluster: SmallCluster
   readonly wrong: string[] = []
-  /** What clients were told in place of a reply. */
+  /** Error replies and lost connections. */
   readonly errors: string[] = []
   readonly flushes: Flush[] = []
-  /** Lifetimes and delays end so much later at most. */
+  /** How late an expiry or a delayed flush may take effect. */
   readonly lateMs: number
   replyCount = 0
   isStopped = false
@@ -44,14 +44,14 @@ export class Scene {
     return `${(world.nowMs / 1000).toFixed(3)} s: ${what}`
   }
 
-  /** Those that may have taken effect since then. */
+  /** The flushes that may have taken effect since `sinceMs`. */
   flushesSince(sinceMs: number): Flush[] {
     const { nowMs } = this.cluster.world
     return this.flushes.filter(({ fromMs, untilMs }) => fromMs <= nowMs && untilMs >= sinceMs)
   }
 }
 
-/** A connection to any server. Nothing is heard of it once it is closed. */
+/** A connection to a random server. No callback runs after it is closed. */
 export class Line {
   readonly server: string
   readonly stream: Stream
@@ -70,7 +70,7 @@ export class Line {
     }
     const { host } = world.pick(servers)
     const { epoch } = host
-    // TCP's keepalive finds out that a machine has lost power.
+    // TCP keepalive detects a machine that has lost power.
     const probe = () => {
       if (host.epoch !== epoch) lost()
       else if (!this.#isClosed) world.after(KEEPALIVE_MS, probe)

@@ -1,13 +1,13 @@
 /**
- * Many keys that never change, so that there is something to move. One client stores them, again after each
- * `flush_all`. Others list all keys and get many at once, and may take seconds to read the reply.
+ * A constant data set for migrations to move. One client stores it, again after each `flush_all`.
+ * Others list all keys or get many at once, and may take seconds to read the reply.
  */
 import { Host } from '../host.ts'
 import { ReplyReader } from '../replies.ts'
 import { Line, type Scene } from './scene.ts'
 
 const STORED_AT_ONCE_BYTES = 100_000
-/** A list has what servers have applied, and a server may be behind. */
+/** A listing reflects each server's applied state, which may lag by this much. */
 const APPLIED_MS = 2_000
 
 export interface StockOptions {
@@ -15,7 +15,7 @@ export interface StockOptions {
   readonly valueBytesMax: number
 }
 
-/** Asks one thing after the other. */
+/** A client with one request in flight at a time. */
 class Asker {
   readonly #scene: Scene
   readonly #name: string
@@ -81,7 +81,7 @@ export class Stock {
   readonly #values = new Map<string, string>()
   readonly #keys: readonly string[]
   readonly #askers: readonly Asker[]
-  /** When the first of them was sent, and the last one stored. */
+  /** When the first key was sent and the last was stored. */
   #storedMs: readonly [from: number, until: number] | null = null
 
   constructor(scene: Scene, { keyCount, valueBytesMax }: StockOptions, areRestarts: boolean) {
@@ -89,7 +89,7 @@ export class Stock {
     this.#scene = scene
     this.#areRestarts = areRestarts
     for (let at = 0; at < keyCount; at++) {
-      // Long keys make long lists, which do not fit into what a connection holds.
+      // Long keys make the listing overflow the connection's buffer.
       const key = `stock-${at}-`.padEnd(240, 'k')
       this.#values.set(key, `${at}`.padEnd(valueBytesMax * world.random() ** 2, '.'))
     }
@@ -109,7 +109,7 @@ export class Stock {
     return this.#askers.find(({ waitsFor }) => waitsFor)?.waitsFor ?? null
   }
 
-  /** What certainly is there. */
+  /** The items that must exist. */
   get items(): ReadonlyMap<string, string> {
     return this.isStored ? this.#values : new Map()
   }
@@ -173,7 +173,7 @@ export class Stock {
       const { length } = this.#keys.filter((key) => !keys.has(key))
       if (length > 0) say(`${length} of ${this.#keys.length} keys are not listed`)
     }
-    // One that has just started may have applied nothing yet, unless it has answered a read.
+    // A restarted server may have applied nothing yet, unless it has answered a read.
     const read = this.#areRestarts ? `get ${this.#keys.slice(0, 20).join(' ')}\r\n` : ''
     asker.ask(`${read}lru_crawler metadump all\r\n`, judge, idleMs)
   }

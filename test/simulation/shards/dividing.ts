@@ -1,4 +1,4 @@
-/** Changes the number of shards of a small cluster, and gives it keys that can be counted. */
+/** Helpers for resharding a small cluster and counting its keys. */
 import { expect } from 'vitest'
 import type { ServerProcess } from '../cluster.ts'
 import type { SmallCluster } from '../small-cluster.ts'
@@ -7,7 +7,7 @@ export function leaderOf({ servers }: SmallCluster, shard: number): ServerProces
   return servers.find((each) => each.shard === shard && each.node?.raft.role === 'leader')
 }
 
-/** Asks for so many shards until they are there. @returns `done`, or why they are not. */
+/** Requests `count` shards until resharding finishes. @returns `done`, or the reason it did not. */
 export async function divide(
   cluster: SmallCluster,
   count: number,
@@ -45,7 +45,7 @@ export class Keys {
     }
   }
 
-  /** How many are there; of some, and with values of so many bytes, if that is said. */
+  /** Counts the keys that exist, optionally filtered by name and by value size. */
   async count(isCounted = (_key: string) => true, bytes?: number): Promise<number> {
     const server = leaderOf(this.#cluster, 0)
     const keys = this.#keys.filter(isCounted)

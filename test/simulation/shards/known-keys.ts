@@ -1,6 +1,6 @@
 /**
- * Clients of a few hundred keys, and a plain model of what each key may have. Only one request for a key is
- * under way at a time, so no search is needed; and the model can be told that a recovery has lost writes.
+ * Clients of a few hundred keys, with a model of each key's possible values. Each key has at most
+ * one request in flight, so no search is needed. The model allows for writes lost in a recovery.
  */
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { fail } from '../checkers.ts'
@@ -10,21 +10,21 @@ import { Host } from '../host.ts'
 import type { SimNetwork } from '../network.ts'
 import type { World } from '../world.ts'
 
-/** Items that expire live so long: more than a run, and less than the clocks of shards are apart. */
+/** Longer than a run, and shorter than the clock skew between shards. */
 const LIFETIME_S = 1_800
-const PATIENCE_MS = 8_000
+const TIMEOUT_MS = 8_000
 const MISSING = 0
 
 interface Key {
   readonly name: string
-  /** How many values were written: each is its number, and dots. */
+  /** Number of values written; each value is its number, padded with dots. */
   count: number
-  /** What a read may find; and writes of unknown outcome, which may happen at any time. */
+  /** Values that a read may return. `late` has writes of unknown outcome, possible at any time. */
   possible: Set<number>
   readonly late: Set<number>
   /** The value that each CAS unique was seen with. */
   readonly uniques: Map<string, number>
-  /** Counts flushes and losses, to tell whether there was one during a request. */
+  /** Counts flushes and data losses, to detect one during a request. */
   upsets: number
   isBusy: boolean
 }
@@ -37,7 +37,7 @@ export class KnownKeys {
     unknownCount: 0,
     surprises: [],
   }
-  /** How many `flush_all` may still reach a shard; and when those ended whose outcome is unknown. */
+  /** Flushes that may still reach a shard, and the end times of those with an unknown outcome. */
   #flushingCount = 0
   #unknownFlushesMs: number[] = []
   readonly #world: World
@@ -70,7 +70,7 @@ export class KnownKeys {
     for (const key of this.#keys) if (!key.isBusy) this.#read(key)
   }
 
-  /** One request, for a key with such a hash. */
+  /** Sends one request for an idle key whose hash matches. */
   askAny(isWanted = (_hash: number) => true): void {
     const world = this.#world
     const free = this.#keys.filter(({ name, isBusy }) => !isBusy && isWanted(hashOf(name)))
@@ -80,7 +80,7 @@ export class KnownKeys {
     else this.#write(key, world.chance(0.2) ? MISSING : ++key.count)
   }
 
-  /** Keys with such hashes may have any value that they ever had. */
+  /** Allows the matching keys to revert to any earlier value. */
   lose(isLost: (hash: number) => boolean): void {
     for (const key of this.#keys.filter(({ name }) => isLost(hashOf(name)))) {
       key.upsets++
@@ -106,7 +106,7 @@ export class KnownKeys {
     this.#ask('flush_all\r\n', onReply, servers)
   }
 
-  /** Each `flush_all` that was given up before then has happened in all shards, or never will. */
+  /** Declares that each flush abandoned before `beforeMs` has reached all shards or never will. */
   flushesSettled(beforeMs: number): void {
     const open = this.#unknownFlushesMs.filter((ms) => ms >= beforeMs)
     this.#flushingCount -= this.#unknownFlushesMs.length - open.length
@@ -117,7 +117,7 @@ export class KnownKeys {
     const world = this.#world
     const text = `${value}`.padEnd(this.#valueBytesMax * world.random() ** 12, '.')
     const set = `set ${key.name} 0 ${world.pick([0, LIFETIME_S])} ${text.length}\r\n${text}\r\n`
-    // Now and then another write is sent just before it, and must not come later.
+    // Sometimes pipeline a delete ahead of the write; the two must not be reordered.
     const ahead = value !== MISSING && world.chance(0.3) ? `delete ${key.name}\r\n` : ''
     this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : ahead + set, (replies) => {
       if (ahead) (/^(DELETED|NOT_FOUND)/.test(replies) ? key.possible : key.late).add(MISSING)
@@ -164,7 +164,7 @@ export class KnownKeys {
     })
   }
 
-  /** @param judge Returns the value that the key had, if the reply tells that. */
+  /** @param judge Returns the key's value if the reply determines it. */
   #askFor(key: Key, request: string, judge: (reply: string) => number | null): void {
     const { upsets } = key
     const wasFlushing = this.#flushingCount > 0
@@ -178,7 +178,7 @@ export class KnownKeys {
     })
   }
 
-  /** @param onReply Gets nothing if there is no answer. */
+  /** @param onReply Receives an empty string if there is no reply. */
   #ask(request: string, onReply: (reply: string) => void, servers = this.#servers): void {
     const world = this.#world
     const running = servers.filter(({ server }) => server)
@@ -203,6 +203,6 @@ export class KnownKeys {
     const handlers = { onData, onEnd: () => end(''), onClose: () => end('') }
     const stream = this.#io.network.connect({ host: name, port: CLIENT_PORT }, handlers)
     stream.write(`${request}mn\r\n`)
-    world.after(PATIENCE_MS, () => end(''))
+    world.after(TIMEOUT_MS, () => end(''))
   }
 }

@@ -1,11 +1,11 @@
 /**
- * A seed that is all about keys that move. Faults are fewer than in simulation.ts, and are aimed at the steps of
- * a move: right after one a leader dies or sleeps, two shards lose each other, somebody flushes all or asks for
- * keys of the piece. And whole shards are lost, and recovered from an older disk or from none. That loses writes,
- * so the clients have a model of their own (known-keys.ts).
+ * A seed that focuses on migrations. It has fewer faults than simulation.ts, but injects them right
+ * after migration steps: leader crashes and pauses, partitions between shards, flushes, and
+ * requests for the migrating keys. Whole shards are also lost, and recovered from an older disk or
+ * from none. That loses writes, so the clients use their own model (known-keys.ts).
  *
- * The wall clocks of any two machines, and so the log times of the shards, are hours apart. In some runs
- * they are also years behind; in some others a machine's clock is corrected before a shard is recovered on it.
+ * The machines' wall clocks, and so the shards' log times, are hours apart. In some runs they are
+ * also years behind; in others, a machine's clock is corrected before a shard is recovered on it.
  */
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
@@ -32,14 +32,14 @@ const FAULTS_MS = 12_000
 const HEAL_MS = 60_000
 const HOUR_MS = 3_600_000
 const DECADE_MS = 10 * 365 * 24 * HOUR_MS
-/** So long after the end of a fault all shards have leaders, and know of each other. */
+/** This long after a fault ends, all shards have leaders and know of each other. */
 const CALM_MS = 6_000
-/** From then on a piece arrives within so long. */
-const PIECE_MS = 2_000
-/** No restore takes less. */
+/** From then on, a batch must arrive within this time. */
+const BATCH_MS = 2_000
+/** Minimum duration of a restore. */
 const RESTORE_MS = 10
 const RECOVERIES_MAX = 3
-const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
+const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
 
 export class MovingRun {
   readonly #seed: number
@@ -50,17 +50,17 @@ export class MovingRun {
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #watched = new WeakSet<StateMachine>()
   readonly #counts = new Map<FaultKind, number>()
-  /** After so many of the steps there is such a thing. */
+  /** Probability of each event after a migration step. */
   readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
-  /** For each group, what the disk of one of its servers had some time ago. */
+  /** For each group, an earlier copy of one server's disk. */
   readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
   /** The correct time, by the load balancer's clock. */
   readonly #wallMs: () => number
   readonly #clocks: 'unset' | 'corrected' | 'apart'
   #recoveryCount = 0
-  #troubledUntilMs = 0
+  #faultyUntilMs = 0
   #hasFaults = false
-  /** What was thrown inside a server, which would take it for its own failure. */
+  /** A deferred violation: the server would treat an exception as its own failure. */
   #pending: unknown = null
 
   constructor(seed: number, onTrace: ((line: string) => void) | null) {
@@ -86,7 +86,7 @@ export class MovingRun {
     for (const [at, { host }] of this.#servers.entries()) {
       host.setWallClock(at * HOUR_MS - (this.#clocks === 'unset' ? DECADE_MS : 0))
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
-      // It hears late who has which keys.
+      // This server learns of ownership changes late.
       if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
     }
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
@@ -96,14 +96,14 @@ export class MovingRun {
       flush: world.pick([0, 0.02, 0.2]),
       loss: world.pick([0, 0.03, 0.1]),
     }
-    this.#ownership.onTaken = (giver, taker, isFirst) => {
+    this.#ownership.onTaken = (source, target, isFirst) => {
       if (!this.#hasFaults) return
-      if (world.chance(2 * this.#ratios.fault)) this.#turnBack(giver)
-      else if (isFirst || world.chance(0.03)) this.#flushWithout(taker)
+      if (world.chance(2 * this.#ratios.fault)) this.#turnBack(source)
+      else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
     }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
-      if (network.senseless) fail('no sound member is taken for a broken one', network.senseless)
+      if (network.senseless) fail('no valid message is rejected', network.senseless)
       for (const server of this.#servers) this.#watch(server)
     }
   }
@@ -136,16 +136,16 @@ export class MovingRun {
     this.#hasFaults = true
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
-      if (world.chance(0.12)) this.#divide()
+      if (world.chance(0.12)) this.#reshard()
       keys.askAny()
       await this.#pass()
     }
     this.#hasFaults = false
     const isHealed = () => {
-      const isOver = world.nowMs > this.#troubledUntilMs && keys.isIdle
+      const isOver = world.nowMs > this.#faultyUntilMs && keys.isIdle
       return isOver && this.#areAllMembers && this.#ownership.isComplete
     }
-    await this.#until('every key its shard, and every server', isHealed)
+    await this.#until('every key and every server to have a shard', isHealed)
     let refusedCount = -1
     await this.#until('all keys read', () => {
       if (!keys.isIdle) return false
@@ -172,12 +172,11 @@ export class MovingRun {
   async #pass(): Promise<void> {
     const world = this.#world
     await world.runUntil(world.nowMs + 100)
-    // A shard with one server takes no writes.
+    // A shard with one server accepts no writes.
     const isOneAlone = this.#servers.some(({ node }) => node?.raft.config.members.length === 1)
-    if (isOneAlone)
-      this.#troubledUntilMs = Math.max(this.#troubledUntilMs, world.nowMs - CALM_MS / 2)
-    if (world.nowMs < this.#troubledUntilMs + CALM_MS) return this.#ownership.excuseWaits()
-    this.#ownership.checkWaits(world.nowMs, PIECE_MS)
+    if (isOneAlone) this.#faultyUntilMs = Math.max(this.#faultyUntilMs, world.nowMs - CALM_MS / 2)
+    if (world.nowMs < this.#faultyUntilMs + CALM_MS) return this.#ownership.excuseWaits()
+    this.#ownership.checkWaits(world.nowMs, BATCH_MS)
     this.#keys.flushesSettled(world.nowMs - CALM_MS)
   }
 
@@ -191,7 +190,7 @@ export class MovingRun {
     this.#world.trace('!', () => kind)
     this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
     if (lastsMs === 0) return
-    this.#troubledUntilMs = Math.max(this.#troubledUntilMs, this.#world.nowMs + lastsMs)
+    this.#faultyUntilMs = Math.max(this.#faultyUntilMs, this.#world.nowMs + lastsMs)
   }
 
   #watch(server: ServerProcess): void {
@@ -203,8 +202,8 @@ export class MovingRun {
     const look = () => {
       const { shard } = machine.config
       // A restore at this moment would continue from the clock.
-      const placeMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
-      if (this.#clocks !== 'apart' && machine.appliedPlace > placeMax) {
+      const sequenceMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
+      if (this.#clocks !== 'apart' && machine.appliedPlace > sequenceMax) {
         fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedPlace}`)
       }
       if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
@@ -229,14 +228,16 @@ export class MovingRun {
       if (!world.chance(ratio)) return
       world.after(world.between(0, world.pick([3, 30])), () => this.#hasFaults && run())
     }
-    const gift = moves?.gift
-    // The giver or the taker.
-    const origin = gift && world.chance(0.5) ? gift.to : originOf(group)
+    const outgoing = moves?.gift
+    // The target or the source shard.
+    const origin = outgoing && world.chance(0.5) ? outgoing.to : originOf(group)
     for (const ms of [3, 30, 30, 200, 200]) {
-      if (gift)
-        world.after(world.between(0, ms), () => this.#keys.askAny((hash) => isIn(gift.range, hash)))
+      if (outgoing)
+        world.after(world.between(0, ms), () =>
+          this.#keys.askAny((hash) => isIn(outgoing.range, hash)),
+        )
     }
-    soon(gift ? 0.05 : 0, () => this.#divide())
+    soon(outgoing ? 0.05 : 0, () => this.#reshard())
     soon(this.#ratios.fault, () => this.#disturb(origin))
     soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#ratios.loss, () => this.#lose(origin))
@@ -246,8 +247,8 @@ export class MovingRun {
     })
   }
 
-  #divide(): void {
-    // Data from a time with one shard does not tell that there may be others: dividing.test.ts has that.
+  #reshard(): void {
+    // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
     const least = this.#ratios.loss > 0 ? 2 : 1
     if (divideAnew(this.#world, this.#servers, least)) this.#count('moved keys')
   }
@@ -271,7 +272,7 @@ export class MovingRun {
       'out of memory',
     ] as const)
     this.#count(kind, lastsMs)
-    // Whoever is back, or has just taken over, knows least.
+    // A restarted server or a new leader is the most likely to have stale state.
     for (let left = 10; left > 0; left--) {
       world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => this.#keys.askAny())
     }
@@ -291,7 +292,7 @@ export class MovingRun {
     }
   }
 
-  /** A shard goes on without its leader, which is the only one of it that the others hear. */
+  /** A shard elects a new leader, while other shards can reach only the deposed one. */
   #hideSuccessor(leader: ServerProcess, own: readonly ServerProcess[]): void {
     const rest = own.filter((each) => each !== leader)
     const others = this.#servers.filter((each) => !rest.includes(each))
@@ -302,9 +303,9 @@ export class MovingRun {
     this.#world.after(3_500, () => this.#keys.readAll())
   }
 
-  /** The giver does not hear that its piece has arrived, and meanwhile another plan may send it back. */
-  #turnBack(giver: string): void {
-    const own = this.#serversOf(giver)
+  /** Hides a batch's arrival from its source, while a new plan may migrate the range back. */
+  #turnBack(source: string): void {
+    const own = this.#serversOf(source)
     const lastsMs = this.#world.between(200, 1_000)
     this.#count('one-way cut', lastsMs)
     this.#cut(
@@ -312,15 +313,15 @@ export class MovingRun {
       own,
       lastsMs,
     )
-    this.#world.after(10, () => this.#divide())
+    this.#world.after(10, () => this.#reshard())
   }
 
   /** A shard is cut off before the others learn that it has imported keys, and a client sends `flush_all`. */
-  #flushWithout(taker: string): void {
-    const own = this.#serversOf(taker)
+  #flushWithout(target: string): void {
+    const own = this.#serversOf(target)
     const others = this.#servers.filter((each) => !own.includes(each))
     // Faults that overlap make most outcomes unknown, which would excuse any result.
-    if (this.#world.nowMs < this.#troubledUntilMs + 2_000) return
+    if (this.#world.nowMs < this.#faultyUntilMs + 2_000) return
     this.#count('flush at a step', 2_000)
     this.#cut(own, others, 2_000)
     this.#cut(others, own, 2_000)
@@ -354,7 +355,7 @@ export class MovingRun {
     const group = leader?.group
     const count = leader?.node?.machine.config.shard?.count
     if (!leader || !group || !count || this.#recoveryCount === RECOVERIES_MAX) return
-    // Whoever recovers a shard knows all of its servers; and one shard at least has lost nothing.
+    // The operator must know all servers of the shard, and at least one shard must be intact.
     const isKnown = this.#servers.every(
       (each) => each.server || each.shard !== shardOfGroup(origin),
     )
@@ -373,7 +374,7 @@ export class MovingRun {
     const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
     const lost = { group, count, isSingle: false }
     const recovering = older
-      ? recover(host.boot(), NOBODY, DATA, true)
+      ? recover(host.boot(), NULL_LOGGER, DATA, true)
       : recoverLost(host.boot(), lost, { directory: DATA, address })
     recovering.then(
       () => survivor.kill(downMs),

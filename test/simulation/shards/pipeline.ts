@@ -1,8 +1,6 @@
 /**
- * A memcached client that sends long pipelines for keys of all shards on one connection, reads its
- * replies in bursts, and compares each of them with a plain model.
- *
- * The keys are its own, so each reply is known. After an outcome that is unknown a key is given up.
+ * A client with private keys in all shards that sends long pipelines on one connection, reads the
+ * replies in bursts, and checks each against a model. A key is abandoned after an unknown outcome.
  */
 import { CLIENT_PORT } from '../cluster.ts'
 import { Host } from '../host.ts'
@@ -10,20 +8,20 @@ import type { SmallCluster } from '../small-cluster.ts'
 
 export interface PipelineOptions {
   readonly keyCount: number
-  /** How many requests are sent at once. */
+  /** Maximum requests per burst. */
   readonly burstMax: number
   readonly valueBytesMax: number
-  /** How many keys a get has at most. */
+  /** Maximum keys per get. */
   readonly getKeysMax: number
-  /** Now and then the client reads nothing for so long. */
+  /** Maximum time for which the client stops reading. */
   readonly restMsMax: number
-  /** Now and then it vanishes in the middle. */
+  /** Probability of disconnecting during a burst. */
   readonly vanishChance: number
 }
 
 interface Asked {
   readonly text: string
-  /** @returns how much of the text is its reply, or null if that is not complete. */
+  /** @returns the length of its reply at `at`, or null if the reply is incomplete. */
   readonly take: (text: string, at: number) => number | null
 }
 
@@ -38,10 +36,10 @@ export class Pipeline {
   readonly #io
   readonly #name: string
   readonly #options: PipelineOptions
-  /** What each key has; null for nothing. */
+  /** Each key's value; null if it is missing. */
   readonly #items = new Map<string, string | null>()
   readonly #keys: string[] = []
-  /** Keys of which nothing is known any more. */
+  /** Keys whose value is no longer known. */
   readonly #lost = new Set<string>()
   #keysMade = 0
   #asked: Asked[] = []
@@ -100,7 +98,7 @@ export class Pipeline {
     this.#send()
   }
 
-  /** What was not answered may have happened. */
+  /** Unanswered requests may have been applied, so all keys become unknown. */
   #lostStream(): void {
     this.#stream = null
     this.#asked = []
@@ -142,7 +140,7 @@ export class Pipeline {
     }
   }
 
-  /** Looks at what has come a little later, as a long reply comes in many pieces. */
+  /** Parses after a short delay, because a long reply arrives in many chunks. */
   #take(chunk: string): void {
     this.#got.push(chunk)
     if (this.#isLookDue) return
@@ -180,7 +178,7 @@ export class Pipeline {
 
   // ---------------------------------------------------------------- requests
 
-  /** One line that is known, or a failure. @param after What the key has if it is that line. */
+  /** A request with a one-line reply. `expected` returns that reply and the key's next value. */
   #line(
     text: string,
     key: string,
@@ -190,7 +188,7 @@ export class Pipeline {
     const take = (got: string, at: number) => {
       const end = got.indexOf('\r\n', at)
       if (end === -1) return null
-      // An item that an mg has made says so until it is written.
+      // An item created by `mg` has the Z flag until it is written.
       const line = got.slice(at, end).replace(/ Z$/, '')
       const [reply, after] = expected(this.#items.get(key) ?? null)
       if (/^SERVER_ERROR/.test(line)) this.#fail(line, [key], isWrite)

@@ -116,7 +116,7 @@ longTest(
     const started = readFileSync(join(other, 'started'), 'utf8')
     expect(started).toBe(`${MEMBER_NODE_FLAGS.join(' ')}\n`.repeat(4))
     expect(stdout).toMatch(/^ +build +[\d,]+ +\d+\.\d\d x .* \d+\.\d\d +\d+\.\d\d x /m)
-    expect(stdout).toMatch(/processor time of a write, 50 clients +x the other build's +\d/)
+    expect(stdout).toMatch(/CPU time of a write, 50 clients +x the other build's +\d/)
   },
   120_000,
 )

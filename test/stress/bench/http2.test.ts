@@ -106,7 +106,7 @@ describe('etcd', () => {
       `000000040100000000${'000008060100000000'}3132333435363738`,
     )
     recorder.receive(encodeFrame(3, 0, 5, Buffer.alloc(4)))
-    expect(recorder.errors).toEqual(['etcd gave up a stream'])
+    expect(recorder.errors).toEqual(['etcd closed a stream'])
   })
 
   test('sends no more than there is room for, on the connection and on a stream', () => {

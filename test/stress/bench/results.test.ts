@@ -32,7 +32,7 @@ test('systems are compared within each round, as the machine is faster in one th
   expect(own.median.rate / peer.median.rate).toBe(1.8)
 })
 
-test('so is the processor time of whole systems, where both spent it on the same work', () => {
+test('so is the CPU time of whole systems, where both spent it on the same work', () => {
   const roundsOf = (...cpuS: number[]) =>
     cpuS.map((each) => {
       const process = { residentBytes: 1, cpuS: each }
@@ -102,23 +102,16 @@ test('marks are held, reached or not, or not measured', () => {
     ['p99.9 of writes at half the rate of 50 x 16', 'ms', '15.00', '20', '10', 'holds'],
     ['the same, writes that come one by one', 'ms', '-', '20', '10', 'not measured'],
     ['p99.9 of writes at half the rate of 400 clients', 'ms', '21.00', '20', '10', 'NOT REACHED'],
+    ['CPU time of a write, 50 clients', "x the other build's", '1.00', '1.05', '1', 'stretch'],
     [
-      'processor time of a write, 50 clients',
-      "x the other build's",
-      '1.00',
-      '1.05',
-      '1',
-      'stretch',
-    ],
-    [
-      ...['processor time of a write, 50 x 16 in flight', "x the other build's"],
+      ...['CPU time of a write, 50 x 16 in flight', "x the other build's"],
       ...['-', '1.05', '1', 'not measured'],
     ],
-    ['processor time of a write, two shards', "x one shard's", '-', '1.8', '1.5', 'not measured'],
-    ['processor time of a read, two shards', "x one shard's", '-', '2.2', '1.5', 'not measured'],
-    ['processor time of a binary set, 50 clients', 'x text', '1.00', '1.25', '1', 'stretch'],
+    ['CPU time of a write, two shards', "x one shard's", '-', '1.8', '1.5', 'not measured'],
+    ['CPU time of a read, two shards', "x one shard's", '-', '2.2', '1.5', 'not measured'],
+    ['CPU time of a binary set, 50 clients', 'x text', '1.00', '1.25', '1', 'stretch'],
     ['the same, 50 x 16 in flight', 'x text', '-', '1.25', '1', 'not measured'],
-    ['processor time of a binary get, 50 clients', 'x text', '-', '1.25', '1', 'not measured'],
+    ['CPU time of a binary get, 50 clients', 'x text', '-', '1.25', '1', 'not measured'],
     ['the same, 50 x 16 in flight', 'x text', '-', '1.25', '1', 'not measured'],
     ["after an hour's worth of writes", 'x the first minute', '0.94', '0.95', '1', 'NOT REACHED'],
   ])
