@@ -1,18 +1,18 @@
-/** The client libraries that are tried, the programs that use them, and what these need. */
+/** The client libraries under test, their test programs and their requirements. */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Library {
   readonly name: string
-  /** The Debian packages that it comes in. */
+  /** The Debian packages that provide it. */
   readonly packages: string
   readonly isInstalled: () => boolean
-  /** What runs its program against the server at `address`, with keys that begin with `prefix`. */
+  /** The command that runs its program against `address`, with keys under `prefix`. */
   readonly command: (address: string, prefix: string) => [string, ...string[]]
 }
 
-/** Debian's, where its packages go; there may be others. */
+/** Debian's interpreter, which sees Debian's packages; another one may be first in PATH. */
 export const PYTHON = '/usr/bin/python3'
 export const SPYMEMCACHED = '/usr/share/java/spymemcached.jar'
 const SYMFONY = '/usr/share/php/Symfony/Component'
@@ -48,7 +48,7 @@ function perl(name: string, packages: string): Library {
   }
 }
 
-/** `component` is the file of Symfony's that it needs, if any. */
+/** `component` is the Symfony file that the program needs, if any. */
 function php(name: string, component = ''): Library {
   const isThere = () => succeeds('php', '-r', 'new Memcached();')
   return {

@@ -1,9 +1,9 @@
 /**
- * The libraries that go on when one of the servers in their lists is gone, with the settings that
- * docs/guides/connect-a-client.md gives for it.
+ * The libraries that fail over to another server in their list, with the settings from
+ * docs/guides/connect-a-client.md.
  *
- * Their programs, in `lists`, set and get one key after the other, and print a line for each: when
- * that began (milliseconds since 1970), how many milliseconds it took, and 1 if both were done.
+ * Each program in `lists` sets and gets one key after another, and prints a line for each: the
+ * start (Unix milliseconds), the duration in milliseconds, and 1 if both calls succeeded.
  */
 import { PYTHON, SPYMEMCACHED } from './libraries.ts'
 
@@ -17,7 +17,7 @@ const PHP = {
   OPT_DEAD_TIMEOUT: 5,
 }
 
-/** What runs a program with these servers, which commas separate; by the library's name. */
+/** By library name: the command that runs its program with a comma-separated server list. */
 export const LISTS: Readonly<Record<string, (servers: string) => Command>> = {
   'memcached (PHP)': (servers) => ['php', 'php-memcached.php', servers, JSON.stringify(PHP)],
   'pylibmc (Python)': (servers) => python('pylibmc', servers, { behaviors: LIBMEMCACHED }),

@@ -1,15 +1,14 @@
 /**
- * A client program: a process that uses one library against one server, as a user would.
+ * A process that uses one client library against one server. It exercises the library's whole API,
+ * and then follows this line protocol with the test:
  *
- * It runs through all that the library offers, and then talks with the test, line by line:
+ *     program: writing             it now writes continuously
+ *     test:    settled             the killed servers are back
+ *     program: kept 812, 9 failed  the library recovered, and no acknowledged write is missing
+ *     test:    flush               no other program needs its items any more
+ *     program: done                flush_all worked; it exits with status 0
  *
- *     program: writing             from now on it writes, whatever happens
- *     test:    settled             whoever died is back
- *     program: kept 812, 9 failed  the library recovered, and all that was acknowledged is there
- *     test:    flush               nobody else needs his items any more
- *     program: done                flush_all worked; it ends with status 0
- *
- * What goes wrong is on its standard error, and ends it.
+ * On a failure it writes to standard error and exits.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -31,14 +30,14 @@ export class Program {
 
   constructor(command: string, args: readonly string[]) {
     this.#child = spawn(command, args, { cwd: PROGRAMS, stdio: 'pipe' })
-    // Two listeners for one end: a command that is missing has no exit.
+    // Listen for both events: a missing command emits `error` and never exits.
     this.#child.on('error', (error) => {
       this.#ended = String(error)
     })
     this.#child.on('close', (status, signal) => {
       this.#ended = `ended with ${signal ?? `status ${status}`}`
     })
-    this.#child.stdin.on('error', () => {}) // It has ended: whoever waits for it is told.
+    this.#child.stdin.on('error', () => {}) // It has exited, which `hear` reports.
     this.#child.stdout.on('data', (chunk) => {
       this.#output += chunk
     })
@@ -47,7 +46,7 @@ export class Program {
     })
   }
 
-  /** What matches in its output, once it has come. @throws if the program ends before, or hangs. */
+  /** Waits for matching output. @throws if the program exits first, or hangs. */
   async hear(line: RegExp): Promise<string> {
     const heard = () => this.#output.match(line)?.[0]
     await eventually(`${line}`, () => heard() ?? this.#ended, STEP_MS).catch((error) => {

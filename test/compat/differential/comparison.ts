@@ -1,8 +1,6 @@
 /**
- * Sequences against a reference and a subject, and what they answer differently.
- *
- * In: two servers, seeds. Out: the differences, each shrunk to the few requests that
- * show it; of those that look alike only the first.
+ * Runs seeded sequences against a reference and a subject. Each kind of difference is reported
+ * once, shrunk to the few requests that show it.
  */
 import { type Answer, converse, type Endpoint } from './conversation.ts'
 import { describeMessage, type Message } from './message.ts'
@@ -16,18 +14,18 @@ import {
 import { shrink } from './shrink.ts'
 
 const PREFIXES = 36 ** 5
-/** No number begins like a key, and a flag z is none: so a key in any place is the same for all. */
+/** `z` starts no number and is no meta flag, so a misplaced key means the same to both servers. */
 const PREFIX_FIRST = 'z'
-/** So many sequences are made, those that may overlap run at once, and then the others. */
+/** Sequences per round. Those that may overlap run concurrently, and then the exclusive ones. */
 const CHUNK = 400
-/** Beyond these, differences are only counted. */
+/** Further differences are only counted. */
 const FINDINGS_MAX = 40
 
 export interface Discrepancy {
   readonly reference: readonly Answer[]
   readonly subject: readonly Answer[]
-  /** Alike for discrepancies that look alike. */
-  readonly looks: string
+  /** A signature that similar discrepancies share. */
+  readonly signature: string
 }
 
 export interface Finding extends Discrepancy {
@@ -38,7 +36,7 @@ export interface Finding extends Discrepancy {
 export interface Plan {
   readonly firstSeed: number
   readonly count: number
-  /** How many at once. */
+  /** Number of concurrent sequences. */
   readonly parallel: number
   readonly protocol?: Protocol
   readonly isExcused: IsExcused
@@ -49,7 +47,7 @@ export interface Plan {
 export class Comparison {
   readonly #reference: Endpoint
   readonly #subject: Endpoint
-  /** Keys of earlier runs may still be there. */
+  /** Random, because keys from earlier runs may remain. */
   #prefix = Math.floor(Math.random() * PREFIXES)
 
   constructor(reference: Endpoint, subject: Endpoint) {
@@ -59,7 +57,7 @@ export class Comparison {
 
   /** @returns how many sequences were answered differently. */
   async run(plan: Plan): Promise<number> {
-    const looks = new Set<string>()
+    const signatures = new Set<string>()
     let differing = 0
     let requestCount = 0
     const compare = async ({ seed, sequence }: { seed: number; sequence: Sequence }) => {
@@ -67,8 +65,8 @@ export class Comparison {
       const discrepancy = await this.compare(sequence)
       if (!discrepancy) return
       differing++
-      if (looks.has(discrepancy.looks) || looks.size >= FINDINGS_MAX) return
-      looks.add(discrepancy.looks)
+      if (signatures.has(discrepancy.signature) || signatures.size >= FINDINGS_MAX) return
+      signatures.add(discrepancy.signature)
       plan.onFinding({ seed, ...(await this.#shrink(sequence, discrepancy)) })
     }
     for (let done = 0; done < plan.count; done += CHUNK) {
@@ -94,8 +92,8 @@ export class Comparison {
       converse(this.#reference, sequence, prefix),
       converse(this.#subject, sequence, prefix),
     ])
-    const looks = difference(reference, subject, prefix)
-    return looks === null ? null : { reference, subject, looks }
+    const signature = difference(reference, subject, prefix)
+    return signature === null ? null : { reference, subject, signature }
   }
 
   async #shrink(
@@ -105,7 +103,7 @@ export class Comparison {
     let best = { sequence, ...discrepancy }
     await shrink(sequence, async (smaller) => {
       const found = await this.compare(smaller)
-      if (found?.looks !== discrepancy.looks) return false
+      if (found?.signature !== discrepancy.signature) return false
       best = { sequence: smaller, ...found }
       return true
     })
@@ -114,8 +112,8 @@ export class Comparison {
 }
 
 /**
- * The first difference, without what is different each time; null where there is none.
- * That nobody answers is one as well: then nothing was compared.
+ * The signature of the first difference, or null if there is none. A timeout on both servers also
+ * counts, because nothing was compared.
  */
 function difference(
   reference: readonly Answer[],
@@ -137,7 +135,7 @@ export function requestsOf({ batches }: Sequence): Message[] {
   return batches.flatMap(({ requests }) => requests)
 }
 
-/** What to send, and who answers what. */
+/** Formats the requests and each server's replies. */
 export function describeFinding({ seed, sequence, reference, subject }: Finding): string {
   const lines = [`seed ${seed}:`]
   for (const [at, batch] of sequence.batches.entries()) {

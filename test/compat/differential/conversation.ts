@@ -1,8 +1,6 @@
 /**
- * One sequence against one server, over real connections.
- *
- * In: a sequence. Out: what was answered, batch by batch, made even. Every wait is
- * bounded: a server that neither answers nor closes is `silent`.
+ * Runs one sequence against one server over real connections, and returns the normalized replies to
+ * each batch. A server that neither replies nor closes in time is `silent`.
  */
 import net from 'node:net'
 import {
@@ -21,11 +19,11 @@ import type { Batch, Sequence } from './sequence.ts'
 
 const SILENCE_MS = 10_000
 /**
- * Ends the wait for a block: memcached forgets replies it has not sent if that does not end.
- * Then an item is set, to use up the unique that memcached gives to the next one after an
- * ms with a bad block, be it on another connection.
+ * Padding that completes a pending data block; otherwise memcached drops its unsent replies. The
+ * set then consumes the CAS unique that memcached gives to the next item after an ms with a bad
+ * block, even on another connection.
  */
-const WHAT_IS_OWED = `${'mn\r\n'.repeat(OWED_BYTES_MAX / 2)}set ${PREFIX}! 0 0 0 noreply\r\n\r\n`
+const PADDING = `${'mn\r\n'.repeat(OWED_BYTES_MAX / 2)}set ${PREFIX}! 0 0 0 noreply\r\n\r\n`
 
 export interface Endpoint {
   readonly host: string
@@ -38,13 +36,13 @@ export interface Answer {
   readonly end: 'answered' | 'closed' | 'silent'
 }
 
-/** @param prefix of all keys; six characters, never used before */
+/** @param prefix Key prefix: six characters, never used before. */
 export async function converse(
   endpoint: Endpoint,
   { batches }: Sequence,
   prefix: string,
 ): Promise<Answer[]> {
-  const evener = new Evener()
+  const normalizer = new Evener()
   const answers: Answer[] = []
   // One connection for each protocol.
   const wires = new Map<boolean, Wire>()
@@ -52,34 +50,34 @@ export async function converse(
     const isBinary = batch.requests.some(isPacket)
     const wire = wires.get(isBinary) ?? (await Wire.open(endpoint))
     wires.set(isBinary, wire)
-    const { newestUnique, earlierUnique } = evener
+    const { newestUnique, earlierUnique } = normalizer
     const values = { prefix, newestUnique, earlierUnique }
     const texts = batch.requests.map((request) => textFor(endpoint, request, values))
     const isLoose = batch.requests.some(({ framing }) => framing === 'loose')
-    await wire.send(texts.join('') + (isLoose ? render(WHAT_IS_OWED, values) : ''), batch)
+    await wire.send(texts.join('') + (isLoose ? render(PADDING, values) : ''), batch)
     const last = isBinary ? lastPacket(answers.length) : lastLine(`${prefix}${answers.length}`)
     const end = await wire.answered(batch.ends ? null : last)
     const text = wire.take()
-    answers.push({ lines: isBinary ? evener.takePackets(text) : evener.take(text), end })
+    answers.push({ lines: isBinary ? normalizer.takePackets(text) : normalizer.take(text), end })
     if (end !== 'answered') wires.delete(isBinary)
   }
   for (const wire of wires.values()) wire.close()
   return answers
 }
 
-/** What ends a batch, and its reply, which nothing else has. */
-interface Last {
+/** The sentinel request that ends a batch, and its unique reply. */
+interface Sentinel {
   readonly question: string
   readonly answer: string
 }
 
-function lastLine(name: string): Last {
+function lastLine(name: string): Sentinel {
   return { question: `mg ${name}! O${name}\r\n`, answer: `EN O${name}\r\n` }
 }
 
 /**
- * memcached's flush_all may leave out what was read in the same second. Its keys are
- * removed behind it, so that what it means is what is compared.
+ * memcached's flush_all may spare items read in the same second. Delete the keys after it, so that
+ * its intended effect is compared.
  */
 function textFor({ isMemcached }: Endpoint, request: Message, values: Values): string {
   const text = renderMessage(request, values)
@@ -143,8 +141,8 @@ class Wire {
     else this.#socket.write(last, 'latin1')
   }
 
-  /** Waits until all is answered that was sent; without a last one, until the connection ends. */
-  async answered(last: Last | null): Promise<Answer['end']> {
+  /** Waits for the sentinel's reply or, without a sentinel, for the connection to close. */
+  async answered(last: Sentinel | null): Promise<Answer['end']> {
     if (last) this.#socket.write(last.question, 'latin1')
     const end = await new Promise<Answer['end']>((resolve) => {
       const timer = setTimeout(() => resolve('silent'), SILENCE_MS)

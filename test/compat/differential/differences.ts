@@ -1,7 +1,7 @@
 /**
- * Where this store is known to answer otherwise than memcached 1.6.45, under the numbers
- * that docs/reference/protocol.md gives them. Requests that would show one are left out; every
- * other difference fails. Those that are in replies only are made even in even.ts.
+ * Known differences from memcached 1.6.45, numbered as in docs/reference/protocol.md. Requests that
+ * would show one are excluded, and any other difference fails. even.ts normalizes the differences
+ * that affect only replies.
  */
 import { hasLongWord, isBase64Key, type Request, wordsOf } from '../../stress/fuzz/request.ts'
 import { isPacket, type Message } from './message.ts'
@@ -15,7 +15,7 @@ import type { IsExcused } from './sequence.ts'
 
 interface Difference {
   readonly name: string
-  /** @param before The requests before it that are not left out, of the same sequence. */
+  /** @param before The preceding requests of the sequence that were not excluded. */
   readonly isShownBy: (
     words: readonly string[],
     request: Request,
@@ -23,17 +23,17 @@ interface Difference {
   ) => boolean
 }
 
-/** Whose behaviour this store has. */
+/** The memcached version whose behaviour this store follows. */
 const MEASURED_VERSION = '1.6.45'
 
 const STORE_VERBS = ['set', 'add', 'replace', 'append', 'prepend', 'cas']
 const EXPTIME_MAX = 2 ** 31 - 1
-/** -1 without a sign. Storage commands take it alike. */
+/** -1 as an unsigned number. Storage commands treat it the same on both servers. */
 const UNSIGNED_MINUS_ONE = 2 ** 32 - 1
-/** A longer one does not fit 64 bits, and is refused by both. */
+/** Longer numbers overflow 64 bits, and both servers reject them. */
 const DIGITS_MAX = 18
 const OPAQUE_MAX = 32
-/** A larger value is past the limit, but one past the other limit is no value at all. */
+/** A value above the first limit is too large; a length above the second is invalid. */
 const LARGE_BYTES = 1_000_000
 const ANNOUNCED_BYTES_MAX = 2_147_483_645
 
@@ -45,7 +45,7 @@ const hasFlag = (words: readonly string[], letter: string) =>
 const hasKeyTooLong = (words: readonly string[]) =>
   hasLongWord({ line: words.join(' '), lineEnd: '\r\n', block: '', framing: 'tight' })
 
-/** What a request gives as exptimes. */
+/** The exptime arguments of a request. */
 function exptimeTextsOf(words: readonly string[]): string[] {
   const [verb = ''] = words
   if (isMeta(words)) {
@@ -56,14 +56,14 @@ function exptimeTextsOf(words: readonly string[]): string[] {
   return [words[at] ?? '']
 }
 
-/** Those that are numbers. */
+/** The exptime arguments that are numbers. */
 function exptimesOf(words: readonly string[]): number[] {
   return exptimeTextsOf(words)
     .filter((text) => /^\s*[+-]?\d+$/.test(text))
     .map(Number)
 }
 
-/** A number that only memcached takes for one. */
+/** Whether an argument is a number only to memcached. */
 function hasOddNumber(words: readonly string[]): boolean {
   const [verb = '', , first = '', second = ''] = words
   const isMinus = (text = '') => /^-0*$/.test(text)
@@ -148,7 +148,7 @@ const DIFFERENCES: readonly Difference[] = [
   },
 ]
 
-/** A follower answers what it sent to the leader maybe before it has it. */
+/** A follower may reply to a forwarded write before it has applied that write itself. */
 const OF_FOLLOWER: Difference = {
   name: '18: at a follower, if an item was hit that may have been touched, or made by an mg',
   isShownBy: (words, _, before) =>
@@ -161,8 +161,8 @@ const OF_FOLLOWER: Difference = {
 }
 
 /**
- * What memcacheds before 1.6.45 do otherwise than it, measured with 1.6.18, is all that
- * is spoilt, and younger flags: of their requests only those remain that look like these.
+ * Older memcached (measured with 1.6.18) differs from 1.6.45 on malformed requests and newer flags,
+ * so only requests of these forms are compared with it.
  */
 const UNIQUE = '(?:\\d{1,19}|18446744073709551615|[\\u0100\\u0101])'
 const META_FLAGS = `(?: [vtfchlkubI]| [TRJD]-?\\d{1,10}| F\\d{1,9}| M[EAPRSID+-]| O[^ ]{0,31})*`
@@ -181,7 +181,7 @@ const OLDER: readonly RegExp[] = [
   new RegExp(`^m[sd] [^ ]+(?: \\d+)? C${UNIQUE}${META_FLAGS}$`),
 ]
 
-/** With one above 2^63, memcached looked for a minus behind the value's end. */
+/** For a value above 2^63, older memcached looked for a minus sign past the value's end. */
 const HUGE_NUMBER = /\d{19}/
 
 function hasFlagTwice(words: readonly string[]): boolean {
@@ -199,7 +199,7 @@ const OF_OLDER: Difference = {
     !OLDER.some((form) => form.test(request.line)),
 }
 
-/** Not a difference: what is answered depends on how fast the sequence is. */
+/** Not a difference: replies with shorter exptimes depend on how fast the sequence runs. */
 const SOON_SECONDS = 500
 
 function dependsOnTime(words: readonly string[]): boolean {
@@ -207,7 +207,7 @@ function dependsOnTime(words: readonly string[]): boolean {
   return times.some((time) => time > 0 && time < SOON_SECONDS)
 }
 
-/** @param version of the memcached to compare with */
+/** @param version The version of the reference memcached. */
 export function differencesFrom(version: string, isFollower = false): Differences {
   const isOlder = version.localeCompare(MEASURED_VERSION, 'en', { numeric: true }) < 0
   return {
@@ -221,7 +221,7 @@ export interface Differences {
   readonly binary: readonly PacketDifference[]
 }
 
-/** Counts what is left out, by name. */
+/** Counts the excluded requests by difference. */
 export class Excuses {
   readonly counts = new Map<string, number>()
   readonly #differences: Differences

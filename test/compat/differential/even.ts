@@ -1,21 +1,18 @@
 /**
- * Makes what one server answered comparable with what another one did.
- *
- * In: replies, batch by batch, of one sequence. Out: lines of text, in which only what
- * must differ between two servers is replaced: each cas unique by the order of its first
- * appearance, what depends on the time that passes, and what is about the server itself.
- * Remembers the uniques, which later requests name.
+ * Normalizes one sequence's replies, so that two servers can be compared. It replaces only what
+ * must differ: CAS uniques (by order of first appearance), times, and details of the server itself.
+ * It also remembers the latest CAS uniques for use in later requests.
  */
 import { cutReplies, type Reply } from '../../stress/fuzz/replies.ts'
 import { linesOf } from './packet-replies.ts'
 
-/** A time left up to here is rounded; more is the end of the 32-bit clock. */
+/** TTLs up to this are rounded; larger ones reach the end of the 32-bit clock. */
 const TTL_MAX = 3_000_000
 const TTL_STEP = 1_000
-/** What memcached writes for a time that is over, here 0: seconds less than zero, unsigned. */
+/** memcached prints an elapsed TTL as an unsigned negative number; this store prints 0. */
 const WRAPPED = 2 ** 31
 
-/** What requests name before a unique was seen. No server comes as far. */
+/** Used until a CAS unique has been seen. No server reaches this value. */
 const NO_ITEMS_UNIQUE = 999_999_999_999_998n
 
 export class Evener {
@@ -33,21 +30,21 @@ export class Evener {
 
   take(text: string): string[] {
     const { replies, rest } = cutReplies(text)
-    const lines = replies.map((reply) => this.#even(reply)).filter((line) => line !== null)
+    const lines = replies.map((reply) => this.#normalize(reply)).filter((line) => line !== null)
     return rest === '' ? lines : [...lines, `unfinished: ${rest}`]
   }
 
-  /** Of the binary protocol. */
+  /** Like `take`, for the binary protocol. */
   takePackets(text: string): string[] {
     return linesOf(text, (unique) => this.#unique(unique))
   }
 
-  #even({ line, data }: Reply): string | null {
-    const evened = this.#evenLine(line)
-    return data === null || evened === null ? evened : `${evened}\n${data}`
+  #normalize({ line, data }: Reply): string | null {
+    const normalized = this.#normalizeLine(line)
+    return data === null || normalized === null ? normalized : `${normalized}\n${data}`
   }
 
-  #evenLine(line: string): string | null {
+  #normalizeLine(line: string): string | null {
     const words = line.split(' ')
     switch (words[0]) {
       // 1.6.45 has a second line end after the reply to a key that is too long.
@@ -61,11 +58,11 @@ export class Evener {
       case 'EX':
       case 'NS':
       case 'NF':
-        return this.#evenFlags(line).join(' ')
+        return this.#normalizeFlags(line).join(' ')
       case 'ME':
         return line
           .replace(/^ME [^ ]+/, 'ME ?')
-          .replace(/ exp=(\d+|-\d{2,})/, (_, seconds) => ` exp=${evenTtl(seconds)}`)
+          .replace(/ exp=(\d+|-\d{2,})/, (_, seconds) => ` exp=${normalizeTtl(seconds)}`)
           .replace(/ cas=(\d+)/, (_, unique) => ` cas=${this.#unique(unique)}`)
           .replace(/ la=\d+/, ' la=?')
           .replace(/ cls=\d+ size=\d+$/, ' cls=? size=?')
@@ -78,19 +75,19 @@ export class Evener {
     return line
   }
 
-  /** A key in base64 becomes what it stands for: whose flag b counts is left open. */
-  #evenFlags(line: string): string[] {
+  /** Decodes base64 keys: it is unspecified which request's `b` flag decides the encoding. */
+  #normalizeFlags(line: string): string[] {
     const decoded = line.replace(/ k([^ ]+) b(?= |$)/, (_, base64) => {
       return ` k${Buffer.from(base64, 'base64').toString('latin1')}`
     })
-    return decoded.split(' ').map((word, at) => (at === 0 ? word : this.#evenFlag(word)))
+    return decoded.split(' ').map((word, at) => (at === 0 ? word : this.#normalizeFlag(word)))
   }
 
-  #evenFlag(word: string): string {
+  #normalizeFlag(word: string): string {
     const rest = word.slice(1)
     if (!/^\d+$/.test(rest)) return word
     if (word[0] === 'c') return `c${this.#unique(rest)}`
-    if (word[0] === 't') return `t${evenTtl(rest)}`
+    if (word[0] === 't') return `t${normalizeTtl(rest)}`
     return word[0] === 'l' ? 'l?' : word
   }
 
@@ -107,7 +104,7 @@ export class Evener {
   }
 }
 
-function evenTtl(text: string): string {
+function normalizeTtl(text: string): string {
   const seconds = Number(text)
   if (seconds > WRAPPED || seconds < -1) return '0'
   if (seconds > TTL_MAX) return '(far)'

@@ -1,14 +1,8 @@
 /**
- * npm run differential -- --memcached PATH                 a program to be started
- * npm run differential -- --memcached HOST:PORT            or one that is running
- *   --sequences 100000 --seed 1                            so many, from this seed on
- *   --binary                                               the binary protocol, and text beside it
- *   --follower                                             ask a follower, not the leader
- *   --against PATH|HOST:PORT                               another memcached, for a check of the check
+ * Sends random request sequences to memcached and to a real three-server cluster. Replies must
+ * match byte for byte, except as even.ts and differences.ts allow; otherwise it exits with 1.
  *
- * Random sequences of requests against memcached and against a real cluster of three
- * servers; every reply must be the same, byte for byte, but for what even.ts replaces
- * and what differences.ts names. Exit status 1 where one is not.
+ *     npm run differential -- --memcached PATH|HOST:PORT   (--help lists the other flags)
  */
 import { Command } from 'commander'
 import { parseCount } from '../../../bin/lib/flags.ts'
@@ -29,12 +23,12 @@ interface Flags {
 }
 
 const flags = new Command('differential')
-  .description('Compares what memcached answers with what this store does.')
+  .description('Compares the replies of memcached and this store.')
   .requiredOption('--memcached <path|host:port>', 'the memcached to compare with')
-  .option('--sequences <count>', 'how many', parseCount, 100_000)
-  .option('--seed <number>', 'the first one', parseCount, 1)
-  .option('--parallel <count>', 'how many at once', parseCount, 32)
-  .option('--binary', 'speak the binary protocol, in half of the sequences text as well')
+  .option('--sequences <count>', 'number of sequences', parseCount, 100_000)
+  .option('--seed <number>', 'first seed', parseCount, 1)
+  .option('--parallel <count>', 'concurrent sequences', parseCount, 32)
+  .option('--binary', 'use the binary protocol, mixed with text in half of the sequences')
   .option('--follower', 'compare with a follower')
   .option('--against <path|host:port>', 'compare with another memcached instead of this store')
   .parse()
@@ -44,7 +38,7 @@ const print = (line: string) => void process.stdout.write(`${line}\n`)
 
 const ends: (() => Promise<void>)[] = []
 let ending: Promise<void> | null = null
-/** A signal and the error it makes both wait for the one end: no process is left behind. */
+/** A signal and the error that it causes share one shutdown, so no process is left behind. */
 const endAll = () => {
   ending ??= (async () => {
     for (let end = ends.pop(); end; end = ends.pop()) await end()

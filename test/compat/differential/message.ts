@@ -1,7 +1,4 @@
-/**
- * What a client sends, in either protocol. The rest of this directory handles both
- * alike through these functions.
- */
+/** A request in either protocol, and functions that handle both alike. */
 import {
   PREFIX,
   type Request,
@@ -29,7 +26,7 @@ export function describeMessage(message: Message): string {
 
 type Simplify = (message: Message) => Message
 
-/** How to make it smaller, one way after the other. */
+/** The simplifications to try when shrinking, in order. */
 export function simplificationsOf(message: Message): Simplify[] {
   if (!isPacket(message)) {
     const words = wordsOf(message).keys()

@@ -1,7 +1,4 @@
-/**
- * Where this store answers a packet otherwise than memcached 1.6.45, as differences.ts
- * says it of text.
- */
+/** Known differences from memcached 1.6.45 in the binary protocol; see differences.ts. */
 import { is, OPCODES, type Packet, valueBytesOf } from './packet.ts'
 
 export interface PacketDifference {
@@ -12,7 +9,7 @@ export interface PacketDifference {
 const BODY_BYTES_MAX = 2 ** 30
 const KNOWN: readonly number[] = Object.values(OPCODES)
 
-/** It waits for what a header announces, however much that is. */
+/** Older memcached waits for the announced body, however large. */
 export const PACKETS_OF_OLDER: PacketDifference = {
   name: 'binary: what memcached before 1.6.45 does otherwise',
   isShownBy: ({ lies }) => (lies.bodyBytes ?? 0) > BODY_BYTES_MAX,
@@ -29,7 +26,7 @@ export const PACKET_DIFFERENCES: readonly PacketDifference[] = [
     isShownBy: ({ opcode, key, extras }) => !KNOWN.includes(opcode) && key + extras !== '',
   },
   {
-    name: '20: a question for ways to log in that says more, where nobody logs in',
+    name: '20: a SASL list request with a key or extras, when authentication is off',
     isShownBy: (packet) => is(packet, 'saslList') && packet.key + packet.extras !== '',
   },
   {

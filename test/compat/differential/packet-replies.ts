@@ -1,29 +1,27 @@
 /**
- * What a server sends in the binary protocol, as lines that can be compared.
- *
- * In: all that a connection sent, as latin1. Out: a line for each packet, with every
- * field of its header. Left out are the statistics, but for some that every server has.
+ * Converts binary replies (latin1) to comparable lines, one per packet with every header field.
+ * Statistics are omitted, except for a few that every server has.
  */
 import { HEADER_BYTES, nameOf, OPCODES, REPLY_MAGIC } from './packet.ts'
 
 const STATISTICS = ['pid', 'curr_items', 'maxconns', 'detailed']
 
-/** @param evenUnique what to write for a cas unique */
-export function linesOf(text: string, evenUnique: (unique: string) => string): string[] {
+/** @param normalizeUnique Formats a CAS unique. */
+export function linesOf(text: string, normalizeUnique: (unique: string) => string): string[] {
   const bytes = Buffer.from(text, 'latin1')
   const lines: string[] = []
   let start = 0
   while (bytes.length - start >= HEADER_BYTES && bytes[start] === REPLY_MAGIC) {
     const end = start + HEADER_BYTES + bytes.readUInt32BE(start + 8)
     if (end > bytes.length) break
-    const line = lineOf(bytes.subarray(start, end), evenUnique)
+    const line = lineOf(bytes.subarray(start, end), normalizeUnique)
     if (line !== null) lines.push(line)
     start = end
   }
   return start === bytes.length ? lines : [...lines, `unfinished: ${text.slice(start)}`]
 }
 
-function lineOf(reply: Buffer, evenUnique: (unique: string) => string): string | null {
+function lineOf(reply: Buffer, normalizeUnique: (unique: string) => string): string | null {
   const opcode = reply.readUInt8(1)
   const keyBytes = reply.readUInt16BE(2)
   const extrasBytes = reply.readUInt8(4)
@@ -36,7 +34,7 @@ function lineOf(reply: Buffer, evenUnique: (unique: string) => string): string |
     nameOf(opcode),
     `status=${status}`,
     `opaque=${reply.readUInt32BE(12)}`,
-    `cas=${evenUnique(reply.readBigUInt64BE(16).toString())}`,
+    `cas=${normalizeUnique(reply.readBigUInt64BE(16).toString())}`,
     `type=${reply.readUInt8(5)}`,
   ].join(' ')
   if (opcode === OPCODES.stat && status === 0 && keyBytes > 0 && extrasBytes === 0) {

@@ -1,7 +1,4 @@
-/**
- * A request of memcached's binary protocol, as test code makes it: text like that of
- * ../fuzz/request.ts, with its marks, one character a byte.
- */
+/** A binary protocol request as latin1 text, with the placeholders of stress/fuzz/request.ts. */
 import {
   EARLIER_UNIQUE,
   KEY_BYTES_MAX,
@@ -16,7 +13,7 @@ export const HEADER_BYTES = 24
 const REQUEST_MAGIC = 0x80
 export const REPLY_MAGIC = 0x81
 
-/** Those that memcached serves. */
+/** The opcodes that memcached supports. */
 export const OPCODES = {
   get: 0x00,
   set: 0x01,
@@ -65,7 +62,7 @@ export function nameOf(opcode: number): string {
   return NAMES.get(opcode) ?? `0x${opcode.toString(16).padStart(2, '0')}`
 }
 
-/** What a header may say that is not true. */
+/** Overrides that make a header invalid. */
 export interface Lies {
   readonly magic?: number
   readonly bodyBytes?: number
@@ -76,15 +73,15 @@ export interface Packet {
   readonly extras: string
   readonly key: string
   readonly value: string
-  /** A number, or the mark of a unique that was seen. */
+  /** A number, or the placeholder for an observed CAS unique. */
   readonly unique: string
   readonly opaque: number
-  /** Bytes of the header that mean nothing in a request. */
+  /** Header bytes that are unused in a request. */
   readonly unused: number
   readonly lies: Lies
-  /** Its key is removed behind it, silently. */
+  /** Whether a quiet delete of its key follows. */
   readonly isCleanedUp: boolean
-  /** `closes`: what follows is not answered. */
+  /** `closes`: later requests get no reply. */
   readonly framing: 'tight' | 'closes'
 }
 
@@ -105,7 +102,6 @@ export function packet(name: OpcodeName, parts: Partial<Packet> = {}): Packet {
   return { ...NOTHING, opcode: OPCODES[name], ...parts }
 }
 
-/** Whether it is one of these. */
 export function is({ opcode }: Packet, ...names: readonly OpcodeName[]): boolean {
   return names.some((name) => OPCODES[name] === opcode)
 }
@@ -114,14 +110,13 @@ export function keyBytesOf({ key }: Packet): number {
   return render(key, SAMPLE).length
 }
 
-/** As its header has it. */
+/** The value length according to the header. */
 export function valueBytesOf(request: Packet): number {
   const { extras, value, lies } = request
   const { bodyBytes } = lies
   return bodyBytes === undefined ? value.length : bodyBytes - extras.length - keyBytesOf(request)
 }
 
-/** With a key that is too long for an item. */
 export function hasLongKey(request: Packet): boolean {
   return keyBytesOf(request) > KEY_BYTES_MAX
 }
@@ -151,18 +146,18 @@ function uniqueOf(text: string, { newestUnique, earlierUnique }: Values): bigint
   return text === EARLIER_UNIQUE ? earlierUnique : BigInt(text)
 }
 
-/** A deleteq of what is not there is answered, so it is made first. */
+/** A deleteq of a missing key gets a reply, so set the key first. */
 function removal(key: string, values: Values): string {
   const set = packet('setq', { key, extras: '\0'.repeat(8) })
   return renderPacket(set, values) + renderPacket(packet('deleteq', { key }), values)
 }
 
-/** As `REMOVE_ALL_KEYS` does. */
+/** The binary equivalent of `REMOVE_ALL_KEYS`. */
 export function removeAllKeys(values: Values): string {
   return ALL_KEYS.map((key) => removal(key, values)).join('')
 }
 
-/** Asks for a reply that nothing else has, and what that is. */
+/** A sentinel request and its unique reply. */
 export function lastPacket(number: number): { question: string; answer: string } {
   const question = renderPacket(packet('noop', { opaque: 0xff000000 + number }), SAMPLE)
   return { question, answer: String.fromCharCode(REPLY_MAGIC) + question.slice(1) }

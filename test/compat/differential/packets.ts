@@ -1,8 +1,4 @@
-/**
- * Random packets of memcached's binary protocol, good ones and spoilt ones.
- *
- * As in ../fuzz/words.ts nothing depends on how much time passes meanwhile.
- */
+/** Random binary protocol packets, valid and malformed. No reply depends on elapsed time. */
 import {
   EARLIER_UNIQUE,
   KEY_BYTES_MAX,
@@ -23,10 +19,10 @@ import {
 import type { Dice } from '../../support/random.ts'
 import { hasLongKey, OPCODES, type OpcodeName, type Packet, packet } from './packet.ts'
 
-/** Seconds from now up to 30 days, then times: long ago, and in 2038 and 2106. */
+/** Relative seconds up to 30 days, then absolute times: in the past, in 2038 and in 2106. */
 const EXPTIMES = [0, 0, 0, 0, 1_000, 100_000, 2_592_000]
 const ODD_EXPTIMES = [2_592_001, 1_000_000_000, 0x7fffffff, 0x80000000, 0xfffffffe, 0xffffffff]
-/** An increment with it makes no item. */
+/** With this exptime, an increment does not create the item. */
 const NO_ITEM = 0xffffffff
 const STAT_NAMES = [
   '',
@@ -70,14 +66,14 @@ function anyKey(dice: Dice): string {
   return dice.chance(0.04) ? PREFIX + UNSPOKEN_KEY_END : key(dice)
 }
 
-/** Mostly none. */
+/** Usually 0, for none. */
 function unique(dice: Dice): string {
   if (dice.chance(0.7)) return '0'
   if (dice.chance(0.6)) return NEWEST_UNIQUE
   return dice.chance(0.5) ? EARLIER_UNIQUE : dice.pick(CHOSEN_UNIQUES)
 }
 
-/** What becomes of the value that a larger one was to replace is left open. */
+/** The old value's fate after an oversized write is unspecified, so the key is deleted. */
 function withValue(name: OpcodeName, dice: Dice, taste: Taste, extras = ''): Packet {
   const data = value(dice, taste)
   return packet(name, {
@@ -144,7 +140,7 @@ const unknown: Generate = (dice) => {
 const quit: Generate = (dice) =>
   packet(dice.pick<OpcodeName>(['quit', 'quitq']), { framing: 'closes' })
 
-/** Lengths that its command does not have, or that cannot be. */
+/** Lengths that are wrong for the command, or impossible. */
 const otherLengths: Generate = (dice, taste) => {
   const good = dice.pick<Generate>([store, append, get, touch, remove, arithmetic, other])(
     dice,
@@ -165,7 +161,7 @@ const otherLengths: Generate = (dice, taste) => {
   ])()
 }
 
-/** A reply is lost where memcached closes the connection while more is coming in. */
+/** Keeps the value short: a reply is lost if memcached closes while input is still arriving. */
 function asLast(request: Packet): Packet {
   const value = request.value.slice(0, LAST_VALUE_BYTES_MAX)
   return { ...request, value, isCleanedUp: false, framing: 'closes' }
@@ -186,8 +182,8 @@ function goodPacket(dice: Dice, taste: Taste): Packet {
 }
 
 export function randomPacket(dice: Dice, taste: Taste): Packet {
-  const isSpoilt = dice.chance(taste.spoiltPercent / 200)
-  const generate = isSpoilt
+  const isMalformed = dice.chance(taste.spoiltPercent / 200)
+  const generate = isMalformed
     ? dice.pick([unknown, unknown, quit, otherLengths, otherLengths])
     : goodPacket
   const made = generate(dice, taste)

@@ -1,6 +1,4 @@
-/**
- * The memcached to compare with: one that is running, or a program to be started.
- */
+/** The reference memcached: a running server, or a program to start. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import net from 'node:net'
 import { eventually } from '../../support/eventually.ts'
@@ -9,8 +7,8 @@ import { kill } from '../../support/processes.ts'
 import type { Endpoint } from './conversation.ts'
 
 /**
- * Nothing may be evicted, and no client turned away. No other thread may hold an item:
- * then incr makes a new one of it, which is not padded and has no marks.
+ * No eviction and no rejected connections. Only one thread may hold items: incr replaces an item
+ * that another thread holds, which drops its padding and state bits.
  */
 const FLAGS = ['-m', '2048', '-c', '4096', '-t', '1', '-U', '0', '-l', '127.0.0.1']
 const QUIET = ['-o', 'no_lru_maintainer,no_lru_crawler']
@@ -21,7 +19,7 @@ export interface Reference {
   readonly stop: () => Promise<void>
 }
 
-/** @param where a path, or HOST:PORT of one that was started with flags like these */
+/** @param where A path, or HOST:PORT of a server started with equivalent flags. */
 export async function startReference(
   where: string,
   flags: readonly string[] = [],
@@ -53,7 +51,7 @@ export async function startReference(
   return { endpoint, version, stop: () => kill(child) }
 }
 
-/** The memcached that is installed, if one is. */
+/** The path of the installed memcached, or null. */
 export function findMemcached(): string | null {
   try {
     return execFileSync('sh', ['-c', 'command -v memcached'], { encoding: 'utf8' }).trim()

@@ -1,9 +1,8 @@
 /**
- * A random sequence of requests: what one client sends, in batches.
+ * A seeded random sequence of one client's requests, in batches.
  *
- * Of one seed always the same. A batch is sent at once, cut into pieces at random
- * places; the next one follows when it is answered, so that it can speak of the cas
- * uniques in its replies. After a batch that `ends`, the connection is closed.
+ * Each batch is pipelined and fragmented at random. The next batch waits for the replies, so that
+ * it can use their CAS uniques. After a batch that `ends`, the connection is closed.
  */
 import { hasLongWord, hasUnique, isLong, type Request, wordsOf } from '../../stress/fuzz/request.ts'
 import { randomRequest } from '../../stress/fuzz/requests.ts'
@@ -16,24 +15,24 @@ import { randomPacket } from './packets.ts'
 const REQUESTS_MIN = 5
 const REQUESTS_MAX = 30
 const BATCH_MAX = 10
-/** How often another protocol follows. */
+/** Probability of switching protocols before a request. */
 const SWITCH_CHANCE = 0.3
 
 export interface Batch {
-  /** All of one protocol. */
+  /** All in the same protocol. */
   readonly requests: readonly Message[]
-  /** Where it is cut into pieces: fractions of its length. */
+  /** Fragment boundaries, as fractions of the batch's length. */
   readonly cuts: readonly number[]
   readonly ends: boolean
 }
 
 export interface Sequence {
   readonly batches: readonly Batch[]
-  /** It empties the server: nothing else may happen meanwhile. */
+  /** The sequence flushes the server, so no other may run concurrently. */
   readonly isAlone: boolean
 }
 
-/** Whether a request, with these before it, is known to be answered otherwise: it is left out. */
+/** Whether to exclude a request because, after `before`, it shows a known difference. */
 export type IsExcused = (request: Message, before: readonly Message[]) => boolean
 
 /** `binary`: half of the sequences also use a connection that speaks text, for the same keys. */
@@ -53,14 +52,14 @@ export function randomSequence(
   while (requests.length < count) {
     if (isMixed && dice.chance(SWITCH_CHANCE)) speaks = speaks === 'text' ? 'binary' : 'text'
     const request = speaks === 'text' ? randomRequest(dice, taste) : randomPacket(dice, taste)
-    if (!isExcused(request, requests) && !isBlurredFlush(request)) requests.push(request)
+    if (!isExcused(request, requests) && !isAmbiguousFlush(request)) requests.push(request)
   }
   return { batches: inBatches(requests, dice), isAlone: taste.flush }
 }
 
 /**
- * Arithmetic and marks are never in one sequence: in memcached it depends on whether
- * earlier replies are still on their way if incr keeps an item's marks.
+ * Arithmetic and item state bits never share a sequence: whether memcached's incr keeps the bits
+ * depends on whether earlier replies are still being sent.
  */
 function randomTaste(dice: Dice): Taste {
   const arithmetic = dice.chance(0.5)
@@ -91,8 +90,8 @@ function inBatches(requests: readonly Message[], dice: Dice): Batch[] {
   return batches
 }
 
-/** Whether a flush_all was one has to be known: see `REMOVE_ALL_KEYS`. */
-function isBlurredFlush(request: Message): boolean {
+/** It must be clear whether a flush_all is executed; see `REMOVE_ALL_KEYS`. */
+function isAmbiguousFlush(request: Message): boolean {
   return !isPacket(request) && isFlush(request) && request.framing !== 'tight'
 }
 
@@ -106,11 +105,12 @@ const isPacketRead = (request: Packet) =>
   is(request, 'get', 'getk', 'getq', 'getkq', 'touch', 'gat', 'gatk', 'gatq', 'gatkq')
 
 /**
- * What closes a connection comes alone, so that it arrives whole. What is loose may eat up
- * what follows, which then must not matter. Where an incr's result is shorter than the value
- * was, memcached pads it, but not while a reply with the old one is on its way. And with the
- * reply to a get of too long a key it drops what it has not sent of the replies before. To
- * what is set after an ms with a bad block it gives an older unique.
+ * Rules for sharing a batch:
+ * - A request that closes the connection is sent alone, so that it arrives complete.
+ * - A loose request may consume later bytes, so those must not matter.
+ * - memcached pads a shortened incr result, unless a reply with the old value is being sent.
+ * - On a get of an overlong key, memcached drops earlier unsent replies.
+ * - After an ms with a bad block, memcached gives the next item an older CAS unique.
  */
 function mayFollow(batch: readonly Message[], request: Message): boolean {
   const packets = batch.filter(isPacket)

@@ -1,9 +1,4 @@
-/**
- * Makes a sequence that shows something smaller, as long as it still does.
- *
- * First whole batches go, then requests, then words or fields of them; what goes without
- * effect stays away.
- */
+/** Shrinks a failing sequence by removing batches, then requests, then words or fields. */
 import { type Message, simplificationsOf } from './message.ts'
 import { type Batch, type Sequence, toBatch } from './sequence.ts'
 

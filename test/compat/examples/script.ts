@@ -1,12 +1,8 @@
-/**
- * Runs a program of the examples or of the docs. With the project's folder as its own it imports
- * this package by its name. Ends only what it started, and all of that: a shell does not take along
- * the programs that it runs.
- */
+/** Runs an example program. Inside the project directory, it can import this package by name. */
 import { type ChildProcess, spawn } from 'node:child_process'
 
 export class Script {
-  /** What it wrote, errors included. */
+  /** Standard output and standard error. */
   output = ''
   readonly #child: ChildProcess
   readonly #ended: Promise<number | null>
@@ -14,7 +10,7 @@ export class Script {
 
   constructor(command: string, args: readonly string[], env: NodeJS.ProcessEnv, cwd: string) {
     const stdio = ['ignore', 'pipe', 'pipe'] as const
-    // With a process group of its own.
+    // Use a new process group, because killing a shell does not kill its children.
     this.#child = spawn(command, args, { cwd, env, stdio: [...stdio], detached: true })
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text) => {
@@ -27,14 +23,14 @@ export class Script {
     })
   }
 
-  /** What it wrote until its end. @throws where it failed. */
+  /** Waits for the exit and returns the output. @throws if the program fails. */
   async end(): Promise<string> {
     const code = await this.#ended
     if (code !== 0) throw new Error(`ended with ${code}: ${this.output}`)
     return this.output
   }
 
-  /** Waits until it has written that. @returns the match. @throws where it ends before. */
+  /** Waits for matching output. @throws if the program exits first. */
   hear(pattern: RegExp): Promise<RegExpExecArray> {
     return new Promise((resolve, reject) => {
       this.#onOutput = () => {
@@ -46,7 +42,7 @@ export class Script {
     })
   }
 
-  /** Resolves when nothing is left of it that could write. */
+  /** Signals the process group, and resolves once its output is closed. */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const { pid, exitCode, signalCode } = this.#child
     if (pid !== undefined && exitCode === null && signalCode === null) process.kill(-pid, signal)

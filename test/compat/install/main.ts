@@ -1,10 +1,9 @@
 /**
- * What users install, used where they install it: the package as a tarball and from a git URL,
- * each in an empty folder, without the lock file of this one.
+ * `npm run test:install [-- tarball|git]` installs the package as users do, into an empty directory
+ * without this lock file: from a tarball, and from the git URL of the last commit.
  *
- * `npm run test:install`, and with `-- tarball` or `-- git` one of them. A cluster is started
- * there; a value is set and read, the leader is ended by kill -9, and the value is read again. The
- * git URL is that of the last commit. Node and npm are those in PATH.
+ * It starts a cluster there, sets and reads a value, kills the leader, and reads the value again.
+ * It uses the Node.js and npm in PATH.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -17,7 +16,7 @@ import { io, makeDirectory } from '../../support/processes.ts'
 
 const PORTS = 9
 const SERVERS = 3
-/** Of what the cluster says, shown when something fails. */
+/** How much cluster output is shown on failure. */
 const LOG_CHARACTERS = 4_000
 
 const run = promisify(execFile)
@@ -27,7 +26,7 @@ async function textOf(program: string, args: readonly string[], cwd: string): Pr
   return (await run(program, args, { cwd })).stdout.trim()
 }
 
-/** Resolves with how long it took. */
+/** @returns the formatted duration. */
 async function install(folder: string, spec: string): Promise<string> {
   const startMs = Date.now()
   mkdirSync(folder)
@@ -67,7 +66,7 @@ async function use(folder: string, port: number): Promise<string> {
   }
   try {
     await eventually('all servers vote', async () => {
-      if (cluster.exitCode !== null) throw new Error('it has ended')
+      if (cluster.exitCode !== null) throw new Error('the cluster has exited')
       const { leader, members } = await fetchStatus(io, [balancer])
       return leader !== null && members.filter(({ voter }) => voter).length === SERVERS
     })
@@ -82,7 +81,7 @@ async function use(folder: string, port: number): Promise<string> {
     await expectHello()
     return `the page, set, read, kill -9 of the leader (${pid}), read again`
   } catch (error) {
-    throw new Error(`${(error as Error).message}\nThe cluster said:\n${log}`)
+    throw new Error(`${(error as Error).message}\nCluster output:\n${log}`)
   } finally {
     await stop(cluster)
   }
@@ -104,7 +103,7 @@ console.log(typeof open)`
   return 'a CommonJS program in TypeScript compiles and runs'
 }
 
-/** Its members end with it, however it ends. */
+/** The members exit with `store up`, however it ends. */
 async function stop(cluster: ChildProcess): Promise<void> {
   if (cluster.exitCode !== null || cluster.signalCode !== null) return
   const ended = new Promise((resolve) => cluster.once('exit', resolve))
@@ -122,14 +121,14 @@ try {
   const port = await freePorts(2 * PORTS)
   const [only] = process.argv.slice(2)
   const chosen = Object.entries(specs).filter(([name]) => only === undefined || name === only)
-  if (chosen.length === 0) throw new Error(`no way to install: ${only}; tarball and git are`)
+  if (chosen.length === 0) throw new Error(`unknown method ${only}: use tarball or git`)
   const all = chosen.map(async ([name, spec], at) => {
     const folder = join(directory, name)
     const took = await install(folder, spec)
     say(`${name}: installed in ${took}: ${await use(folder, port + at * PORTS)}`)
     if (name === 'tarball') say(`${name}: ${await useFromCommonJs(folder)}`)
   })
-  // Nothing of one may run on when the other has failed.
+  // Wait for both, so that a failure of one leaves no process of the other running.
   const failed = (await Promise.allSettled(all)).flatMap((result) =>
     result.status === 'rejected' ? [result.reason as Error] : [],
   )

@@ -1,4 +1,4 @@
-# Loaded before a test of memcached's, for what it has to do otherwise here.
+# Loaded before each of memcached's tests, to adapt it to this store.
 package Adapted;
 use strict;
 use MemcachedTest ();
@@ -6,12 +6,12 @@ use Socket qw(MSG_DONTWAIT MSG_PEEK);
 
 no warnings 'redefine';
 
-# Only memcached's debug build can move its clock (debugtime); here a test waits instead,
-# and a bit longer, because clocks that count whole seconds are late by up to one.
+# Only memcached's debug build can move its clock (debugtime), so sleep instead, with a margin
+# because clocks that count whole seconds lag by up to one.
 *MemcachedTest::mem_move_time = sub { select undef, undef, undef, $_[1] + 1.5 };
 
-# A test goes on with its connection while that has a peer. This store's servers still
-# listen for a while after they have ended one, so that their last reply arrives.
+# A test reuses its connection while that has a peer. This store keeps a closed connection half-open
+# for a while, so that the last reply arrives; reconnect in that case.
 my $sock = \&Memcached::Handle::sock;
 *Memcached::Handle::sock = sub {
     my ($self) = @_;

@@ -1,18 +1,16 @@
 /**
- * Stands for memcached where a test starts its servers itself: a cluster of three
- * of ours, with the flags that say the same. On the port that the test wants (-p), or
- * at the Unix socket (-s), it passes everything on to the leader, or to a follower
- * (TESTED_ROLE), as soon as there is one. It ends when that server has ended, or when
- * it is told to.
+ * Replaces memcached for tests that start their own server. It starts a three-server cluster with
+ * equivalent flags, and relays the requested port (-p) or Unix socket (-s) to the leader or a
+ * follower (TESTED_ROLE). It exits when that server does, or on a signal.
  */
 import net from 'node:net'
 import { OwnCluster, socketOf } from './servers.ts'
 
-/** Ours for memcached's. */
+/** Maps memcached's flags to ours. */
 const FLAGS: Readonly<Record<string, string>> = { '-A': '--enable-shutdown' }
 
 const args = process.argv.slice(2)
-const path = valueBehind('-s')
+const path = valueAfter('-s')
 const role = process.env.TESTED_ROLE === 'follower' ? 'follower' : 'leader'
 const cluster = new OwnCluster()
 let ending: Promise<void> | null = null
@@ -23,9 +21,9 @@ const listener = net.createServer({ pauseOnConnect: true }, (client) => {
   void server.then((where) => relay(client, net.connect(where)))
 })
 if (path) listener.listen(path)
-else listener.listen(Number(valueBehind('-p')), '127.0.0.1')
+else listener.listen(Number(valueAfter('-p')), '127.0.0.1')
 
-/** Where the server is that is tested. */
+/** @returns the address of the server under test. */
 async function prepare(): Promise<net.NetConnectOpts> {
   try {
     const flags = args.flatMap((flag) => FLAGS[flag] ?? [])
@@ -38,7 +36,7 @@ async function prepare(): Promise<net.NetConnectOpts> {
   }
 }
 
-function valueBehind(flag: string): string | undefined {
+function valueAfter(flag: string): string | undefined {
   return args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined
 }
 
@@ -52,7 +50,7 @@ function relay(client: net.Socket, server: net.Socket): void {
   }
 }
 
-/** Its servers end as well, which is no reason to begin again. */
+/** Idempotent, because stopping the servers calls it again. */
 async function end(): Promise<never> {
   ending ??= cluster.stop()
   await ending

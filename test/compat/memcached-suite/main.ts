@@ -1,16 +1,12 @@
 /**
- * npm run test:memcached -- DIR                      memcached's own tests, against a cluster
- * npm run test:memcached -- DIR --only getset        one of them
- * npm run test:memcached -- DIR --server HOST:PORT   against a server that runs already
+ * npm run test:memcached -- DIR [--only getset] [--server HOST:PORT]
  *
- * DIR holds memcached's sources, of which the tests in t/ are used as they are;
- * nothing has to be built. Each is run against the leader and then against a
- * follower, without items and with counters at zero, and so is memccapable of
- * libmemcached's tools. suite.ts says which are run, which may fail, and why the
- * others are not run.
+ * Runs the tests in t/ of memcached's sources (DIR; no build needed) and libmemcached's
+ * memccapable, against the leader and then a follower, each with no items and reset counters.
+ * suite.ts lists which tests run, which may fail, and why the others are skipped.
  *
- * Exit status 1 where a subtest failed that may not, where a test did not come to
- * its end, where a server died, or where DIR has a test that suite.ts doesn't know.
+ * Exits with 1 on an unexpected failure, an incomplete test, a dead server, or a test that suite.ts
+ * does not list.
  */
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -37,10 +33,10 @@ const progress = (line: string) => void process.stderr.write(`${line}\n`)
 const command = new Command('test:memcached')
   .description("Runs memcached's own tests of its protocols, and memccapable.")
   .argument('<dir>', "memcached's sources: t/ and t/lib/ are needed, and nothing built")
-  .option('--server <host:port>', 'test this one instead; all its items are lost', parseAddress)
+  .option('--server <host:port>', 'test a running server; deletes all its items', parseAddress)
   .option(
     '--only <name>',
-    'only this one, like getset or memccapable; may be repeated',
+    'run only this test, such as getset or memccapable; may be repeated',
     collect,
     [],
   )
@@ -52,7 +48,7 @@ const programs = [...RUN.map((file) => perlTest(file, testDirectory)), memccapab
 const unknown = names.filter(
   (name) => !RUN.some((file) => file.name === name) && !notRunPattern(name),
 )
-if (programs.length === 0) command.error(`nothing that is run is called ${only.join(' or ')}`)
+if (programs.length === 0) command.error(`no runnable test is named ${only.join(' or ')}`)
 
 const workDirectory = mkdtempSync(join(tmpdir(), 'raftcached-suite-'))
 writeBuildDirectory(workDirectory, testDirectory)
@@ -82,12 +78,12 @@ if (isAllGood) {
 } else {
   if (own) writeFileSync(join(workDirectory, 'servers.log'), own.log)
   print(renderFailures(rows))
-  print(`\nkept, what they printed: ${workDirectory}`)
+  print(`\ntest output kept in ${workDirectory}`)
 }
 for (const name of unknown) print(`t/${name}.t: suite.ts does not say whether it is run`)
 process.exit(isAllGood && unknown.length === 0 ? 0 : 1)
 
-/** One program, at every role. */
+/** Runs one program against each role. */
 async function runProgram(program: Program): Promise<Row> {
   const verdicts = new Map<Role, Verdict>()
   const note = whyNot(program)
@@ -130,7 +126,7 @@ async function runAt(program: Program, role: Role): Promise<Verdict> {
   return verdict
 }
 
-/** null where it can be run. */
+/** @returns null if the program can run. */
 function whyNot({ name, flags = [], startsServers }: Program): string | null {
   if (name !== memccapable.name && !names.includes(name)) return 'these sources have none'
   if (server && startsServers) return 'starts servers itself'
@@ -140,7 +136,7 @@ function whyNot({ name, flags = [], startsServers }: Program): string | null {
   return null
 }
 
-/** A row for each reason, with the files that it holds for. */
+/** One row per pattern of skipped files. */
 function rowsNotRun(): Row[] {
   return Object.entries(NOT_RUN).flatMap(([pattern, note]) => {
     const count = names.filter((name) => notRunPattern(name) === pattern).length
@@ -154,7 +150,7 @@ function isWanted({ name }: Program): boolean {
   return only.length === 0 || only.includes(name)
 }
 
-/** The names of the t/*.t. */
+/** The base names of t/*.t. */
 function findTests(): string[] {
   if (!existsSync(join(testDirectory, 'lib', 'MemcachedTest.pm'))) {
     command.error(`${testDirectory} has no lib/MemcachedTest.pm: memcached's sources are needed`)

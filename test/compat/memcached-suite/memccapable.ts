@@ -1,10 +1,7 @@
-/**
- * Reads what memccapable (of libmemcached's tools) prints: a name in a column of
- * 40 characters, then `[pass]`, or `[FAIL]` and the assertion that did not hold.
- */
+/** Parses memccapable's output: a 40-column name, then `[pass]`, or `[FAIL]` and the assertion. */
 import type { Subtest, TestResult } from './tap.ts'
 
-/** Tests that it has, half of them of each protocol. */
+/** Half are for each protocol. */
 const TEST_COUNT = 54
 const NAME = /(ascii [a-z ]{34}|binary [a-z ]{33})/
 

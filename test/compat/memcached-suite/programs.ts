@@ -1,10 +1,9 @@
 /**
- * The test programs, as commands: memcached's own tests, in perl, and memccapable.
+ * Commands for memcached's Perl tests and for memccapable.
  *
- * memcached's tests expect to run where it was built, and are sent to a server that
- * runs already by T_MEMD_USE_DAEMON. They get a directory whose memcached-debug has no
- * help, but for what suite.ts says, so that they skip what a memcached may have or not,
- * and is launcher.ts else.
+ * The Perl tests expect a build directory, and T_MEMD_USE_DAEMON points them to a running server.
+ * Their fake memcached-debug runs launcher.ts. Its help is only the text from suite.ts, so that
+ * they skip optional features.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -49,12 +48,12 @@ export function perlTest(file: TestFile, testDirectory: string): Program {
   }
 }
 
-/** Also for copies of the tests from which something is left out. */
+/** Also writes copies of the tests that have a `without` passage removed. */
 export function writeBuildDirectory(directory: string, testDirectory: string): void {
   const launcher = `'${process.execPath}' '${join(import.meta.dirname, 'launcher.js')}'`
   const commands = {
     'memcached-debug': `[ "$1" = -h ] && exec echo "$MEMCACHED_HELP"\nexec ${launcher} "$@"`,
-    // Users are in the server's own file.
+    // Users come from the server's auth file.
     saslpasswd2: 'cat >/dev/null',
     // Its first argument is a time limit.
     timedrun: 'shift\nexec "$@"',
@@ -71,7 +70,7 @@ export function writeBuildDirectory(directory: string, testDirectory: string): v
   }
 }
 
-/** Where Adapted.pm is. This module may itself be built, somewhere below the project. */
+/** The directory of Adapted.pm. Found by searching, because this module also runs compiled. */
 function moduleDirectory(): string {
   for (let directory = import.meta.dirname; ; directory = dirname(directory)) {
     const found = join(directory, 'test', 'compat', 'memcached-suite')

@@ -1,4 +1,4 @@
-/** The table of a run, in Markdown, and what failed. In: verdicts. Out: text. Pure. */
+/** Renders verdicts as a Markdown table and a list of failures. */
 import { isGood, type Verdict } from './verdict.ts'
 
 const FAILURES_MAX = 5
@@ -26,7 +26,7 @@ export function renderTable(rows: readonly Row[], roles: readonly string[]): str
     .join('\n')
 }
 
-/** Every failure that is not excused, some of each run. */
+/** The first few unexpected failures of each run. */
 export function renderFailures(rows: readonly Row[]): string {
   const lines: string[] = []
   for (const { name, verdicts } of rows) {
@@ -61,7 +61,7 @@ function cellsOf(row: Row, roles: readonly string[]): string[] {
   ]
 }
 
-/** The same at every role is said once. */
+/** A remark common to all roles is printed once. */
 function noteOf(verdicts: ReadonlyMap<string, Verdict>): string {
   const roles = new Map<string, string[]>()
   for (const [role, verdict] of verdicts) {

@@ -1,21 +1,20 @@
 /**
- * Runs one test program to its end, or to its time limit, and hands over what it
- * printed. Its standard error is among the lines, where it was written. It ends
- * nothing but the process group that it started.
+ * Runs a test program with a time limit, and returns its interleaved output and errors. It kills
+ * only the process group that it started.
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 
-/** Failures quote whole values; of a line so much is kept. */
+/** Lines are truncated, because failures quote whole values. */
 const LINE_CHARACTERS_MAX = 400
-/** Perl's exit status where a program died, and the shell's where there is none. Others count failures. */
+/** Exit statuses for Perl's `die` and a missing command. Other statuses count failed subtests. */
 const DIED = 255
 const NOT_FOUND = 127
 const GRACE_MS = 5_000
 
 export interface Outcome {
   readonly lines: readonly string[]
-  /** Why it did not end by itself as a test program does; null where it did. */
+  /** Why the program did not exit normally, or null. */
   readonly problem: string | null
 }
 
@@ -38,7 +37,7 @@ export async function run(command: readonly string[], options: RunOptions): Prom
     try {
       if (child.pid) process.kill(-child.pid, signal)
     } catch {
-      // It has ended.
+      // It has already exited.
     }
   }
   let isLate = false

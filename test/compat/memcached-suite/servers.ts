@@ -1,6 +1,6 @@
 /**
- * The servers that are tested: a cluster of three of ours, started anew whenever
- * a test wants other flags or a server has died, or one that runs already.
+ * The servers under test: an existing server, or a three-server cluster that restarts when a test
+ * needs other flags or a server has died.
  */
 import { spawnSync } from 'node:child_process'
 import net from 'node:net'
@@ -11,7 +11,7 @@ import type { Wants } from './suite.ts'
 
 const SERVER_COUNT = 3
 const ANSWER_MS = 5_000
-/** Where others use the machine it takes long. */
+/** Generous, because startup is slow on a busy machine. */
 const START_MS = 60_000
 
 export interface Address {
@@ -21,24 +21,23 @@ export interface Address {
 
 export type Role = 'leader' | 'follower' | 'server'
 
-/** Where the tests go. */
 export interface Servers {
   readonly roles: readonly Role[]
-  /** The server of this role, with no items and counters at zero. @throws if there is none. */
+  /** A server in this role, with no items and reset counters. @throws if there is none. */
   prepare(role: Role, wants: Wants): Promise<Address>
-  /** After a run: what became of the servers. */
+  /** Checks the servers' health after a run. */
   check(): Promise<Aftermath>
   stop(): Promise<void>
 }
 
 export interface Aftermath {
-  /** What no test may do to them; null for nothing. */
+  /** A condition that fails the test, or null. */
   readonly problem: string | null
-  /** What may happen, and is to be known. */
+  /** An acceptable event that is worth reporting. */
   readonly remark: string | null
 }
 
-const UNHARMED: Aftermath = { problem: null, remark: null }
+const HEALTHY: Aftermath = { problem: null, remark: null }
 
 export class GivenServer implements Servers {
   readonly roles = ['server'] as const
@@ -54,7 +53,7 @@ export class GivenServer implements Servers {
   }
 
   async check(): Promise<Aftermath> {
-    return UNHARMED
+    return HEALTHY
   }
 
   async stop(): Promise<void> {}
@@ -63,12 +62,12 @@ export class GivenServer implements Servers {
 export class OwnCluster implements Servers {
   readonly roles = ['leader', 'follower'] as const
   #cluster: TestCluster | null = null
-  /** What the cluster was started for. */
+  /** The flags and setup request of the running cluster. */
   #wanted = ''
   #leader: ServerProcess | null = null
   /** The server that was prepared last. */
   tested: ServerProcess | null = null
-  /** What the servers wrote, those of clusters before among them. */
+  /** The output of all servers, including those of earlier clusters. */
   log = ''
 
   async prepare(role: Role, wants: Wants): Promise<Address> {
@@ -84,16 +83,16 @@ export class OwnCluster implements Servers {
 
   async check(): Promise<Aftermath> {
     const cluster = this.#cluster
-    if (!cluster) return UNHARMED
+    if (!cluster) return HEALTHY
     const dead = cluster.servers.filter(({ process }) => hasEnded(process))
     if (dead.length > 0) {
       await this.stop()
       return { problem: `servers died: ${dead.length}`, remark: null }
     }
     const leader = await cluster.leader().catch(() => null)
-    if (leader === null) return { problem: 'nobody leads any more', remark: null }
-    if (leader === this.#leader) return UNHARMED
-    return { problem: null, remark: 'another server came to lead meanwhile' }
+    if (leader === null) return { problem: 'the cluster has no leader', remark: null }
+    if (leader === this.#leader) return HEALTHY
+    return { problem: null, remark: 'the leader changed during the test' }
   }
 
   async stop(): Promise<void> {
@@ -127,7 +126,7 @@ function addressOf({ place, cport }: ServerProcess): Address {
   return { host: place.cip, port: cport }
 }
 
-/** The path of the Unix socket at which it listens as well. */
+/** The path of the server's Unix socket. */
 export function socketOf({ directory }: ServerProcess): string {
   return `${directory}.socket`
 }
@@ -136,10 +135,10 @@ export function socketOf({ directory }: ServerProcess): string {
 function assertKnown(flags: readonly string[]): void {
   const help = spawnSync(process.execPath, [commandPath('store'), 'addsrv', '--help'])
   const unknown = flags.find((flag) => flag.startsWith('--') && !help.stdout.includes(`${flag} `))
-  if (unknown) throw new Error(`a server has no ${unknown}`)
+  if (unknown) throw new Error(`addsrv has no flag ${unknown}`)
 }
 
-/** Waits for what the load balancer says: the servers themselves may want a login. */
+/** Polls the load balancer, because the servers may require a login. */
 async function start(cluster: TestCluster): Promise<void> {
   cluster.startBalancer()
   for (const server of cluster.servers) cluster.startServer(server, '--socket', socketOf(server))
@@ -154,15 +153,12 @@ function hasEnded(process: ServerProcess['process']): boolean {
   return process === null || process.exitCode !== null || process.signalCode !== null
 }
 
-/**
- * Removes all items and sets the counters to zero, as far as the server knows how
- * to: a refusal is an answer as well. @throws if it does not answer.
- */
+/** Flushes the items and resets the counters. Error replies are accepted; no reply throws. */
 function reset(address: Address): Promise<void> {
   return ask(address, ['flush_all', 'stats reset'])
 }
 
-/** Sends requests with an answer of one line each. @throws if none is answered. */
+/** Sends requests that have one-line replies. @throws if none gets a reply. */
 async function ask({ host, port }: Address, requests: readonly string[]): Promise<void> {
   const socket = net.connect({ host, port })
   socket.setTimeout(ANSWER_MS, () => socket.destroy(new Error(`no answer in ${ANSWER_MS} ms`)))
@@ -173,10 +169,10 @@ async function ask({ host, port }: Address, requests: readonly string[]): Promis
         text += chunk
         if (text.split('\n').length > requests.length) resolve()
       })
-      // One that wants a login may not come to the second request.
-      const give = (error: Error) => (text === '' ? reject(error) : resolve())
-      socket.on('error', give)
-      socket.on('close', () => give(new Error('it closed the connection')))
+      // A server that requires a login may close before the second request.
+      const finish = (error: Error) => (text === '' ? reject(error) : resolve())
+      socket.on('error', finish)
+      socket.on('close', () => finish(new Error('it closed the connection')))
       socket.write(requests.map((request) => `${request}\r\n`).join(''))
     })
   } catch (error) {

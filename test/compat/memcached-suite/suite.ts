@@ -3,27 +3,27 @@
  * As of memcached 1.6.45. Every file must be in one of the two lists.
  */
 
-/** What a test wants of the servers that it is run against. */
+/** A test's requirements for the servers. */
 export interface Wants {
   /** `{t}` is the directory t, `{here}` this one. */
   readonly flags?: readonly string[]
-  /** A request that the leader answers in one line, before anything else. */
+  /** A request with a one-line reply, sent to the leader before the test. */
   readonly setup?: string
 }
 
 export interface TestFile extends Wants {
-  /** Of t/NAME.t. */
+  /** NAME in t/NAME.t. */
   readonly name: string
-  /** It starts its servers itself: launcher.ts stands for memcached. */
+  /** The test starts its own servers, so launcher.ts replaces memcached. */
   readonly startsServers?: true
-  /** Left out of it: what would follow could not be tested. */
+  /** A passage to remove, because it would prevent the rest from running. */
   readonly without?: string
   readonly env?: Readonly<Record<string, string>>
-  /** What it wants to find in memcached's help before it tests that. */
+  /** Text that the test requires in memcached's help. */
   readonly help?: string
-  /** Time limit, where the default is too little. */
+  /** Time limit, if the default is too short. */
   readonly seconds?: number
-  /** Subtests that may fail, by their name, `#number`, or a line of what they say, and why. */
+  /** Reasons for expected failures, keyed by subtest name, `#number` or a diagnostic line. */
   readonly mayFail?: Readonly<Record<string, string>>
 }
 
@@ -140,7 +140,7 @@ const SLABS = "memcached's slab allocator"
 const SOURCES = "the style of memcached's source files"
 const WATCH = "watch, memcached's stream of log lines"
 
-/** Why the others are not run. `*` stands for anything. */
+/** Reasons for skipping the other tests. `*` is a wildcard. */
 export const NOT_RUN: Readonly<Record<string, string>> = {
   '00-startup': FLAGS,
   '64bit': SLABS,

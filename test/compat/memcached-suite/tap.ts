@@ -1,26 +1,23 @@
 /**
- * Reads the Test Anything Protocol, as perl's Test::More writes it.
- *
- * In: the lines of one test program, its standard error among them. Out: its
- * subtests of the outermost level, and how many it said there would be. Lines
- * that are neither are passed over, so that a program may print what it likes.
+ * Parses the Test Anything Protocol as Perl's Test::More writes it: the plan and the top-level
+ * subtests. Other lines are ignored, so a program may print anything.
  */
 
 export interface Subtest {
   readonly number: number
-  /** Empty where it has none. */
+  /** Empty if unnamed. */
   readonly name: string
   readonly isOk: boolean
-  /** Not run: the program says so itself, and counts it as passed. */
+  /** Skipped by the program, which counts it as passed. */
   readonly isSkipped: boolean
-  /** What the program says about a failure. */
+  /** Diagnostic lines. */
   readonly details: readonly string[]
 }
 
 export interface TestResult {
-  /** null where the program did not come to say it. */
+  /** null if the program ended before printing its plan. */
   readonly planned: number | null
-  /** Why the program skips all of its subtests; null where it does not. */
+  /** The reason if the program skips all subtests, or null. */
   readonly skippedWhy: string | null
   readonly subtests: readonly Subtest[]
 }

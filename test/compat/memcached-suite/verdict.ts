@@ -1,21 +1,18 @@
-/**
- * What one run of one test program amounts to. In: its subtests, how it ended,
- * and which subtests may fail. Out: what counts. Pure.
- */
+/** Judges one run of a test program from its subtests, its exit and the expected failures. */
 import type { Subtest, TestResult } from './tap.ts'
 
 export interface Verdict {
-  /** How many subtests there are, as far as the program came to say it. */
+  /** The planned or the observed number of subtests, whichever is larger. */
   readonly count: number
   readonly passed: number
   readonly skipped: number
-  /** Failed, and must not. */
+  /** Unexpected failures. */
   readonly failures: readonly Subtest[]
-  /** Failed, and may: why, and how many for this reason. */
+  /** Counts of expected failures, by reason. */
   readonly excused: ReadonlyMap<string, number>
-  /** Why the run can't count, whatever its subtests say. */
+  /** Why the run failed regardless of its subtests. */
   readonly problem: string | null
-  /** To be known, and no failure. */
+  /** Informational; not a failure. */
   readonly remark: string | null
 }
 

@@ -1,4 +1,4 @@
-/** A real cluster whose processes serve the page, and a real browser to look at it. */
+/** A real cluster that serves the web page, and a real browser. */
 import { existsSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
@@ -7,12 +7,12 @@ import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { freePorts } from '../../support/ports.ts'
 import { io } from '../../support/processes.ts'
 
-/** On a machine with much else to do, processes take long to start. */
+/** Generous, because processes start slowly on a busy machine. */
 const START_MS = 90_000
 export const PASSWORD = 'sésame:1'
 const USERS = `users 2\nanna admin * ${PASSWORD}\nrita read * ${PASSWORD}\n`
 
-/** @throws Error if there is no Chromium: the page must not go untested unnoticed. */
+/** @throws Error if Chromium is missing, so that the page is never skipped silently. */
 export function startBrowser(): Promise<Browser> {
   const places = (process.env.PATH ?? '').split(delimiter).flatMap((folder) => {
     return ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(folder, name))
@@ -38,7 +38,7 @@ export class Stage {
   readonly cluster: TestCluster
   readonly authFile: string
   readonly #flags: string[] = []
-  /** For HTTP; under null the load balancer's. */
+  /** HTTP ports; the key null is the load balancer. */
   readonly #ports = new Map<ServerProcess | null, number>()
 
   private constructor(cluster: TestCluster) {
@@ -46,7 +46,7 @@ export class Stage {
     this.authFile = join(cluster.directory, 'users')
   }
 
-  /** Waits until all servers vote. */
+  /** Starts a cluster and waits until all servers are voters. */
   static async start(
     serverCount: number,
     users: 'users' | 'noUsers',
@@ -74,7 +74,7 @@ export class Stage {
     this.cluster.startServer(server, '--hport', `${await this.#portFor(server)}`, ...this.#flags)
   }
 
-  /** Ports of processes that have not begun to listen look free. */
+  /** Avoids allocated ports, which look free until their process listens. */
   async #portFor(server: ServerProcess | null): Promise<number> {
     const { lbcport, lbsport, servers } = this.cluster
     const taken = [
@@ -104,7 +104,7 @@ export class Stage {
     return members.find((member) => member.cport === cport)?.id ?? 'unknown'
   }
 
-  /** Asks a server that runs, past the page. */
+  /** Sends a request directly to a running server, bypassing the page. */
   ask(path: string, init: RequestInit = {}, user = 'anna'): Promise<Response> {
     const authorization = `Basic ${Buffer.from(`${user}:${PASSWORD}`).toString('base64')}`
     return fetch(this.urlOf(this.running[0] ?? null) + path, {

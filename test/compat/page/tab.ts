@@ -1,4 +1,4 @@
-/** Opens the page for a test, and notes all that its code or its content security policy complains of. */
+/** Opens the page for a test, and records script errors and content security policy violations. */
 import type { Browser, Page } from 'playwright-core'
 import { expect } from 'vitest'
 
@@ -7,7 +7,7 @@ const WAIT_MS = 45_000
 export const expectSoon = <T>(get: () => T | Promise<T>) =>
   expect.poll(get, { timeout: WAIT_MS, interval: 100 })
 
-/** The text of all that a selector finds, as it comes to be. */
+/** Polls the text of all elements that match the selector. */
 export function expectText(page: Page, selector: string) {
   return expectSoon(async () => (await page.locator(selector).allTextContents()).join('\n'))
 }
@@ -21,7 +21,7 @@ export async function openTab(browser: Browser, complaints: string[]): Promise<P
   page.setDefaultTimeout(WAIT_MS)
   page.on('pageerror', (error) => complaints.push(String(error)))
   page.on('console', (message) => {
-    // A request that fails is logged by the browser, and tests make many fail.
+    // The browser logs failed requests, and tests cause many.
     const isAboutRequest = /^(Failed to load resource|Access to fetch)/.test(message.text())
     if (message.type() === 'error' && !isAboutRequest) complaints.push(message.text())
   })
@@ -32,7 +32,7 @@ export function press(page: Page, name: string): Promise<void> {
   return page.getByRole('button', { name, exact: true }).press('Enter')
 }
 
-/** In the dialog about a change: makes it, once the page has said that it does this. */
+/** Confirms the change dialog once it announces `effect`. */
 export async function confirmChange(page: Page, effect: RegExp): Promise<void> {
   await expectText(page, '#effects').toMatch(effect)
   await page.locator('#confirm').press('Enter')

@@ -1,4 +1,4 @@
-/** A real cluster to be unkind to, and what is true of it, found out past the page. */
+/** A real cluster with fault injection, and its true state as observed without the page. */
 import { statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
@@ -14,7 +14,7 @@ export interface Shape {
   readonly voters: number
 }
 
-/** With `low` a server takes only deletes; with `none` it falls behind. */
+/** Free disk space. With `low` a server accepts only deletes; with `none` it falls behind. */
 export type Room = 'enough' | 'low' | 'none'
 
 export interface Host extends ServerProcess {
@@ -25,12 +25,12 @@ export interface Host extends ServerProcess {
 
 const LOGIN = { user: 'anna', password: 'sesame' }
 const authorization = `Basic ${btoa(`${LOGIN.user}:${LOGIN.password}`)}`
-/** Some for each shard. */
+/** Enough keys to cover every shard. */
 const KEYS = [...'abcdefgh']
 const VALUE = 'v'.repeat(1_000)
 const FILLERS = Array.from({ length: 160 }, (_, at) => `/v1/keys/filler${at}`)
 
-/** Gives a process a wall clock of its own, which each SIGUSR2 sets as far again. */
+/** Offsets a process's wall clock by `aheadMs`, and by that much again on each SIGUSR2. */
 function clockFlag(aheadMs: number): string {
   const code = `const { now } = Date; let count = 1
     process.on('SIGUSR2', () => count++); Date.now = () => now() + count * ${aheadMs}`
@@ -82,7 +82,7 @@ export class PageCluster {
     await cluster.killServer(host)
     Object.assign(host, { room, isPaused: false })
     const { bavail, bsize } = statfsSync(cluster.directory)
-    // A server that lacks less than a quarter of its reserve has room while it writes a keystore file.
+    // A server short of under a quarter of its reserve still has space while writing a keystore.
     const reserve = Math.ceil(bavail * bsize * { enough: 0.001, low: 1.7, none: 100 }[room])
     cluster.startServer(
       host,
@@ -117,12 +117,12 @@ export class PageCluster {
     }
   }
 
-  /** More than the memory takes. */
+  /** Writes or deletes more data than the memory limit allows. */
   async fill(host: Host, method: 'PUT' | 'DELETE'): Promise<void> {
     await Promise.all(FILLERS.map((path) => this.ask(host, path, method)))
   }
 
-  /** Whether every key can be read, and be stored anew, through some server. */
+  /** Whether every key can be read, and written, through some server. */
   async service(): Promise<{ reads: boolean; writes: boolean }> {
     const works = async (method: string) => {
       const served = KEYS.map(async (key) => {
@@ -136,7 +136,7 @@ export class PageCluster {
     return { reads, writes }
   }
 
-  /** The servers that say of themselves that they lead, with their voters. */
+  /** The servers that report themselves as leaders, with their voters. */
   async leaders() {
     const found = this.live.map(async ({ cport }) => {
       const address = { host: '127.0.0.1', port: cport }

@@ -1,4 +1,4 @@
-/** Builds an earlier release from the history of this repository, with this checkout's dependencies. */
+/** Builds an earlier release from the git history, with this checkout's dependencies. */
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT, run } from './files.ts'

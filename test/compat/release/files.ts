@@ -1,7 +1,4 @@
-/**
- * What earlier releases left behind, and what was written for them: test/testdata/release. Its
- * README describes the files.
- */
+/** Access to the fixtures of earlier releases; see the README in test/testdata/release. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +12,7 @@ const DIRECTORY = join(ROOT, 'test', 'testdata', 'release')
 
 export const run = promisify(execFile)
 
-/** @returns what it prints. */
+/** @returns the standard output. */
 export async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
   return (await runCli(name, args)).stdout
 }

@@ -1,4 +1,4 @@
-/** A job for tests, with what matters to them said by them. */
+/** A benchmark job with defaults that a test can override. */
 import type { Job } from '../../../bench/load/job.ts'
 
 const JOB: Job = {

@@ -1,10 +1,10 @@
-/** A session of a protocol, and all that it sent and reported. */
+/** A load generator session that records its output and callbacks. */
 import type { Job } from '../../../bench/load/job.ts'
 import { protocolOf } from '../../../bench/load/protocols.ts'
 import { createScript, type Script } from '../../../bench/load/script.ts'
 import type { Session } from '../../../bench/load/session.ts'
 
-/** Made once for all recorders of a job. */
+/** Cached per job. */
 const scripts = new Map<string, Script>()
 
 export class Recorder {
@@ -36,14 +36,14 @@ export class Recorder {
     return sent
   }
 
-  /** In pieces of so many bytes, all in one buffer, as the load generator reads. */
-  receive(bytes: Buffer, pieceBytes = bytes.length): void {
-    const buffer = Buffer.alloc(pieceBytes + 10)
-    for (let at = 0; at < bytes.length; at += pieceBytes) {
-      const piece = bytes.subarray(at, at + pieceBytes)
+  /** Delivers the bytes in chunks through one reused buffer, as the load generator reads them. */
+  receive(bytes: Buffer, chunkBytes = bytes.length): void {
+    const buffer = Buffer.alloc(chunkBytes + 10)
+    for (let at = 0; at < bytes.length; at += chunkBytes) {
+      const chunk = bytes.subarray(at, at + chunkBytes)
       buffer.fill('?')
-      piece.copy(buffer)
-      this.session.receive(buffer, piece.length)
+      chunk.copy(buffer)
+      this.session.receive(buffer, chunk.length)
     }
   }
 }

@@ -1,4 +1,4 @@
-/** Results for tests: rows with rates, and with whatever else matters. */
+/** Benchmark results with defaults that a test can override. */
 import type { Measurement } from '../../../bench/measurement.ts'
 import { type RowResult, summarize } from '../../../bench/results.ts'
 import { findRow } from '../../../bench/rows.ts'

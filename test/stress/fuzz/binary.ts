@@ -1,10 +1,9 @@
 /**
- * Fuzzes the decoder of the binary protocol, in this process.
- *
- * For each input: nothing throws; however it is cut, and whether sets are taken together or alone, the
- * same requests come out, and as many as went in where that is known; each command is canonical; no more
- * is held or awaited than one request may take. Behind an input that is whole the next request is
- * recognised, also if one was given up in the middle for want of memory.
+ * Fuzzes the binary protocol decoder in process. For each input:
+ * - Nothing throws, and every command is canonical.
+ * - Fragmentation and set batching change neither the requests nor their expected count.
+ * - The decoder holds or awaits no more than one request's bytes.
+ * - After a complete input, the next request is recognised, even if one was refused midway.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { commandsIn, isCanonical, KEY_BYTES_MAX } from '../../../src/protocol/commands/commands.ts'
@@ -20,12 +19,12 @@ import { mutate, rawBytes } from './mutate.ts'
 const REQUESTS_MAX = 6
 const SETS_MAX = 64
 const HEADER_BYTES = 24
-/** Besides header and value, a set has at most this. */
+/** Maximum size of a set's extras and key. */
 const WORDS_BYTES_MAX = 8 + KEY_BYTES_MAX
 const NOOP = requestPacket(0x0a)
 const LOGIN = requestPacket(0x21, { key: 'PLAIN', value: '\0anna\0secret' })
 
-/** @throws Error with the input, where one shows a fault. */
+/** @throws Error with the failing input. */
 export function fuzzBinaryDecoder(
   firstSeed: number,
   count: number,
@@ -51,17 +50,17 @@ export function fuzzBinaryDecoder(
   }
 }
 
-/** What begins a stream that has no end, and what it goes on with. */
+/** Endless streams: a prefix, and the text that repeats after it. */
 const ENDLESS: readonly (readonly [string, string])[] = [
   ['', NOOP],
-  // a set, a request that nobody knows, and an append, each of 1 GiB
+  // a set, an unknown opcode and an append, each of 1 GiB
   [withBody(requestPacket(0x01, { extras: word(0) + word(0), key: 'a' }), 2 ** 30), 'x'],
   [withBody(requestPacket(0x55), 2 ** 30), 'x'],
   [withBody(requestPacket(0x0e, { key: 'a' }), 2 ** 30), 'x'],
   ['', requestPacket(0x01, { extras: word(0) + word(0), key: 'a', value: 'x'.repeat(10_000) })],
 ]
 
-/** @returns the most memory that a decoder held of a stream without end. @throws beyond the bound. */
+/** @returns the decoder's peak memory on endless streams. @throws if it exceeds the limit. */
 export function fuzzEndlessPackets(bytes: number): number {
   const limits = { itemSizeMax: 1024 * 1024, needsAuth: false }
   return fuzzEndlessStreams(bytes, ENDLESS, () => new BinaryDecoder(limits))
@@ -72,36 +71,38 @@ function withBody(packet: string, bodyBytes: number): string {
   return packet.slice(0, 8) + word(bodyBytes) + packet.slice(12)
 }
 
-/** What is wrong with the requests of one input, or null. */
+/** @returns a description of the failure, or null. */
 function findFault({ text, count }: Input, limits: BinaryLimits, dice: Dice): string | null {
   try {
     const bytes = Buffer.from(text, 'latin1')
     const whole = new Decoding(limits, 1)
     whole.push(bytes)
     const cut = new Decoding(limits, dice.pick([1, 2, SETS_MAX]))
-    for (const piece of pieces(bytes, dice)) cut.push(piece)
+    for (const chunk of pieces(bytes, dice)) cut.push(chunk)
     if (!isDeepStrictEqual(whole.requests, cut.requests)) {
-      return `cut into pieces it gives ${JSON.stringify(cut.requests)}, whole ${JSON.stringify(whole.requests)}`
+      return `fragmented input gives ${JSON.stringify(cut.requests)}, whole ${JSON.stringify(whole.requests)}`
     }
     if (count === null) return null
     if (whole.requests.length !== count) {
       return `${count} requests became ${JSON.stringify(whole.requests)}`
     }
     const refusing = new Decoding(limits, SETS_MAX)
-    for (const piece of pieces(bytes, dice)) {
-      refusing.push(piece)
+    for (const chunk of pieces(bytes, dice)) {
+      refusing.push(chunk)
       if (dice.chance(0.5)) refusing.refuse()
     }
     if (refusing.requests.length !== count) {
       return `with some refused, ${count} requests became ${JSON.stringify(refusing.requests)}`
     }
-    return [whole, cut, refusing].every((one) => one.isInStep()) ? null : 'out of step behind it'
+    return [whole, cut, refusing].every((one) => one.isInStep())
+      ? null
+      : 'the next request is not recognised'
   } catch (error) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error)
   }
 }
 
-/** One decoder, and what came out of it; of sets that were taken together, each. */
+/** A decoder and its output, with batched sets expanded. */
 class Decoding {
   readonly requests: unknown[] = []
   readonly #decoder: BinaryDecoder
@@ -165,7 +166,7 @@ class Decoding {
   }
 }
 
-/** Valid requests, spoilt ones, raw bytes. */
+/** Valid requests, mutated requests or raw bytes. */
 export function randomPackets(dice: Dice, { needsAuth, itemSizeMax }: BinaryLimits): Input {
   if (dice.chance(0.02)) return { text: rawBytes(dice), count: null }
   const count = dice.integer(1, REQUESTS_MAX)
@@ -195,7 +196,7 @@ const OPCODES = {
   touch: [0x1c, 0x1d, 0x1e, 0x23, 0x24],
 } as const
 
-/** A request that is whole, and closes nothing. */
+/** A complete request that does not close the connection. */
 function randomPacket(dice: Dice, itemSizeMax: number): string {
   const kind = dice.weighted([
     ...([
@@ -253,7 +254,7 @@ function randomPacket(dice: Dice, itemSizeMax: number): string {
   }
 }
 
-/** Some have bytes that no line can have, some are as long as may be. */
+/** Includes bytes that the text protocol forbids, and maximum-length keys. */
 function randomKey(dice: Dice): string {
   const length = dice.pick([1, 1, 2, 5, 20, 185, 186, 187, KEY_BYTES_MAX])
   const key = 'k'.repeat(length - 1)

@@ -38,7 +38,7 @@ const store: Generate = (dice, taste) => {
   return afterTooLarge(withBlock(line, data), data, `delete ${name} noreply`)
 }
 
-/** What becomes of the value that a larger one was to replace is left open: it is removed, silently. */
+/** The old value's fate after an oversized write is unspecified, so the key is deleted quietly. */
 function afterTooLarge(request: Request, data: string, cleanUp: string): Request {
   if (data.length <= VALUE_BYTES_MAX) return request
   return { ...request, block: `${request.block}${cleanUp}\r\n` }
@@ -134,13 +134,13 @@ const ttl = (letter: string): Flag => token(letter, exptime)
 const casIs: Flag = token('C', unique)
 const casWillBe: Flag = token('E', (dice) => dice.pick(CHOSEN_UNIQUES))
 const RECACHE_TTLS = ['0', '30', '1500', '500000', '-1']
-/** None is near an exptime: one more second would change the answer. */
+/** None is close to an exptime, where one more second would change the reply. */
 const ODD_RECACHE_TTLS = ['2592001', '1000000000', '+1500', '01500', '-0', '-2147483648']
 const recache: Flag = token('R', (dice) => number(dice, RECACHE_TTLS, ODD_RECACHE_TTLS))
 const ignored: Flag[] = [() => 'Pproxy', () => 'Lroute/', tooOpaque]
 const everywhere: Flag[] = [...plain('kqkO'), opaque, opaque, ...ignored]
 
-/** Flags of one command, some more than once because they are likelier. */
+/** The flags of one command. Repeats make a flag more likely. */
 interface MetaFlags {
   readonly always: readonly Flag[]
   readonly marks: readonly Flag[]
@@ -195,7 +195,7 @@ function metaWords(command: keyof typeof META_FLAGS, dice: Dice, taste: Taste): 
   const words: string[] = []
   for (const flag of chosen) {
     const word = flag(dice)
-    // The same one twice is an error: worth a try now and then.
+    // A duplicate flag is an error, so generate one only occasionally.
     if (words.some(([letter]) => letter === word[0]) && !dice.chance(0.02)) continue
     words.push(word)
   }
@@ -224,7 +224,7 @@ const metaSet: Generate = (dice, taste) => {
   return afterTooLarge(withBlock(line, data), data, cleanUp)
 }
 
-/** memcached takes nothing but letters for flags, and otherwise does not take the block either. */
+/** memcached accepts only letters as flags, and otherwise does not consume the block either. */
 function unreadableSet(name: string, flags: readonly string[]): Request {
   return { ...withBlock(['ms', name, '3', ...flags].join(' '), 'abc'), framing: 'loose' }
 }

@@ -1,10 +1,8 @@
 /**
- * Fuzzes the decoder, in this process.
- *
- * For each input: nothing throws; however it is cut, the same requests come out, and as
- * many as went in where that is known; behind it, a request is recognised, unless the
- * connection was to be closed or a data block is still to come. Streams without end take
- * no more memory than one request may.
+ * Fuzzes the text protocol decoder in process. For each input:
+ * - Nothing throws, and fragmentation changes neither the requests nor their expected count.
+ * - The next request is recognised, unless the connection closes or a data block is pending.
+ * Endless streams use no more memory than one request may.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Request } from '../../../src/protocol/memcached/requests.ts'
@@ -14,10 +12,10 @@ import { type Input, randomInput } from './inputs.ts'
 import { LINE_BYTES_MAX } from './request.ts'
 
 const SENTINEL = 'version\r\n'
-/** A block longer than this is announced by a number of four digits. */
-const OWED_BYTES_MAX = 999 + 2
+/** The longest block that a three-digit length can announce. */
+const PENDING_BYTES_MAX = 999 + 2
 
-/** @throws Error with the input, where one shows a fault. */
+/** @throws Error with the failing input. */
 export function fuzzDecoder(
   firstSeed: number,
   count: number,
@@ -36,22 +34,22 @@ export function fuzzDecoder(
   }
 }
 
-/** What is wrong with the requests of one input, or null. */
+/** @returns a description of the failure, or null. */
 export function findFault({ text, count }: Input, dice: Dice): string | null {
   try {
     const whole = new Decoding()
     whole.push(Buffer.from(text, 'latin1'))
     const cut = new Decoding()
-    for (const piece of pieces(Buffer.from(text, 'latin1'), dice)) cut.push(piece)
-    // Whether a line is too long is asked when it is not whole, so there the cuts count.
+    for (const chunk of pieces(Buffer.from(text, 'latin1'), dice)) cut.push(chunk)
+    // The line limit applies only to incomplete lines, so fragmentation matters for long ones.
     const mustEqual = count !== null || !hasLongLine(text)
     if (mustEqual && !isDeepStrictEqual(whole.requests, cut.requests)) {
-      return `cut into pieces it gives ${JSON.stringify(cut.requests)}, whole ${JSON.stringify(whole.requests)}`
+      return `fragmented input gives ${JSON.stringify(cut.requests)}, whole ${JSON.stringify(whole.requests)}`
     }
     if (count !== null && whole.requests.length !== count) {
       return `${count} requests became ${JSON.stringify(whole.requests)}`
     }
-    return whole.isInStepBehind(text, count !== null) ? null : 'out of step behind it'
+    return whole.isInStepAfter(text, count !== null) ? null : 'the next request is not recognised'
   } catch (error) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error)
   }
@@ -69,19 +67,19 @@ class Decoding {
   push(chunk: Buffer): void {
     this.#decoder.push(chunk)
     for (let next = this.#decoder.next(); next; next = this.#decoder.next()) {
-      // What begins with the binary protocol's first byte is for the other decoder (binary.ts).
+      // Input that starts with the binary magic byte belongs to the other decoder (binary.ts).
       this.requests.push(next.kind === 'binary' ? { kind: 'quit' } : next)
     }
   }
 
-  isInStepBehind(text: string, isSure: boolean): boolean {
+  isInStepAfter(text: string, isSure: boolean): boolean {
     const count = this.requests.length
     this.push(Buffer.from(isSure ? SENTINEL : `\r\n${SENTINEL}`))
     const isRecognised = this.requests.length > count && isVersion(this.requests.at(-1))
     if (isRecognised || isSure) return isRecognised
     const isClosed = this.requests.at(-1)?.kind === 'quit'
     if (isClosed || /\d{4}/.test(text)) return true
-    this.push(Buffer.from(SENTINEL.repeat(OWED_BYTES_MAX / 8)))
+    this.push(Buffer.from(SENTINEL.repeat(PENDING_BYTES_MAX / 8)))
     const last = this.requests.at(-1)
     return isVersion(last) || last?.kind === 'quit'
   }
@@ -99,7 +97,7 @@ export function pieces(bytes: Buffer, dice: Dice): Buffer[] {
   return offsets.slice(1).map((end, at) => Buffer.from(bytes.subarray(offsets[at], end)))
 }
 
-/** The shortest text found that shows a fault still. */
+/** The shortest text found that still fails. */
 export function shrink({ text }: Input, find: (text: string) => string | null): string {
   let best = text
   for (let size = best.length >> 1; size >= 1; size >>= 1) {
@@ -113,10 +111,10 @@ export function shrink({ text }: Input, find: (text: string) => string | null): 
 }
 
 const CHUNK_BYTES = 64 * 1024
-/** A line of a get and a value of the largest kind, and room to grow into. */
+/** A maximum get line and a maximum value, plus headroom for buffer growth. */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
 
-/** What begins a stream that has no end, and what it goes on with. */
+/** Endless streams: a prefix, and the text that repeats after it. */
 const ENDLESS: readonly (readonly [string, string])[] = [
   ['', 'x'],
   ['', ' '],
@@ -129,7 +127,7 @@ const ENDLESS: readonly (readonly [string, string])[] = [
   ['', 'set a 0 0 100000\r\n'],
 ]
 
-/** @returns the most memory that a decoder held of a stream without end. @throws beyond the bound. */
+/** @returns the decoder's peak memory on endless streams. @throws if it exceeds the limit. */
 export function fuzzEndlessStreams(
   bytes: number,
   streams = ENDLESS,
@@ -140,11 +138,11 @@ export function fuzzEndlessStreams(
     const before = process.memoryUsage().arrayBuffers
     const decoder = createDecoder()
     decoder.push(Buffer.from(begin, 'latin1'))
-    const piece = Buffer.from(more.repeat(CHUNK_BYTES / more.length), 'latin1')
-    for (let sent = 0; sent < bytes; sent += piece.length) {
-      decoder.push(Buffer.from(piece))
+    const chunk = Buffer.from(more.repeat(CHUNK_BYTES / more.length), 'latin1')
+    for (let sent = 0; sent < bytes; sent += chunk.length) {
+      decoder.push(Buffer.from(chunk))
       while (decoder.next());
-      if ((sent / piece.length) % 16 !== 0) continue
+      if ((sent / chunk.length) % 16 !== 0) continue
       globalThis.gc?.()
       const held = process.memoryUsage().arrayBuffers - before
       most = Math.max(most, held)

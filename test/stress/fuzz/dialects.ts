@@ -1,7 +1,4 @@
-/**
- * What is fed to live servers and load balancers, and what they may answer: requests, also of values
- * that have to wait for memory; the same behind a login; and the lines of a load balancer.
- */
+/** Inputs and valid replies for a live server, a server with a login, and a load balancer. */
 
 import type { Dice } from '../../support/random.ts'
 import { randomInput } from './inputs.ts'
@@ -11,17 +8,17 @@ import { findMalformed, findMalformedPacket } from './replies.ts'
 export interface Dialect {
   readonly input: (dice: Dice) => string
   readonly findMalformed: (replies: string, input: string) => string | null
-  /** Sent after each input, on a connection of its own. */
+  /** Sent after each input, on a new connection. */
   readonly probe: string
   readonly answer: RegExp
 }
 
-/** Of the server that wants a login. */
+/** Credentials for the server that requires a login. */
 export const USER = 'anna:secret'
 const LOGIN = 'set auth 0 0 11\r\nanna secret\r\n'
 const LONG_BYTES = [10_000, 200_000] as const
 
-/** A value that needs memory of its own on its way in and out. */
+/** A value large enough to wait for client memory, as a request and as a reply. */
 function longValue(dice: Dice): string {
   const bytes = dice.integer(...LONG_BYTES)
   return `set long 0 0 ${bytes}\r\n${'x'.repeat(bytes)}\r\nget${' long'.repeat(dice.integer(1, 9))}\r\n`
@@ -66,7 +63,7 @@ export const BALANCER: Dialect = {
   findMalformed: (replies) =>
     /^(?:(?:[\x20-\x7e]+\r\n)+?end\r\n)*$/.test(replies)
       ? null
-      : `no reply of a load balancer's: ${replies.slice(0, 200)}`,
+      : `invalid load balancer reply: ${replies.slice(0, 200)}`,
   probe: 'get-servers\r\n',
   answer: /^127\.0\.0\.1:\d+\r\nend\r\n$/,
 }

@@ -1,9 +1,4 @@
-/**
- * What the fuzzer feeds: valid conversations, spoilt ones, raw bytes.
- *
- * In: dice. Out: bytes as latin1, and where all requests are whole, and none closes the
- * connection, how many they are.
- */
+/** Fuzzer inputs as latin1: valid conversations, mutated conversations and raw bytes. */
 
 import type { Dice } from '../../support/random.ts'
 import { mutate, rawBytes } from './mutate.ts'
@@ -13,11 +8,11 @@ import { EVERYTHING, type Taste } from './words.ts'
 
 export interface Input {
   readonly text: string
-  /** How many requests it is, where the connection is in step behind it; else null. */
+  /** The number of requests, if all are complete and none closes the connection; else null. */
   readonly count: number | null
 }
 
-/** Values near the largest take a thousand times as long as others. */
+/** Near-maximum values take a thousand times as long as others. */
 const MODEST: Taste = { ...EVERYTHING, big: false }
 const REQUESTS_MAX = 5
 

@@ -1,14 +1,12 @@
 /**
- * Fuzzes a running server or load balancer, each input over a connection of its own.
- *
- * After each: it has answered, well formed, and closed when its client ended; it answers a simple
- * request on a new connection. Every wait is bounded.
+ * Fuzzes a running server or load balancer, with one connection per input. Within a timeout it must
+ * reply validly, close after the client does, and answer a probe on a new connection.
  */
 import net from 'node:net'
 import { Dice } from '../../support/random.ts'
 import { type Dialect, REQUESTS } from './dialects.ts'
 
-/** A long value may wait for memory that others hold, until those are disconnected. */
+/** A large value may wait for memory until the clients that hold it are disconnected. */
 const ANSWER_MS = 30_000
 
 export interface Target {
@@ -16,7 +14,7 @@ export interface Target {
   readonly port: number
 }
 
-/** @throws Error with the input, where one shows a fault. */
+/** @throws Error with the failing input. */
 export async function fuzzLive(
   target: Target,
   firstSeed: number,
@@ -55,7 +53,7 @@ async function findFault(
   return `then ${JSON.stringify(probe)} is answered with ${JSON.stringify(answered)}`
 }
 
-/** Sends, ends, and takes all that is answered; null where the server does not close. */
+/** Sends the text, half-closes and returns all replies; null if the server does not close. */
 function exchange({ host, port }: Target, text: string, cut: number): Promise<string | null> {
   return new Promise((resolve, reject) => {
     let replies = ''
@@ -72,7 +70,7 @@ function exchange({ host, port }: Target, text: string, cut: number): Promise<st
       replies += chunk
     })
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      // A server that closes early may say so while its client is still writing.
+      // A server may close early, while the client is still writing.
       if (error.code !== 'EPIPE' && error.code !== 'ECONNRESET') reject(error)
     })
     socket.on('close', () => {

@@ -1,11 +1,8 @@
 /**
- * npm run fuzz -- --inputs 10000000            one of a hundred against a live server
- *   --seed 1                                   from this seed on
- *   --live HOST:PORT                           that server, instead of a cluster of its own
- *   --no-live                                  only the decoders, in this process
+ * npm run fuzz -- [--inputs 10000000] [--seed 1] [--live HOST:PORT | --no-live]
  *
- * Feeds the decoders, real servers and a load balancer what nobody would send on purpose, while others
- * hold all the memory that clients may take. Exit status 1 with the input that showed a fault.
+ * Feeds malformed input to the decoders. One input in a hundred goes to real servers and a load
+ * balancer, while other clients exhaust the client memory. Exits with 1 and the failing input.
  */
 
 import { spawn } from 'node:child_process'
@@ -21,20 +18,20 @@ import { fuzzLive, type Target } from './live.ts'
 import { fuzzMembers } from './members.ts'
 import { fuzzPorts } from './ports.ts'
 
-/** Of a server that holds next to nothing. */
+/** For a server that stores almost nothing. */
 const RSS_BYTES_MAX = 768 * 1024 * 1024
 const PARALLEL = 16
-/** They hold all the memory that there is for clients. */
+/** Clients that exhaust the client memory limit. */
 const GREEDY = ['sets that stop', 'lines that do not end', 'unread stats']
-/** This runs from what is compiled, where that script is not. */
+/** This module runs from the compiled output, which does not contain that script. */
 const GREEDY_CLIENTS = join(import.meta.dirname, '../../../../test/support/greedy-clients.mjs')
 const ENDLESS_BYTES = 64 * 1024 * 1024
 
 const flags = new Command('fuzz')
-  .description('Feeds the decoders and a live server what nobody would send on purpose.')
-  .option('--inputs <count>', 'how many', parseCount, 10_000_000)
-  .option('--seed <number>', 'the first one', parseCount, 1)
-  .option('--live <host:port>', 'a server that is running')
+  .description('Feeds malformed input to the decoders and a live server.')
+  .option('--inputs <count>', 'number of inputs', parseCount, 10_000_000)
+  .option('--seed <number>', 'first seed', parseCount, 1)
+  .option('--live <host:port>', 'fuzz a running server')
   .option('--no-live', 'only the decoders')
   .parse()
   .opts<{ inputs: number; seed: number; live?: string | false }>()
@@ -50,12 +47,12 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 
 try {
   if (liveCount > 0) await timed(`${liveCount} inputs to a live server`, fuzzServer)
-  for (const isGuarded of flags.live === undefined ? [false, true] : []) {
+  for (const isSecured of flags.live === undefined ? [false, true] : []) {
     await stopCluster()
     const cluster = await TestCluster.prepare(3)
     stopCluster = () => cluster.stop()
-    const what = `${liveCount} inputs to all ports, ${isGuarded ? 'with' : 'without'} key and TLS`
-    await timed(what, () => fuzzPorts(cluster, isGuarded, seed, liveCount))
+    const what = `${liveCount} inputs to all ports, ${isSecured ? 'with' : 'without'} key and TLS`
+    await timed(what, () => fuzzPorts(cluster, isSecured, seed, liveCount))
   }
   await stopCluster()
   await timed(`${inputs} inputs to members, with and without key`, () => fuzzMembers(seed, inputs))
@@ -90,10 +87,10 @@ async function fuzzServer(): Promise<void> {
     for (const child of greedy) child.kill('SIGKILL')
     await cluster.stop()
   }
-  // One more, which wants a login.
-  const guarded = await cluster.addServer()
+  // Add a server that requires a login.
+  const secured = await cluster.addServer()
   writeFileSync(join(cluster.directory, 'users'), `${USER}\n`)
-  cluster.startServer(guarded, '--auth-file', join(cluster.directory, 'users'))
+  cluster.startServer(secured, '--auth-file', join(cluster.directory, 'users'))
   const check = () => {
     for (const { process: child } of servers) {
       if (!child?.pid || child.exitCode !== null) throw new Error('a server has died')
@@ -104,7 +101,7 @@ async function fuzzServer(): Promise<void> {
   const { cip } = leader.place
   await fuzzTarget({ host: cip, port: leader.cport }, check)
   await fuzzTarget({ host: cip, port: cluster.lbcport }, check, BALANCER, liveCount / 10)
-  await fuzzTarget({ host: cip, port: guarded.cport }, check, LOGINS, liveCount / 10)
+  await fuzzTarget({ host: cip, port: secured.cport }, check, LOGINS, liveCount / 10)
   const mebibytes = servers.map(({ process: child }) =>
     Math.round(rssBytes(child?.pid ?? 0) / 2 ** 20),
   )

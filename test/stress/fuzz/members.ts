@@ -1,9 +1,7 @@
 /**
- * Fuzzes the ports for members, in simulated clusters: with what servers and load balancers really send each
- * other, spoiled byte by byte or given other numbers.
- *
- * A stranger, who has no key, must change nothing at all. A broken member, whose messages pass the seal if
- * there is one, must not make any process end with an exception.
+ * Fuzzes the peer ports of simulated clusters with real traffic, mutated by byte or by number. A
+ * sender without the key (`stranger`) must change nothing. A faulty member, whose messages are
+ * authenticated, must not crash any process.
  */
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Gate } from '../../../src/auth/peer-transport.ts'
@@ -22,7 +20,7 @@ const WHO = ['stranger', 'member with a key', 'member without a key'] as const
 const NUMBERS = [0, 1, 2, 17, 65_536, 2 ** 31, 2 ** 32, 2 ** 48, 2 ** 53 - 1, 2 ** 53, -1, 0.5]
 const KEYS = new ClusterKeys(['key 1'])
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
-const NOBODY = { onData: () => {}, onEnd: () => {}, onClose: () => {} }
+const IGNORE = { onData: () => {}, onEnd: () => {}, onClose: () => {} }
 const WORK =
   'set a 0 9 1\r\n1\r\nset b 0 0 1\r\n2\r\nincr b 1\r\ngat 9 a b c d\r\nlru_crawler mgdump all\r\n'
 
@@ -30,11 +28,11 @@ const WORK =
 interface Sample {
   readonly to: Address
   readonly text: string
-  /** Of a frame: its payload, and the header with which its stream began. */
+  /** For a frame: its payload, and the first header of its stream. */
   readonly frame?: { readonly payload: string; readonly hello: string }
 }
 
-/** @throws Error with the seed and the last inputs, where they show a fault. */
+/** @throws Error with the seed and the last inputs. */
 export async function fuzzMembers(firstSeed: number, count: number): Promise<void> {
   for (let seed = firstSeed, left = count; left > 0; seed++, left -= INPUTS_PER_CLUSTER) {
     const last: string[] = []
@@ -53,7 +51,7 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
     network.onSent = (bytes, to, stream) => samples.add(Buffer.from(bytes), to, stream)
     for (const server of servers) {
       server.onFailure = (error) => {
-        // That is what it shall do where another process speaks under its id.
+        // A server is meant to stop when another process uses its ID.
         if (who === 'stranger' || !error.message.includes('is a copy of its data')) throw error
       }
     }
@@ -73,20 +71,20 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
   const before = stateOf()
 
   const io = new Host(cluster.world, cluster.network, 'fuzzer').boot()
-  const gate = new Gate(io, QUIET, who === 'member with a key' ? KEYS : undefined)
-  const socket = await gate.bindDatagrams({ host: 'fuzzer', port: 1 }, (answer) => {
-    if (who === 'stranger') throw new Error(`a stranger is told ${answer}`)
+  const transport = new Gate(io, QUIET, who === 'member with a key' ? KEYS : undefined)
+  const socket = await transport.bindDatagrams({ host: 'fuzzer', port: 1 }, (answer) => {
+    if (who === 'stranger') throw new Error(`a sender without the key received ${answer}`)
   })
   for (let done = 1; done <= count; done++) {
     const isSealed = who === 'stranger' && dice.chance(0.5)
     const { to, text, frame } = isSealed ? dice.pick(samples.sealed) : samples.pick(dice)
-    const spoilsPayload = frame?.payload && dice.chance(0.3)
-    const head = spoilsPayload ? text : spoil(text, dice)
-    const payload = spoilsPayload ? spoil(frame.payload, dice) : (frame?.payload ?? '')
+    const corruptsPayload = frame?.payload && dice.chance(0.3)
+    const head = corruptsPayload ? text : corrupt(text, dice)
+    const payload = corruptsPayload ? corrupt(frame.payload, dice) : (frame?.payload ?? '')
     inputs.push(JSON.stringify([to.host, head, payload]))
     if (frame) {
       const hello = frame.hello.replace(/"stream":\d+/, `"stream":${1_000 + done}`)
-      const stream = gate.connect(to, NOBODY)
+      const stream = transport.connect(to, IGNORE)
       stream.writeAll([
         ...encodeFrame(hello),
         ...encodeFrame(head, [Buffer.from(payload, 'latin1')]),
@@ -98,10 +96,10 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
   }
   await cluster.pass(2_000)
   if (who === 'stranger' && stateOf() !== before)
-    throw new Error('a stranger has changed something')
+    throw new Error('a sender without the key changed the cluster state')
 }
 
-function spoil(text: string, dice: Dice): string {
+function corrupt(text: string, dice: Dice): string {
   if (dice.chance(0.02)) return rawBytes(dice)
   const numbers = [...text.matchAll(/\b\d+\b/g)]
   if (numbers.length === 0 || dice.chance(0.4)) return mutate(text, dice)
@@ -110,7 +108,7 @@ function spoil(text: string, dice: Dice): string {
   return text.slice(0, index) + other + text.slice(index + digits.length)
 }
 
-/** What members have sent, by its type: rare messages are drawn as often as others. */
+/** Captured messages by type, so that rare types are drawn as often as common ones. */
 class Samples {
   readonly sealed: Sample[] = []
   readonly #byType = new Map<string, Sample[]>()

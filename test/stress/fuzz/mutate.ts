@@ -1,4 +1,4 @@
-/** Spoils bytes: valid conversations become ones that nobody would write on purpose. */
+/** Random mutations of valid input. */
 import type { Dice } from '../../support/random.ts'
 
 const INTERESTING = [
@@ -34,7 +34,7 @@ function once(text: string, dice: Dice): string {
   }
 }
 
-/** Bytes of no meaning; more line ends than chance would have. */
+/** Random bytes, with extra line ends and spaces. */
 export function rawBytes(dice: Dice): string {
   const codes = Array.from({ length: dice.integer(1, 80) }, () => {
     return dice.chance(0.1) ? dice.pick([10, 13, 32]) : dice.integer(0, 255)

@@ -1,7 +1,7 @@
 /**
- * Fuzzes every port of real processes, with a key and TLS or without: handshakes, requests and frames, each
- * spoiled, and each also at the ports that it is not meant for. Every connection has to be closed, and
- * afterwards the cluster has to work.
+ * Fuzzes every port of real processes, with and without a cluster key and TLS. Mutated handshakes,
+ * requests and frames also go to ports that do not expect them. Every connection must be closed,
+ * and the cluster must work afterwards.
  */
 import dgram from 'node:dgram'
 import net from 'node:net'
@@ -19,15 +19,15 @@ const HOST = '127.0.0.1'
 const PARALLEL = 8
 const CLOSED_MS = 30_000
 
-/** @param cluster Prepared, and not started. @throws Error with the input, where one shows a fault. */
+/** @param cluster Prepared but not started. @throws Error with the failing input. */
 export async function fuzzPorts(
   cluster: TestCluster,
-  isGuarded: boolean,
+  isSecured: boolean,
   seed: number,
   count: number,
 ): Promise<void> {
-  if (isGuarded) addKey(cluster)
-  const ca = isGuarded ? addTls(cluster).tls.ca : null
+  if (isSecured) addKey(cluster)
+  const ca = isSecured ? addTls(cluster).tls.ca : null
   const hport = await freePorts(1 + cluster.servers.length)
   cluster.startBalancer('--hport', `${hport}`)
   for (const [at, server] of cluster.servers.entries()) {

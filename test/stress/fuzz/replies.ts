@@ -1,14 +1,8 @@
-/**
- * What a server answers, cut into replies.
- *
- * In: all that a connection sent, as latin1. Out: its lines, those that announce
- * data together with the data; and whether each is one that memcached's text
- * protocol knows.
- */
+/** Splits a server's output (latin1) into replies, and checks that they are well formed. */
 import { HEADER_BYTES } from '../../../src/protocol/memcached/binary-replies.ts'
 
 export interface Reply {
-  /** Without its end. */
+  /** Without the line terminator. */
   readonly line: string
   /** The data that the line announces. */
   readonly data: string | null
@@ -16,7 +10,7 @@ export interface Reply {
 
 const CRLF = '\r\n'
 
-/** @returns the replies, and what is left behind the last whole one. */
+/** @returns the complete replies and the remaining text. */
 export function cutReplies(text: string): { readonly replies: Reply[]; readonly rest: string } {
   const replies: Reply[] = []
   let start = 0
@@ -45,7 +39,7 @@ function announcedBytes(line: string): number | null {
   return bytes === undefined ? null : Number(bytes)
 }
 
-/** Flags of a meta reply: each one letter, the ones with a token behind it. */
+/** Meta reply flags: one letter each, some followed by a token. */
 const META_FLAG = '(?: (?:k[^ ]+|O[^ ]*|c\\d+|f\\d+|h[01]|l\\d+|s\\d+|t(?:-1|\\d+)|[bWXZ]))*'
 
 const LINES: readonly RegExp[] = [
@@ -61,7 +55,7 @@ const LINES: readonly RegExp[] = [
   /^PREFIX [^ ]+ get \d+ hit \d+ set \d+ del \d+$/s,
 ]
 
-/** What is wrong with all that a connection sent, or null. */
+/** @returns what is malformed in a connection's output, or null. */
 export function findMalformed(text: string): string | null {
   const { replies, rest } = cutReplies(text)
   let open = ''
@@ -69,7 +63,7 @@ export function findMalformed(text: string): string | null {
     if (!LINES.some((known) => known.test(line))) return `no reply of memcached's: ${line}`
     const [word = ''] = line.split(' ', 1)
     const isListed = word === 'VALUE' || word === 'STAT' || word === 'PREFIX'
-    // A list goes on with its like, and ends with END, or in an error.
+    // A list has lines of one kind, and ends with END or an error.
     if (open !== '' && word !== open && !/^(?:END|CLIENT_ERROR|SERVER_ERROR)$/.test(word)) {
       return `${line} in a list of ${open}`
     }
@@ -79,7 +73,7 @@ export function findMalformed(text: string): string | null {
   return rest === '' ? null : `an unfinished reply: ${rest.slice(0, 200)}`
 }
 
-/** The same for the binary protocol: whole packets, each with room for its extras and key. */
+/** The same for the binary protocol: complete packets whose body covers the extras and key. */
 export function findMalformedPacket(text: string): string | null {
   let rest = Buffer.from(text, 'latin1')
   while (rest.length > 0) {

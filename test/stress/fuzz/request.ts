@@ -1,36 +1,33 @@
 /**
- * A request of memcached's text protocol, as test code makes it: latin1, one character a
- * byte, but for the marks below, which `render` replaces once what they stand for is
- * known. Everything has the same length for every server: a cas unique is written with
- * twenty digits.
+ * A text protocol request as latin1, with placeholders that `render` fills in. A request has the
+ * same length for every server, because CAS uniques are padded to twenty digits.
  */
 
 /** The newest cas unique this client has seen, and the one before it. */
 export const NEWEST_UNIQUE = '\u0100'
 export const EARLIER_UNIQUE = '\u0101'
-/** What all keys begin with: six bytes, so that their base64 stands alone. */
+/** The key prefix. It has six bytes, so that its base64 is independent of the rest of the key. */
 export const PREFIX = '\u0102'
 export const PREFIX_BASE64 = '\u0103'
 export const PREFIX_BYTES = 6
 
 export const KEY_BYTES_MAX = 250
 export const VALUE_BYTES_MAX = 1024 * 1024
-/** Longer without its end, a line closes the connection. */
+/** An unterminated line longer than this closes the connection. */
 export const LINE_BYTES_MAX = 2_048
 
-/** What a loose request may lack. */
+/** The most bytes that a loose request may be missing. */
 export const OWED_BYTES_MAX = 100
 
 export interface Request {
-  /** Without its end. */
+  /** Without the line terminator. */
   readonly line: string
   readonly lineEnd: string
-  /** What follows: a data block, whole or not, or nothing. */
+  /** A data block, which may be incomplete or empty. */
   readonly block: string
   /**
-   * - `closes`: what follows is not answered
-   * - `loose`: it may take a little of what follows for its own (`OWED_BYTES_MAX`), or
-   *   hand the rest of its block on
+   * - `closes`: later requests get no reply.
+   * - `loose`: it may consume up to `OWED_BYTES_MAX` of later input, or leave part of its block.
    */
   readonly framing: 'tight' | 'loose' | 'closes'
 }
@@ -41,7 +38,7 @@ export interface Values {
   readonly earlierUnique: bigint
 }
 
-/** What nobody knows better. */
+/** Placeholder values for when the real ones do not matter. */
 export const SAMPLE: Values = { prefix: '000000', newestUnique: 7n, earlierUnique: 7n }
 
 /** The bytes of a request, as latin1. */
@@ -58,7 +55,7 @@ export function textOf({ line, lineEnd, block }: Request): string {
   return line + lineEnd + block
 }
 
-/** Which command it is, and its words: what a server sees of it first. */
+/** The words of the request line, starting with the command. */
 export function wordsOf({ line }: Request): string[] {
   return line.split(' ').filter((word) => word !== '')
 }
@@ -68,13 +65,13 @@ export function isBase64Key(word: string): boolean {
   return word.startsWith(PREFIX_BASE64)
 }
 
-/** Whether a word of it is too long for a key. */
+/** Whether any word is too long for a key. */
 export function hasLongWord(request: Request): boolean {
   const bytesMax = request.lineEnd === '\r\r\n' ? KEY_BYTES_MAX - 1 : KEY_BYTES_MAX
   return wordsOf(request).some((word) => render(word, SAMPLE).length > bytesMax)
 }
 
-/** How many requests it is: a block may have another one behind it. */
+/** The number of requests: an oversized block is followed by a cleanup request. */
 export function countOf({ block }: Request): number {
   return block.length > VALUE_BYTES_MAX ? 2 : 1
 }

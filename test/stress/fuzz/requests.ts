@@ -1,9 +1,4 @@
-/**
- * Random requests of memcached's text protocol, good ones and spoilt ones.
- *
- * In: dice, and what to ask for. Out: a request, that says how much it may do to those
- * that follow it.
- */
+/** Random text protocol requests, valid and malformed, each marked with its framing. */
 
 import type { Dice } from '../../support/random.ts'
 import { type Generate, goodRequest, simple } from './commands.ts'
@@ -29,18 +24,19 @@ const nonsense: Generate = (dice) => {
 }
 
 /**
- * Servers' uniques differ, and must not become a length. A long block must not be taken
- * for a line: if it is too long depends on how much of it has arrived. The unique that an
- * ms chose and did not set, for a bad block, memcached gives to the connection's next item.
+ * Some requests must stay intact:
+ * - CAS uniques differ between servers, so one must not become a length.
+ * - A long block must not be parsed as a line: the result depends on how much has arrived.
+ * - After a bad block, memcached gives the unique chosen by an ms to the next item.
  */
-function maySpoil(request: Request): boolean {
+function mayMutate(request: Request): boolean {
   return !hasUnique(request) && !isLong(request) && !/^ms .* E/.test(request.line)
 }
 
-/** Another number of words, or another word. */
+/** Removes, inserts or replaces a word. */
 const otherWords: Generate = (dice, taste) => {
   const request = goodRequest(dice, taste)
-  if (!maySpoil(request)) return request
+  if (!mayMutate(request)) return request
   const words = wordsOf(request)
   const at = dice.integer(0, words.length - 1)
   const word = dice.pick(['0', '-1', 'abc', 'noreply', 'k', 'q', '2147483647', key(dice)])
@@ -51,13 +47,13 @@ const otherWords: Generate = (dice, taste) => {
   return { ...request, line: words.join(' '), framing: framingOf(words) }
 }
 
-/** Whether nothing is stored under a key that is not this sequence's alone. */
+/** Whether the request stores only under this sequence's own keys. */
 function isOwnKey([verb = '', name = PREFIX]: readonly string[]): boolean {
   const stores = ['set', 'add', 'cas', 'ms', 'mg', 'ma'].includes(verb)
   return !stores || name.startsWith(PREFIX) || name.startsWith(PREFIX_BASE64)
 }
 
-/** What announces more than will come waits for it until the connection ends. */
+/** A request that announces more data than will come waits until the connection closes. */
 function framingOf(words: readonly string[]): Request['framing'] {
   const bytes = Number(words[words[0] === 'ms' ? 2 : 4])
   return bytes > OWED_BYTES_MAX ? 'closes' : 'loose'
@@ -73,7 +69,7 @@ const otherSpaces: Generate = (dice, taste) => {
 
 const otherLineEnd: Generate = (dice, taste) => {
   const request = goodRequest(dice, taste)
-  if (!maySpoil(request)) return request
+  if (!mayMutate(request)) return request
   return { ...request, lineEnd: dice.pick(['\n', '\n', '\n', '\r\r\n']), framing: 'loose' }
 }
 
@@ -90,7 +86,7 @@ const otherLength: Generate = (dice) => {
   return { line, lineEnd: '\r\n', block, framing: framingOf(wordsOf(simple(line))) }
 }
 
-/** The connection ends, by its own word or because nobody could know what follows. */
+/** Closes the connection, with quit or with input that loses the framing. */
 const ending: Generate = (dice) => {
   const long = dice.pick(['x', 'get', 'set k ', 'incr '])
   const line = dice.weighted([

@@ -1,8 +1,6 @@
 /**
- * The words of random requests: keys, numbers, values, good ones and bad.
- *
- * Nothing here depends on how much time passes meanwhile: what expires has expired
- * already or does so after a thousand seconds and more.
+ * Valid and invalid keys, numbers and values for random requests. No reply depends on elapsed time:
+ * an item has either expired already or lives for at least 1,000 seconds.
  */
 
 import type { Dice } from '../../support/random.ts'
@@ -18,12 +16,12 @@ import {
 export interface Taste {
   /** incr, decr, ma. */
   readonly arithmetic: boolean
-  /** Stale items, items to be filled, who won, and who was hit. */
+  /** Item state bits: stale, vivified, won and hit. */
   readonly marks: boolean
-  /** Values near the largest. */
+  /** Values near the maximum size. */
   readonly big: boolean
   readonly flush: boolean
-  /** How many of a hundred requests are spoilt. */
+  /** Percentage of malformed requests. */
   readonly spoiltPercent: number
 }
 
@@ -46,7 +44,7 @@ const ODD_KEY_ENDS = [
 const LONG_KEY_ENDS = ['k'.repeat(KEY_BYTES_MAX - PREFIX_BYTES + 1), 'k'.repeat(400)]
 
 const BINARY_KEY_END = 'x y\n\0\xff'
-/** Only the binary protocol names it. */
+/** Expressible only in the binary protocol. */
 export const UNSPOKEN_KEY_END = ' \r\n\0\x80'
 
 const EXPTIMES = ['0', '0', '0', '0', '1000', '100000', '2592000', '2147483647', '-1', '-5000']
@@ -69,7 +67,7 @@ export const ODD_DELTAS = ['007', '+3', '-1', '18446744073709551616']
 const NUMERIC_VALUES = ['0', '1', '9', '10', '99', '100', '18446744073709551615']
 const ODD_NUMERIC_VALUES = ['009', ' 12 ', '18446744073709551616', '-1', '12a', '9 ', '+4', '\t7']
 const TEXT_VALUES = ['', 'x', 'abc', 'a\r\nb', 'END\r\n', '\0\xff', 'VALUE a 0 1', 'a b']
-/** Server's cas uniques never come as far as these. */
+/** No server's own CAS uniques reach these values. */
 export const CHOSEN_UNIQUES = ['1000000000000000', '2000000000000000', '18446744073709551615']
 const OTHER_UNIQUES = ['0', '999999999999999', '+1000000000000000', ...CHOSEN_UNIQUES]
 
@@ -78,7 +76,7 @@ export const ALL_KEYS = [...new Set([...KEY_ENDS, ...ODD_KEY_ENDS, 'k'.repeat(18
   .concat(BINARY_KEY_END, UNSPOKEN_KEY_END)
   .map((end) => PREFIX + end)
 
-/** Makes sure of what flush_all does: they are gone. */
+/** Deletes every key, to guarantee the effect of flush_all. */
 export const REMOVE_ALL_KEYS = ALL_KEYS.map((name) => {
   if (!/[ \n\0]/.test(name)) return `delete ${name} noreply\r\n`
   const end = Buffer.from(name.slice(PREFIX.length), 'latin1').toString('base64')
@@ -94,7 +92,7 @@ export function key(dice: Dice): string {
   return PREFIX + dice.pick(ends)
 }
 
-/** A binary key in base64, mostly one that a plain command may name as well. */
+/** A base64 key, usually one that classic commands can name too. */
 export function base64Key(dice: Dice): string {
   const end = dice.weighted([
     [12, 'a'],

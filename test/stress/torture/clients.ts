@@ -1,10 +1,9 @@
 /**
- * Clients: each has one connection at a time, to a server drawn at random, and
- * sends one request or several in one write. Values are unique.
+ * Torture clients. Each has one connection at a time, to a random server, and sends single or
+ * pipelined requests with unique values.
  *
- * Histories must stay short, because to check one can take time exponential in
- * its length: the clients share a few keys and move on to fresh ones, to some of
- * them soon, to others after longer than a server is ever stopped for.
+ * Checking a key takes up to exponential time in its history's length, so the shared keys are
+ * retired: some soon, and others only after the longest pause of a server.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { describeReply, encode } from '../../simulation/operation.ts'
@@ -15,14 +14,14 @@ import { dice } from './dice.ts'
 import type { History, Recorded } from './history.ts'
 
 const CLIENT_COUNT = 12
-/** Besides, some that only read: no write that waits keeps them from what a server says meanwhile. */
+/** Additional read-only clients, which keep observing a server while writes are blocked. */
 const READER_COUNT = 4
-/** On average, between an answer and the next requests. */
+/** Mean time between a reply and the next requests. */
 const THINK_MS = 65
 const BATCH_MAX = 6
-/** A client waits that long for an answer: some give up before a server does, some long after. */
-const PATIENCE_MS = [1_000, 7_000] as const
-/** Lives of the keys in use at the same time: 20 keys in 10 s. */
+/** Range of client timeouts: some are shorter than the server's, and some much longer. */
+const TIMEOUT_MS = [1_000, 7_000] as const
+/** Lifetimes of the concurrently used keys: 20 keys in 10 s. */
 const KEY_LIVES_MS = [2_500, 2_500, 2_500, 2_500, 10_000, 10_000, 10_000, 10_000]
 
 /** One entry for each key. */
@@ -31,7 +30,7 @@ interface Request {
   readonly entries: readonly Recorded[]
 }
 
-/** Of the keys in use at the same time, one in so many holds numbers. */
+/** One in this many concurrently used keys holds numbers. */
 const NUMBERS_EVERY = 4
 
 export class Clients {
@@ -49,7 +48,7 @@ export class Clients {
     ]
   }
 
-  /** Ends when the last request was answered or given up. */
+  /** Resolves once the last request has completed or timed out. */
   async stop(): Promise<void> {
     this.#isStopping = true
     await Promise.all(this.#running)
@@ -59,7 +58,7 @@ export class Clients {
     let server = dice.pick(this.#servers)
     let connection: TextClient | null = null
     const workload = new Workload(Math.random, name, 'memcached', isReader)
-    /** Seen just now, so that a cas has a chance. */
+    /** A key whose CAS unique was just read, so that a cas can succeed. */
     let seenKey: string | null = null
 
     while (!this.#isStopping) {
@@ -104,7 +103,7 @@ export class Clients {
     connection?.close()
   }
 
-  /** Until all are answered, or the connection is closed. */
+  /** Resolves once all requests have replies, or the connection is closed. */
   async #send(connection: TextClient, requests: readonly Request[]): Promise<void> {
     let why = 'connection lost'
     const timer = setTimeout(
@@ -112,7 +111,7 @@ export class Clients {
         why = 'no answer'
         connection.close()
       },
-      dice.between(...PATIENCE_MS),
+      dice.between(...TIMEOUT_MS),
     )
     await new Promise<void>((resolve) => {
       let left = requests.length
@@ -130,7 +129,7 @@ export class Clients {
   }
 }
 
-/** One of the keys in use now. Those with longer lives are drawn less often. */
+/** One of the current keys. Long-lived keys are drawn less often. */
 function currentKey(): string {
   const slot = Math.floor(Math.random() * KEY_LIVES_MS.length)
   const lifeMs = KEY_LIVES_MS[slot] ?? 1
@@ -141,9 +140,8 @@ function currentKey(): string {
 }
 
 /**
- * Reads every key through this server, for the history as well.
- * @returns value and cas unique by key.
- * @throws where it does not answer all of them.
+ * Reads every key through this server, and records the reads in the history.
+ * @returns the value and CAS unique by key. @throws if a read fails.
  */
 export async function readAll(
   server: ServerProcess,
@@ -151,7 +149,7 @@ export async function readAll(
   history: History,
 ): Promise<Map<string, string>> {
   const connection = await connect(server)
-  if (!connection) throw new Error(`nobody listens on ${server.place.cip}:${server.cport}`)
+  if (!connection) throw new Error(`no server is listening on ${server.place.cip}:${server.cport}`)
   const found = new Map<string, string>()
   const timer = setTimeout(() => connection.close(), 10_000)
   try {

@@ -1,4 +1,4 @@
-/** Faults of links between machines. */
+/** Network partitions. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { dice } from './dice.ts'
 import type { Fault, Nemesis } from './nemesis.ts'
@@ -18,11 +18,11 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
   const cut =
     (...links: LinkName[]) =>
     async (machine: Machine) => {
-      // To the others that is the same. The machine itself finds that sending fails, or does not.
-      const isTold = dice.chance(0.3)
-      for (const link of links) await network[isTold ? 'disable' : 'unplug'](machine, link)
+      // Peers see no difference, but only a disabled interface makes the machine's sends fail.
+      const sendsFail = dice.chance(0.3)
+      for (const link of links) await network[sendsFail ? 'disable' : 'unplug'](machine, link)
       await delay(dice.between(...CUT_MS))
-      for (const link of links) await network[isTold ? 'enable' : 'plug'](machine, link)
+      for (const link of links) await network[sendsFail ? 'enable' : 'plug'](machine, link)
     }
   const mute = async (from: readonly Machine[], to: readonly Machine[], bothWays: boolean) => {
     const muted: [Machine, Machine][] = from.flatMap((a) =>
@@ -66,7 +66,7 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
       },
     },
     {
-      name: 'leader heard by none, hears all',
+      name: 'traffic from the leader dropped',
       weight: 3,
       run: async () => {
         const from = await leaders()
@@ -75,7 +75,7 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
       },
     },
     {
-      name: 'leader hears none, heard by all',
+      name: 'traffic to the leader dropped',
       weight: 3,
       run: async () => {
         const to = await leaders()

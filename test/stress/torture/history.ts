@@ -1,7 +1,4 @@
-/**
- * What clients asked and heard, by key, and what is to be said of it: outcomes,
- * gaps, and whether one copy of the data could have answered so.
- */
+/** The clients' requests and replies, with outcome counts, write gaps and linearizability. */
 import {
   byKey,
   findViolation,
@@ -12,7 +9,7 @@ import { describe, describeReply } from '../../simulation/operation.ts'
 import { settle } from '../../simulation/replies.ts'
 import type { Reply } from '../../support/text-client.ts'
 
-/** Searching all histories takes no longer; the keys that are left are undecided. */
+/** Time limit for checking all histories; the remaining keys are undecided. */
 const CHECK_MS_MAX = 120_000
 
 export interface Recorded extends HistoryEntry {
@@ -23,7 +20,7 @@ export interface Recorded extends HistoryEntry {
 
 export interface Violation {
   readonly key: string
-  /** Those for which no place was found. */
+  /** The operations that could not be linearized. */
   readonly unplaced: readonly HistoryEntry[]
   readonly history: readonly Recorded[]
 }
@@ -42,13 +39,13 @@ export class History {
   readonly entries: Recorded[] = []
   /** Kind of operation -> outcome -> how many. */
   readonly outcomes = new Map<string, Map<string, number>>()
-  /** Replies that are none of memcached's, or not to this request. */
+  /** Replies that are invalid, or do not match their request. */
   readonly surprises: string[] = []
   /** Longest time without an acknowledged write. */
   gap = { sinceMs: this.startMs, untilMs: this.startMs }
   #acknowledgedMs = this.startMs
 
-  /** Clients begin now. */
+  /** Marks the time at which the clients start. */
   start(): void {
     this.startMs = performance.now()
     this.gap = { sinceMs: this.startMs, untilMs: this.startMs }
@@ -67,15 +64,15 @@ export class History {
   }
 
   /**
-   * @param entries Of one request.
-   * @param reply null where the connection ended without one: then `why`.
+   * @param entries The entries of one request.
+   * @param reply null if the connection ended first, for the reason `why`.
    */
   end(entries: readonly Recorded[], reply: Reply | null, why = 'connection lost'): void {
     const [first] = entries as readonly [Recorded]
     const { kind } = first.operation
     const outcome = reply ? settle(entries, reply, reply.atMs) : 'unknown'
     for (const entry of entries) entry.line = reply?.line ?? why
-    // It never happens: as if it had never been asked for.
+    // A rejected request never takes effect, so omit it from the history.
     if (outcome === 'refused') this.entries.splice(this.entries.lastIndexOf(first), entries.length)
     if (outcome === 'surprise' && reply) {
       const hits = reply.hits.map(({ key }) => key)
@@ -96,7 +93,7 @@ export class History {
     this.#acknowledgedMs = Math.max(this.#acknowledgedMs, atMs)
   }
 
-  /** No write was acknowledged from the last one until now. */
+  /** Records the time since the last acknowledged write, if it is the longest gap. */
   countGap(nowMs: number): void {
     const sinceMs = this.#acknowledgedMs
     if (nowMs - sinceMs > this.gap.untilMs - this.gap.sinceMs)
@@ -126,7 +123,7 @@ export class History {
     return { keyCount: histories.size, violations, undecidedKeys, longest }
   }
 
-  /** One operation as a line: when, who, through which server, what, and what came back. */
+  /** Formats one operation: times, client, server, request and reply. */
   line(entry: Recorded): string {
     const { startMs, endMs, client, server, line, reply } = entry
     const at = (ms: number) => (ms === Infinity ? '-' : (ms - this.startMs).toFixed(3)).padStart(11)

@@ -1,4 +1,4 @@
-/** Bytes that nobody should ever send: noise, broken JSON, and messages that are almost right. */
+/** Invalid traffic: noise, broken JSON, and messages that are almost valid. */
 import { randomBytes } from 'node:crypto'
 import dgram from 'node:dgram'
 import net from 'node:net'
@@ -20,10 +20,10 @@ const VALUES: readonly unknown[] = [
   ...[[], {}, [[]], { term: 1 }, { index: 'x' }, 'y'.repeat(5_000)],
 ]
 
-/** JSON of a message of another cluster, with fields missing or of a wrong kind. */
+/** A message for another cluster, with missing or mistyped fields. */
 function almostMessage(): string {
   const fields = FIELDS.filter(() => dice.chance(0.5)).map((name) => [name, dice.pick(VALUES)])
-  // Never whole: one with all of its fields would be a forged message, and peers trust each other.
+  // Never valid: a valid message would be a forgery, and peers trust each other.
   return JSON.stringify({ ...Object.fromEntries(fields), type: dice.pick(TYPES), cluster: {} })
 }
 
@@ -43,7 +43,7 @@ function junk(): Buffer {
 
 export async function sendJunkDatagrams(ports: readonly number[], count: number): Promise<void> {
   const socket = dgram.createSocket('udp4')
-  socket.on('error', () => {}) // nobody there, just now
+  socket.on('error', () => {}) // the process may be down
   for (let sent = 0; sent < count; sent++) {
     socket.send(junk(), dice.pick(ports), '127.0.0.1', () => {})
     if (sent % 20 === 0) await delay(5)
@@ -51,7 +51,7 @@ export async function sendJunkDatagrams(ports: readonly number[], count: number)
   socket.close()
 }
 
-/** What begins a stream like a request or a frame, and goes wrong then. */
+/** A stream that starts like a request or frame and then becomes invalid. */
 function junkStream(): Buffer[] {
   switch (Math.floor(Math.random() * 6)) {
     case 0:
@@ -71,14 +71,14 @@ function junkStream(): Buffer[] {
   }
 }
 
-/** Opens streams, writes junk, reads nothing or everything, and leaves in one way or another. */
+/** Opens streams, writes junk, reads all replies or none, and then closes or resets them. */
 export async function openJunkStreams(ports: readonly number[], count: number): Promise<void> {
   await Promise.all(
     Array.from({ length: count }, async () => {
       const socket = net.connect({ host: '127.0.0.1', port: dice.pick(ports) })
       socket.on('error', () => {})
       if (dice.chance(0.5)) socket.resume()
-      for (const piece of junkStream()) socket.write(piece)
+      for (const chunk of junkStream()) socket.write(chunk)
       await delay(dice.between(0, 1_500))
       if (dice.chance(0.5)) socket.resetAndDestroy()
       else socket.destroy()

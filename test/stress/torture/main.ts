@@ -1,16 +1,12 @@
 /**
- * npm run torture -- --seconds 60                a real cluster under faults, for so long
- * npm run torture -- --servers 5 --no-netns      of five servers; without cut links
- * npm run torture -- --reads lease               with reads under a lease
+ * npm run torture -- [--seconds 60] [--servers 5] [--reads lease] [--no-netns]
  *
- * Two scenarios, one after the other, each for so many seconds. First processes
- * on loopback, killed, stopped and sent junk. Then, as root on Linux, each process
- * in a network namespace of its own, and links are cut as well. Real sockets,
- * real disks; a minute more for the end of each.
+ * Runs a real cluster under faults, in two scenarios. On loopback, processes are killed, paused and
+ * sent junk. Then, as root on Linux, each process gets a network namespace and links are cut too.
+ * Each scenario takes up to another minute for recovery and checks.
  *
- * Exit status 1 where the clients saw what one copy of the data could not have
- * answered, where the servers differ in the end, where a process died by itself,
- * or where the cluster did not recover. What is needed to see why is kept then.
+ * Exits with 1, and keeps the evidence, if the history is not linearizable, the servers diverge, a
+ * process crashes, or the cluster does not recover.
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { READ_MODES, type ReadMode } from '../../../src/protocol/cluster/status.ts'
@@ -36,8 +32,8 @@ let endNow = async () => {}
 
 const flags = new Command('torture')
   .description('Runs a real cluster under faults and checks what its clients saw.')
-  .option('--seconds <count>', 'of faults, for each scenario', parseNumber(1, 86_400), 60)
-  .option('--servers <count>', 'how many', parseNumber(2, 5), 3)
+  .option('--seconds <count>', 'duration of faults per scenario', parseNumber(1, 86_400), 60)
+  .option('--servers <count>', 'number of servers', parseNumber(2, 5), 3)
   .addOption(
     new Option('--reads <mode>', 'how reads are confirmed').choices(READ_MODES).default('quorum'),
   )

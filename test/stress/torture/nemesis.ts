@@ -1,7 +1,6 @@
 /**
- * The nemesis: kills, stops and restarts processes of a running cluster, and
- * sends it junk, one thing after the other and sometimes two at once. What it
- * breaks it mends before it ends.
+ * The nemesis kills, pauses and restarts a cluster's processes and sends them junk, with up to two
+ * faults at a time. It heals every fault before it returns.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
@@ -11,9 +10,9 @@ import { openJunkStreams, sendJunkDatagrams } from './junk.ts'
 export interface Fault {
   readonly name: string
   readonly weight: number
-  /** Nothing else goes on meanwhile. */
+  /** No other fault may run concurrently. */
   readonly isAlone?: boolean
-  /** Breaks and mends. @returns false where there was nothing to break. */
+  /** Injects the fault and heals it. @returns false if there was no target. */
   readonly run: () => Promise<boolean>
 }
 
@@ -23,7 +22,7 @@ export interface FaultEvent {
   endMs: number
 }
 
-/** Past every timeout of servers, balancer and, mostly, clients. */
+/** Longer than every server and load balancer timeout, and than most client timeouts. */
 const STOPPED_MS = [3_000, 5_000] as const
 const BETWEEN_MS = [100, 1_000] as const
 const AT_ONCE_MAX = 2
@@ -34,7 +33,7 @@ export class Nemesis {
   readonly #cluster: TestCluster
   readonly #faults: readonly Fault[]
   readonly #running = new Set<Promise<void>>()
-  /** Servers, and the balancer, that something is being done to. */
+  /** The targets of the running faults. */
   readonly #busy = new Set<unknown>()
   #failure: unknown = null
   isStopped = false
@@ -44,19 +43,19 @@ export class Nemesis {
     this.#faults = createFaults(this)
   }
 
-  /** Until `untilMs`, or until it is stopped; and then until everything is mended. */
+  /** Injects faults until `untilMs` or until stopped, and then waits for them to heal. */
   async run(untilMs: number): Promise<void> {
     while (!this.isStopped && performance.now() < untilMs) {
       await delay(dice.between(...BETWEEN_MS))
       if (performance.now() >= untilMs) break
       const fault = this.#draw()
-      if (fault.isAlone) await this.#mended()
+      if (fault.isAlone) await this.#healed()
       this.#start(fault)
       const isFull = fault.isAlone || this.#running.size >= AT_ONCE_MAX
-      if (isFull || !dice.chance(AT_ONCE_CHANCE)) await this.#mended()
+      if (isFull || !dice.chance(AT_ONCE_CHANCE)) await this.#healed()
       if (this.#failure !== null) break
     }
-    await this.#mended()
+    await this.#healed()
     if (this.#failure !== null) throw this.#failure
   }
 
@@ -85,13 +84,13 @@ export class Nemesis {
     this.#running.add(whole)
   }
 
-  async #mended(): Promise<void> {
+  async #healed(): Promise<void> {
     await Promise.all(this.#running)
   }
 
   // ---------------------------------------------------------------- for faults
 
-  /** Does something to one of these that nothing else is done to. @returns false if there is none. */
+  /** Applies `act` to a candidate that has no other fault. @returns false if there is none. */
   async with<T>(candidates: readonly T[], act: (one: T) => Promise<void>): Promise<boolean> {
     const free = candidates.filter((one) => !this.#busy.has(one))
     if (free.length === 0) return false
@@ -105,7 +104,7 @@ export class Nemesis {
     return true
   }
 
-  /** The server that the load balancer says leads; none where it can't be asked. */
+  /** The leader according to the load balancer; empty if that is unreachable. */
   async leaders(): Promise<ServerProcess[]> {
     try {
       const { leader, members } = await this.#cluster.status()
@@ -129,7 +128,7 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
     await cluster.killServer(server)
     await delay(dice.between(20, 1_500))
     cluster.startServer(server)
-    // Sometimes again, while it starts.
+    // Sometimes kill it again during startup.
     if (!dice.chance(0.25)) return
     await delay(dice.between(0, 400))
     await cluster.killServer(server)
@@ -155,7 +154,7 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
       run: async () => nemesis.with(await nemesis.leaders(), killAndRestart),
     },
     {
-      name: 'leader ended in order (SIGTERM)',
+      name: 'leader stopped gracefully (SIGTERM)',
       weight: 4,
       run: async () =>
         nemesis.with(await nemesis.leaders(), async (server) => {

@@ -1,13 +1,11 @@
 /**
- * Machines of their own, almost: a network namespace for each server and for the
- * load balancer, each with two links, one to its peers and one to its clients,
- * so that a leader cut off from the others can still be asked. Made with
- * iproute2, as root:
+ * A network namespace for each server and the load balancer, each with a peer link and a client
+ * link, so that clients can still reach a partitioned leader. Requires iproute2 and root.
  *
- *     namespace k:  p0 198.19.N.k ---- bridge of peers, no address here
- *                   c0 198.18.N.k ---- bridge of clients, 198.18.N.254 here
+ *     namespace k:  p0 198.19.N.k ---- peer bridge, no address on the host
+ *                   c0 198.18.N.k ---- client bridge, 198.18.N.254 on the host
  *
- * Names carry this process's id, and all of it is removed again.
+ * Names include this process's ID, and everything is removed on exit.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -37,9 +35,9 @@ export class Network {
     this.#third = third
   }
 
-  /** @throws Error where that can't be done here; nothing is left behind then. */
+  /** @throws Error, after cleaning up, if namespaces cannot be created. */
   static async create(machineCount: number): Promise<Network> {
-    if (process.getuid?.() !== 0) throw new Error('that takes root')
+    if (process.getuid?.() !== 0) throw new Error('root privileges are required')
     const taken = await ip('-o', 'address', 'show')
     let third = process.pid % 256
     while (taken.includes(` 198.18.${third}.`)) third = (third + 1) % 256
@@ -83,7 +81,7 @@ export class Network {
     }
   }
 
-  /** The cable is pulled: what is sent is lost, and nobody is told. */
+  /** Simulates a pulled cable: packets are dropped silently. */
   async unplug(machine: Machine, link: LinkName): Promise<void> {
     await ip('link', 'set', this.#port(machine, link), 'down')
   }
@@ -101,19 +99,19 @@ export class Network {
     await ip('-n', machine.namespace, 'link', 'set', link, 'up')
   }
 
-  /** What this machine sends to that one is lost, not what comes back: its frames go to nobody. */
+  /** Drops traffic in one direction, by sending it to a nonexistent MAC address. */
   async mute(from: Machine, to: Machine): Promise<void> {
-    const nobody = ['lladdr', '02:00:00:00:00:01', 'nud', 'permanent']
-    await ip('-n', from.namespace, 'neigh', 'replace', to.place.sip, 'dev', 'p0', ...nobody)
+    const blackhole = ['lladdr', '02:00:00:00:00:01', 'nud', 'permanent']
+    await ip('-n', from.namespace, 'neigh', 'replace', to.place.sip, 'dev', 'p0', ...blackhole)
   }
 
   async unmute(from: Machine, to: Machine): Promise<void> {
-    // An interface that was down meanwhile has forgotten it: not an error.
+    // Use flush, which succeeds even if an interface restart has already removed the entry.
     const muted = ['to', to.place.sip, 'dev', 'p0', 'nud', 'permanent']
     await ip('-n', from.namespace, 'neigh', 'flush', ...muted)
   }
 
-  /** Without waiting, so that it can be the last thing a process does. */
+  /** Synchronous, so that it can run in an exit handler. */
   remove(): void {
     if (this.#isRemoved) return
     this.#isRemoved = true

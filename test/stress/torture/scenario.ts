@@ -1,6 +1,6 @@
 /**
- * One scenario: a cluster, clients, a nemesis for some time; then peace, in which
- * every server must come to say the same, and a check of all that was heard.
+ * One scenario: clients run against a cluster under faults. After recovery, all servers must return
+ * the same data, and the history must be linearizable.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,11 +13,11 @@ import { History } from './history.ts'
 import { type Fault, type FaultEvent, Nemesis } from './nemesis.ts'
 
 const READY_MS = 30_000
-/** In peace, with clients. */
-const PEACE_MS = 1_500
+/** How long the clients keep running after recovery. */
+const RECOVERED_MS = 1_500
 /**
- * A server gives up a request after 2 s: what is unknown until then happens now or never; and
- * what is to expire or to be flushed does so within 3 s more, so that none goes between two reads.
+ * A server abandons a request after 2 s, so unknown outcomes are decided by then. Expiry and
+ * delayed flushes take up to 3 s more, after which no item can vanish between two final reads.
  */
 const SETTLE_MS = 7_000
 const DEATH_WATCH_MS = 100
@@ -30,16 +30,16 @@ export interface ScenarioOptions {
   readonly reads: ReadMode
   readonly faults: (cluster: TestCluster, nemesis: Nemesis) => readonly Fault[]
   readonly print: (line: string) => void
-  /** Called if all must end at once; to be awaited. */
+  /** Receives the function that aborts the scenario. */
   readonly onStart: (end: () => Promise<void>) => void
 }
 
-/** @returns whether all was well. */
+/** @returns whether the scenario passed. */
 export async function runScenario(options: ScenarioOptions): Promise<boolean> {
   const { name, seconds, print } = options
   const servers = `${options.places.servers.length} servers, reads by ${options.reads}`
   print(`${name}: ${servers}, ${seconds} s of faults`)
-  // Servers that stop for long are evicted, and come back.
+  // Servers that pause for long are evicted and then rejoin.
   const cluster = await TestCluster.launch(options.places, '--evict-after', '5000')
   options.onStart(async () => {
     await cluster.killAll()
@@ -52,7 +52,7 @@ export async function runScenario(options: ScenarioOptions): Promise<boolean> {
     await cluster.setReads(options.reads)
     problems = await scenario.run()
   } catch (error) {
-    problems = [`did not come to an end: ${error instanceof Error ? error.stack : error}`]
+    problems = [`the scenario did not finish: ${error instanceof Error ? error.stack : error}`]
   }
   const status = await cluster.status().catch(String)
   await cluster.killAll()
@@ -82,7 +82,7 @@ class Scenario {
     this.#nemesis = new Nemesis(cluster, (nemesis) => options.faults(cluster, nemesis))
   }
 
-  /** @returns what is wrong. */
+  /** @returns the problems found. */
   async run(): Promise<string[]> {
     const cluster = this.#cluster
     const history = this.#history
@@ -93,13 +93,15 @@ class Scenario {
     try {
       await this.#nemesis.run(performance.now() + this.#options.seconds * 1_000)
       await cluster.ready(READY_MS)
-      await delay(PEACE_MS)
+      await delay(RECOVERED_MS)
       history.countGap(performance.now())
       await clients.stop()
       await delay(SETTLE_MS)
       problems.push(...(await this.#finalReads()))
     } catch (error) {
-      problems.push(`no peace after the faults: ${error instanceof Error ? error.message : error}`)
+      problems.push(
+        `no recovery after the faults: ${error instanceof Error ? error.message : error}`,
+      )
     } finally {
       clearInterval(watch)
       await clients.stop()
@@ -108,7 +110,7 @@ class Scenario {
     return problems
   }
 
-  /** A process that ended without having been killed. */
+  /** Records processes that exited without being killed. */
   #watchForDeaths(): void {
     const all = [
       ...this.#cluster.servers.map(({ cport, process }) => [`server ${cport}`, process] as const),
@@ -116,7 +118,7 @@ class Scenario {
     ]
     for (const [who, child] of all) {
       if (!child || (child.exitCode === null && child.signalCode === null)) continue
-      const what = `${who} ended by itself: ${child.exitCode ?? child.signalCode}`
+      const what = `${who} exited unexpectedly: ${child.exitCode ?? child.signalCode}`
       if (this.#deaths.includes(what)) continue
       this.#deaths.push(what)
       this.#nemesis.isStopped = true
@@ -151,7 +153,7 @@ class Scenario {
       `checked ${keyCount} keys, at most ${longest} operations each, in ${tookMs} ms: ` +
       `${undecidedKeys.length} undecided`
     return [
-      ...history.surprises.map((surprise) => `not an answer of memcached's: ${surprise}`),
+      ...history.surprises.map((surprise) => `invalid reply: ${surprise}`),
       ...violations.map(({ key, unplaced, history: operations }) => {
         const isUnplaced = new Set<unknown>(unplaced)
         const lines = operations.map(
@@ -159,7 +161,7 @@ class Scenario {
         )
         const at = Math.max(0, lines.findIndex((line) => line.startsWith('>')) - LINES_MAX / 2)
         return [
-          `${key} is not linearizable; no place found for those marked (start, end, client, server):`,
+          `${key} is not linearizable; no valid order for the marked operations (start, end, client, server):`,
           ...lines.slice(at, at + LINES_MAX),
         ].join('\n')
       }),
@@ -197,7 +199,7 @@ class Scenario {
     return `${name} (${at(startMs)} to ${at(endMs)} s)`
   }
 
-  /** @returns the directory with the data, the history and what the processes wrote. */
+  /** @returns the directory with the data, the history and the process logs. */
   keepEvidence(problems: readonly string[]): string {
     const directory = join(this.#cluster.directory, 'torture')
     mkdirSync(directory, { recursive: true })

@@ -11,7 +11,7 @@ for (my $n = 0; ; $n++) {
     my $begun = time;
     my $key = "$$-" . $n % 100;
     my $is_done = $client->set($key, $n) && ($client->get($key) // '') eq $n;
-    # Otherwise it leaves out for half a minute whatever refused a connection, in the end all.
+    # Otherwise it skips each server that refused a connection for 30 s, and ends up with none.
     $client->forget_dead_hosts unless $is_done;
     printf "%d %d %d\n", $begun * 1000, (time - $begun) * 1000, $is_done ? 1 : 0;
     sleep 0.01;

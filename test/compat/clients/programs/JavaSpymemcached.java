@@ -1,5 +1,5 @@
 // The Java library spymemcached, in the text protocol or, with a third argument, in the binary one.
-// What failover promises, failover.mjs says.
+// See failover.mjs for the failover checks.
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -53,7 +53,7 @@ public class JavaSpymemcached {
             new ConnectionFactoryBuilder()
                 .setProtocol(isBinary ? Protocol.BINARY : Protocol.TEXT)
                 .setOpTimeout(10_000)
-                // After each error it connects anew; what is asked meanwhile shall wait for that.
+                // It reconnects after each error; queue requests until it has.
                 .setFailureMode(FailureMode.Retry)
                 .setMaxReconnectDelay(1)
                 .setTimeoutExceptionThreshold(1_000_000)
@@ -178,7 +178,7 @@ public class JavaSpymemcached {
     is(input.readLine(), "flush");
   }
 
-  /** Whether the library says that it was done. */
+  /** Whether the library reports success. */
   static boolean done(Callable<Boolean> write) throws Exception {
     try {
       return write.call();
@@ -212,7 +212,7 @@ public class JavaSpymemcached {
     fail("no error: " + message);
   }
 
-  /** By an exception in the text protocol, by its status in the binary one. */
+  /** The text protocol throws an exception; the binary protocol sets a status. */
   static void refused(String reason, OperationFuture<?> future) throws InterruptedException {
     String got;
     try {

@@ -1,36 +1,35 @@
 /**
- * The part of a program in which leaders die, for the libraries from npm: see ../program.ts
- * for the conversation with the test.
+ * The failover phase of the npm programs; ../program.ts describes the protocol with the test.
  *
- * The functions given use one library object, the same before and after. `set` and `increment`
- * resolve when the library says that the write is done, and throw otherwise; what they threw
- * may still have happened. `read` gives an object with the values of keys that were found.
+ * The callbacks use one library object throughout. `set` and `increment` resolve when the library
+ * reports success, and otherwise throw, in which case the write may still have been applied. `read`
+ * returns an object with the values of the keys found.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 
-/** So many in a row, once all is well again, and the library counts as recovered. */
+/** Consecutive successes after `settled` that count as recovery. */
 const RECOVERED = 20
 const RECOVERY_MS = 30_000
-/** A pause after each turn, so that many programs do not spend the machine; longer while they wait. */
+/** Pause after each round, so that concurrent programs do not saturate the CPU. */
 const PAUSE_MS = 10
 const WAITING_PAUSE_MS = 50
 const KEYS_A_READ = 50
 
-/** Where the server is, and what all keys of this program begin with. */
+/** The server's address, and the prefix of this program's keys. */
 export const [address, prefix] = process.argv.slice(2)
 
 const input = createInterface({ input: process.stdin })
 
-/** A promise of the test's next line. */
+/** Waits for the test's next line. */
 async function heard(line) {
   const [got] = await once(input, 'line')
   assert.equal(got, line)
 }
 
-/** Tries until it finds nothing: expiry takes its second, and log time may lag one more. */
+/** Polls until the item is gone: expiry takes a second, and log time may lag by another. */
 export async function untilGone(read) {
   for (let tries = 0; (await read()) !== undefined; tries++) {
     assert.ok(tries < 300, 'an item with an expiry of a second is still there')
@@ -78,7 +77,7 @@ export async function failover({ set, increment, read }) {
   await heard('flush')
 }
 
-/** The scenario is over: nothing that the library still holds open keeps the process. */
+/** Exits explicitly, because the library may still hold connections open. */
 export function done() {
   console.log('done')
   process.exit(0)

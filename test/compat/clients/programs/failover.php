@@ -1,6 +1,6 @@
 <?php
-// The part of a program in which leaders die, for PHP: failover.mjs says what it promises.
-// Nothing is echoed: a session can't be started after output.
+// The failover phase of the PHP programs; see failover.mjs. Nothing is echoed, because a session
+// cannot be started after output.
 declare(strict_types=1);
 
 const RECOVERED = 20;
@@ -36,7 +36,7 @@ function heard(string $line): void
     is(trim((string) fgets(STDIN)), $line);
 }
 
-/** Tries until there is nothing: expiry takes its second, and log time may lag one more. */
+/** Polls until the item is gone: expiry takes a second, and log time may lag by another. */
 function until_gone(callable $is_there): void
 {
     for ($tries = 0; $is_there(); $tries++) {
@@ -45,10 +45,7 @@ function until_gone(callable $is_there): void
     }
 }
 
-/**
- * `set` and `increment` say whether the library says that it was done, and `read` gives the values
- * of keys that were found, in order.
- */
+/** `set` and `increment` return whether they succeeded; `read` returns the values in order. */
 function failover(callable $set, callable $increment, callable $read): void
 {
     $stored = [];

@@ -1,4 +1,4 @@
-"""The part of a program in which leaders die, for Python: failover.mjs says what it promises."""
+"""The failover phase of the Python programs; see failover.mjs."""
 
 import select
 import sys
@@ -35,7 +35,7 @@ def until_gone(read):
 
 
 def failover(set_value, increment, read, errors):
-    """`errors` are the library's kinds of error; whatever else is thrown ends the program."""
+    """`errors` are the library's exception types; any other exception ends the program."""
 
     def attempt(write, *args):
         try:

@@ -1,6 +1,6 @@
 /**
- * The npm package memcache-client. What is not done is an error with memcached's word.
- * Its parser needs tslib and does not say so; our package.json does.
+ * The npm package memcache-client. A failed command throws an error with memcached's reply. Its
+ * parser has an undeclared dependency on tslib, which our package.json provides.
  */
 import assert from 'node:assert/strict'
 import zlib from 'node:zlib'

@@ -1,6 +1,6 @@
 /**
- * The npm package memcache-plus. Whatever the server, values with line ends, empty ones and
- * bytes above 127 are beyond it. It has no touch and no noreply.
+ * The npm package memcache-plus. With any server, it cannot handle empty values, line ends or bytes
+ * above 127. It has no touch and no noreply.
  */
 import assert from 'node:assert/strict'
 import MemcachePlus from 'memcache-plus'

@@ -5,7 +5,7 @@ import Memcached from 'memcached'
 import { address, done, failover, prefix, untilGone } from './failover.mjs'
 
 const client = new Memcached(address, {
-  // By default it gives a server up for five hours after five errors.
+  // By default it marks a server dead for five hours after five errors.
   ...{ failures: 1_000_000, retry: 100, retries: 1, minTimeout: 100 },
 })
 
@@ -32,7 +32,7 @@ assert.deepEqual(await ask('getMulti', [key('string'), key('missing'), key('numb
   [key('string')]: values.string,
   [key('number')]: values.number,
 })
-// More than its pool has connections.
+// More requests than its pool has connections.
 const many = Array.from({ length: 200 }, (_, at) => key(`many${at}`))
 await Promise.all(many.map((name) => ask('set', name, name, 0)))
 assert.deepEqual(await Promise.all(many.map((name) => ask('get', name))), many)
@@ -69,7 +69,7 @@ await untilGone(() => ask('get', key('touched')))
 
 await assert.rejects(ask('set', key('huge'), 'x'.repeat(1_100_000), 0), /greater than 1048576/)
 await assert.rejects(ask('get', key('with space')), /whitespace/)
-// It takes a key that is too long, and sends its hash.
+// It accepts an overlong key and sends its hash.
 assert.equal(await ask('set', key('k'.repeat(251)), 'long', 0), true)
 assert.equal(await ask('get', key('k'.repeat(251))), 'long')
 
@@ -78,7 +78,7 @@ const [stats] = await ask('stats')
 assert.equal(stats.version, version)
 assert.ok(stats.curr_items > 0)
 
-/** What is not done is false. A connection that is lost takes its requests' callbacks along. */
+/** A failed command returns false, and a lost connection never calls its callbacks. */
 async function must(result) {
   const late = new Promise((_, reject) => setTimeout(reject, 3_000, new Error('no answer')))
   assert.notEqual(await Promise.race([result, late]), false)

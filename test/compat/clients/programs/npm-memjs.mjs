@@ -1,17 +1,17 @@
-/** The npm package memjs, which speaks the binary protocol. It has no cas and no get of many. */
+/** The npm package memjs, which speaks the binary protocol. It has no cas and no multi-get. */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Client } from 'memjs'
 import { address, done, failover, prefix, untilGone } from './failover.mjs'
 
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 
-// After half a second without an answer it asks again, and an increment would count twice.
+// By default it retries after half a second, which would apply an increment twice.
 const client = Client.create(address, { timeout: 10, logger: { log() {} } })
 
-/** What is under way when a connection closes would wait for ever. */
+/** A call in flight when its connection closes would never settle. */
 const inTime = (call) =>
-  Promise.race([call, delay(PATIENCE_MS).then(() => assert.fail('no answer'))])
+  Promise.race([call, delay(TIMEOUT_MS).then(() => assert.fail('no answer'))])
 const key = (name) => prefix + name
 const get = async (name) => (await client.get(name)).value?.toString()
 

@@ -1,6 +1,6 @@
-# The Perl modules Cache::Memcached and, compatible with it and written in C,
-# Cache::Memcached::Fast, which knows some commands more: perl-memcached.pl ADDRESS PREFIX MODULE.
-# Neither throws anything: what is not done is false. What failover promises, failover.mjs says.
+# The Perl modules Cache::Memcached and Cache::Memcached::Fast, a compatible C implementation with
+# more commands.
+# Usage: perl-memcached.pl ADDRESS PREFIX MODULE. Failed calls return false. See failover.mjs.
 use strict;
 use warnings;
 use IO::Select;
@@ -124,7 +124,7 @@ sub failover {
         my $is_incremented = $client->incr('counter');
         if ($is_incremented) { $increments++ } else { $failed_increments++ }
         $in_a_row = $is_set && $is_incremented ? $in_a_row + 1 : 0;
-        # Otherwise it takes a server that refused a connection for dead for half a minute.
+        # Otherwise it marks a server that refused a connection dead for 30 s.
         $client->forget_dead_hosts if !$fast && !$in_a_row;
         print "writing\n" if $n == RECOVERED;
         if (!$settled_at) {

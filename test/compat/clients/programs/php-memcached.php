@@ -1,5 +1,5 @@
 <?php
-// The PHP extension memcached: libmemcached behind it. What failover promises, failover.mjs says.
+// The PHP extension memcached, based on libmemcached. See failover.mjs for the failover checks.
 declare(strict_types=1);
 
 require 'failover.php';
@@ -12,14 +12,14 @@ $client->setOptions([
     Memcached::OPT_TCP_NODELAY => true,
     Memcached::OPT_CONNECT_TIMEOUT => 10_000,
     Memcached::OPT_POLL_TIMEOUT => 10_000,
-    // A server that was down is asked again after a second, as often as it takes.
+    // Retry a failed server every second, indefinitely.
     Memcached::OPT_RETRY_TIMEOUT => 1,
     Memcached::OPT_SERVER_FAILURE_LIMIT => 1_000_000,
     Memcached::OPT_REMOVE_FAILED_SERVERS => false,
 ]);
 $client->addServer($host, (int) $port);
 
-/** What was asked was not done, for this reason. */
+/** Asserts that the call failed with this result code. */
 function refused(mixed $got, int $code): void
 {
     global $client;

@@ -1,13 +1,13 @@
 <?php
-// PHP's sessions in memcached: the extension's defaults, which are the binary protocol and a lock
-// for each session. What failover promises, failover.mjs says.
+// PHP sessions in memcached, with the extension's defaults: the binary protocol and a lock per
+// session. See failover.mjs for the failover checks.
 declare(strict_types=1);
 
 require 'failover.php';
 
 ini_set('session.save_handler', 'memcached');
 ini_set('session.save_path', $address);
-// A request that dies leaves its session locked for so long. On a web server that is 30.
+// A request that dies leaves its session locked for this long (30 s on a web server).
 set_time_limit(2);
 
 $warning = null;
@@ -16,7 +16,7 @@ set_error_handler(function (int $kind, string $message) use (&$warning): bool {
     return true;
 });
 
-/** One request of a visitor. @return what `work` did, or null if the session was not to be had. */
+/** One visitor request. @return the result of `work`, or null if the session was unavailable. */
 function request(string $visitor, callable $work): mixed
 {
     global $prefix, $warning;
@@ -60,14 +60,14 @@ for ($child = 0; $child < 3; $child++) {
     $pid = pcntl_fork();
     if ($pid === 0) {
         for ($done = 0; $done < 4; $done += (int) count_up('busy'));
-        posix_kill(getmypid(), SIGKILL); // Nothing of its parent's is tidied up.
+        posix_kill(getmypid(), SIGKILL); // Skips the parent's cleanup handlers.
     }
     $children[] = $pid;
 }
 foreach ($children as $pid) pcntl_waitpid($pid, $status);
 is(value('busy'), 12);
 
-// A login: the session gets a new name, and the old one ends.
+// A login regenerates the session ID and deletes the old session.
 $renamed = request('a', function () {
     session_regenerate_id(true);
     return session_id();
@@ -80,7 +80,7 @@ session_write_close();
 is(request('busy', fn() => session_destroy()), true);
 is(value('busy'), false);
 
-// A name that the server does not know is not taken over.
+// Strict mode rejects a session ID that the server does not know.
 ini_set('session.use_strict_mode', true);
 is(request('unknown', fn() => session_id() === "{$prefix}unknown"), false);
 is(put('new', 1), true);
@@ -91,7 +91,7 @@ ini_set('session.gc_maxlifetime', 1);
 is(put('short', 'x'), true);
 usleep(1_000_000);
 until_gone(function () {
-    usleep(1_200_000); // Each look prolongs it.
+    usleep(1_200_000); // Each read extends the session.
     return value('short') !== false;
 });
 ini_set('session.gc_maxlifetime', 1440);

@@ -1,6 +1,5 @@
 <?php
-// Symfony's cache in memcached, as its DSN has it: in the binary protocol, without blocking.
-// What failover promises, failover.mjs says.
+// Symfony's memcached cache with the DSN defaults: binary and non-blocking. See failover.mjs.
 declare(strict_types=1);
 
 use Symfony\Component\Cache\Adapter\MemcachedAdapter;
@@ -10,7 +9,7 @@ require 'Symfony/Component/Cache/autoload.php';
 
 $client = MemcachedAdapter::createConnection("memcached://$address");
 $cache = new MemcachedAdapter($client, $prefix);
-// It takes what fails for a miss, and tells only its log.
+// It treats a failure as a miss, and reports it only to its logger.
 $log = new class extends Psr\Log\AbstractLogger {
     public array $lines = [];
 
@@ -77,7 +76,7 @@ until_gone(fn() => $cache->hasItem('short'));
 is(save('huge', random_bytes(1_100_000)), false);
 is(values(['string']), ['string' => $kinds['string']]);
 
-// Only the items of its own namespace.
+// Clearing affects only the adapter's own namespace.
 $other = new MemcachedAdapter($client, "{$prefix}other");
 is($other->save($other->getItem('string')->set('other')), true);
 is($other->clear(), true);

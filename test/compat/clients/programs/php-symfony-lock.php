@@ -1,6 +1,6 @@
 <?php
-// Symfony's locks in memcached, as its DSN has them. What failover promises, failover.mjs says;
-// what is set and kept is a lock, and what is counted are turns under one lock.
+// Symfony's memcached locks with the DSN defaults. In the failover phase (see failover.mjs), a set
+// acquires and keeps a lock, and an increment is one turn under a shared lock.
 declare(strict_types=1);
 
 use Symfony\Component\Lock\Exception\ExceptionInterface;
@@ -12,7 +12,7 @@ require 'Symfony/Component/Cache/autoload.php';
 require 'Symfony/Component/Lock/autoload.php';
 
 $locks = new LockFactory(StoreFactory::createStore("memcached://$address"));
-// Somebody else, with a connection of his own.
+// A second client, with its own connection.
 $others = new LockFactory(StoreFactory::createStore("memcached://$address"));
 
 $lock = $locks->createLock("{$prefix}a");
@@ -22,7 +22,7 @@ is($lock->acquire(), true);
 is($lock->isAcquired(), true);
 is($other->acquire(), false);
 is($other->isAcquired(), false);
-$other->release(); // Of what is not his: nothing happens.
+$other->release(); // Not the owner, so this has no effect.
 $lock->refresh(100);
 is($lock->isAcquired(), true);
 $lock->release();
@@ -52,7 +52,7 @@ failover(
     },
     function () use (&$turns, &$spoilt): bool {
         global $locks, $others, $prefix;
-        // Who could not release it has left it locked: the next turns have another.
+        // A failed release leaves the lock held, so later turns use another lock.
         $name = "{$prefix}turn$spoilt";
         $lock = $locks->createLock($name, 300, false);
         try {
@@ -67,7 +67,7 @@ failover(
             $spoilt++;
             return false;
         }
-        if (!$isAlone) fail('two have one lock');
+        if (!$isAlone) fail('two clients hold the same lock');
         $turns++;
         return true;
     },

@@ -1,4 +1,4 @@
-"""The Python package python-binary-memcached. What it can't do is false or None, without an error."""
+"""The Python package python-binary-memcached. Failed calls return False or None."""
 
 import bmemcached
 from bmemcached.exceptions import MemcachedException
@@ -6,7 +6,7 @@ from bmemcached.exceptions import MemcachedException
 from failover import address, failover, prefix, raises, until_gone
 
 client = bmemcached.Client(address, socket_timeout=10)
-# By default it asks a server that was down again after five seconds.
+# By default it waits five seconds before retrying a failed server.
 client.enable_retry_delay(False)
 
 
@@ -66,7 +66,7 @@ until_gone(lambda: client.get(key("short")))
 raises(MemcachedException, client.set, key("huge"), values["large"] + bytes(200_000), 0, 0)
 assert client.get(key("string")) == values["string"]
 raises(MemcachedException, client.get, key("k" * 251))
-client.disconnect_all()  # After this error memcached does so, too.
+client.disconnect_all()  # memcached also disconnects after this error.
 
 stats = client.stats()[address]
 assert int(stats["curr_items"]) > 0 and stats["version"].count(b".") == 2

@@ -1,4 +1,4 @@
-"""The Python package pylibmc: libmemcached, written in C, behind it."""
+"""The Python package pylibmc, based on libmemcached."""
 
 import pylibmc
 
@@ -10,7 +10,7 @@ client = pylibmc.Client(
     behaviors={
         "cas": True,
         "tcp_nodelay": True,
-        # A server that was down is asked again after a second, as often as it takes.
+        # Retry a failed server every second, indefinitely.
         "retry_timeout": 1,
         "remove_failed": 0,
         "connect_timeout": 10_000,

@@ -1,4 +1,4 @@
-# The Ruby gem dalli, which speaks the binary protocol. What failover promises, failover.mjs says.
+# The Ruby gem dalli, which speaks the binary protocol. See failover.mjs for the failover checks.
 require 'dalli'
 
 RECOVERED = 20
@@ -11,8 +11,8 @@ ADDRESS, PREFIX = ARGV
 $stdout.sync = true
 Dalli.logger.level = Logger::ERROR
 
-# By default it asks a server that was down again after half a minute, and one that has not answered
-# after a second: an increment would count twice.
+# By default it retries a failed server after 30 s, and resends a request after 1 s, which would
+# apply an increment twice.
 CLIENT = Dalli::Client.new(ADDRESS, namespace: PREFIX, down_retry_delay: 1, socket_timeout: 10)
 
 def is(got, want)
@@ -106,7 +106,7 @@ is(CLIENT.fetch('fetched') { 'not again' }, 'computed')
 is(!!CLIENT.add('a', 'middle', 0, raw: true), true)
 is(CLIENT.add('a', 'x'), false)
 is(!!CLIENT.replace('a', 'MIDDLE', 0, raw: true), true)
-is(CLIENT.replace('missing', 'x'), 0) # It takes the CAS unique of a miss for that of a value.
+is(CLIENT.replace('missing', 'x'), 0) # It returns the miss's CAS unique.
 is(CLIENT.append('a', ' end'), true)
 is(CLIENT.prepend('a', 'begin '), true)
 is(CLIENT.append('missing', 'x'), false)

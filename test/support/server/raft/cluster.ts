@@ -313,7 +313,7 @@ export class RaftCluster {
       server.disk = []
       server.writes = []
     }
-    for (const to of ready.snapshots) this.#say(`${server.id} owes ${to} a snapshot`)
+    for (const to of ready.snapshots) this.#say(`${server.id} must send ${to} a snapshot`)
     if (ready.hardState) {
       server.hardState = ready.hardState
       server.raft?.hardStateSaved()
@@ -562,6 +562,6 @@ function describeStatus({ id, raft }: Server): string {
   const { last, commitIndex, stableIndex } = raft.log
   const stable = stableIndex < last.index ? ` stable=${stableIndex}` : ''
   const learner = raft.isVoter ? '' : ' (no vote)'
-  const repair = raft.log.isOwing ? ' (owing)' : ''
+  const repair = raft.log.isOwing ? ' (needs repair)' : ''
   return `${id} ${describeRole(raft)} commit=${commitIndex} last=${describeId(last)}${stable}${learner}${repair}`
 }
