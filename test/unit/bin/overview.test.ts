@@ -281,7 +281,7 @@ describe('without a leader', () => {
     }
   })
 
-  test('known to the load balancer, the servers supply the leader', () => {
+  test('at the load balancer, the leader known to the servers is shown', () => {
     const told = new Map([1, 2, 3].map((at) => [`0000000${at}`, status()]))
     const given = status({
       ...{ leader: null, whyNoLeader: 'none for 9 ms' },

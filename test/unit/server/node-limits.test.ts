@@ -265,7 +265,7 @@ test('something else fills the disk while a keystore file is written', async () 
 
 // ---------------------------------------------------------------- slow disks
 
-test('a leader whose disk hangs transfers leadership to a follower that is ahead of it', async () => {
+test('a leader whose disk hangs transfers leadership to a follower', async () => {
   const leading = await Leading.start()
   await leading.pass(DEFAULT_SLOWNESS.graceMs)
   const release = leading.machine.hold('datasync', LOG)

@@ -86,7 +86,7 @@ test('intact data passes, with one line per file', async () => {
   expect(verdict).toEqual({ damageCount: 0, lastIndex: 8, commitIndex: 4 })
 })
 
-test('individual parts can be selected, and a recovered cluster has its own', async () => {
+test('subdirectories can be verified, including the group directory of a recovered cluster', async () => {
   const disk = await madeDisk({ clusterId: 'c1.2-a' })
   const group = `${DATA}/groups/0.2-a`
   for (const [directory, count] of [

@@ -78,7 +78,7 @@ describe('disk space', () => {
     expect(takes(79, 20)).toEqual([false, true])
   })
 
-  test('a keystore file is due at half of the free space, and its size counts as free', () => {
+  test('a keystore file is due at half of the free space, and a partial one counts as free', () => {
     expect(growthUntilFile({ ...space, freeBytes: 1_000 }, 500)).toBe(500)
     expect(growthUntilFile({ ...space, freeBytes: 300 }, 500)).toBe(100)
     expect(growthUntilFile({ ...space, freeBytes: 100 }, 500)).toBe(20)

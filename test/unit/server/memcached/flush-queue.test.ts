@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FlushQueue } from '../../../../src/server/memcached/flush-queue.ts'
 
-test('while others are being answered, many connections flush their replies but a few wait', () => {
+test('queued connections are flushed early once there are many, and the last few wait', () => {
   const flushes = new FlushQueue({ soon: () => {}, after: () => ({ cancel: () => {} }) })
   const written: number[] = []
   for (let connection = 0; connection < 50; connection++) {

@@ -72,7 +72,7 @@ test('an old acknowledgement does not regress progress', () => {
   expect(progress).toMatchObject({ matchIndex: 10, nextIndex: 13, inflightCount: 1 })
 })
 
-test('an append that waits for the local log is the only one that waits', () => {
+test('replication pauses while an append waits for a read of the local log', () => {
   const progress = createReplicating()
   progress.logRead = { to: 'b', firstIndex: 1, bytesMax: 1 }
   expect(progress.isPaused).toBe(true)

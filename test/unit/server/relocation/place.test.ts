@@ -82,7 +82,7 @@ test('after a reboot, the device number is recorded again', async () => {
   expect((await arrive(again, DATA)).why).toBe('it is on another device')
 })
 
-test('a re-created container counts as another machine, also after the next start', async () => {
+test('a re-created container with another machine ID is not a move, even after a reboot', async () => {
   const disk = await begun()
   await arrive(ioOf(disk, { boot: 'first', machine: 'old image' }), DATA)
   for (const boot of ['first', 'second']) {
