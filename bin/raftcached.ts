@@ -1,42 +1,39 @@
 #!/usr/bin/env node
-/**
- * The `raftcached` command: runs the commands of `store`, and after the word `client` those of
- * `client`.
- */
+/** The `raftcached` command: runs `store`, or `client` if that is the first argument. */
 import type { Command } from 'commander'
 import { ignoreUnwritten } from './lib/output.ts'
 import { runStore, storeProgram } from './store/program.ts'
 
-/** The help of both programs, for one screen of 80 by 24 characters. */
+/** The combined help of both programs. It must fit on a screen of 80 by 24 characters. */
 const OVERVIEW = `\
 Usage: raftcached <command> [options]
 
 A durable, replicated key-value store that any memcached client can use.
 
 Run it:
-  up                      a local cluster: a load balancer and three servers
-  addlb, addsrv           a load balancer, or a server, by itself
-  node                    both, and JSON over HTTP, for a sharded store
-  status, shards          what is wrong, the members, and who leads
-  config, keygen, passwd  change a setting; make a cluster key, a user
-  remove, hand-over       take a server out, let another one lead
-  backup, restore         all items to a file, and a new cluster from it
-  recover, moved          when most disks are lost for good; when data was moved
-  log, keystore, verify   what is in a server's files, and is it whole?
-  completion              of raftcached, store and client, in a shell
+  up                      run a local cluster: a load balancer and three servers
+  addlb, addsrv           run one load balancer, or one server
+  node                    run both, with a JSON API for a sharded store
+  status, shards          show problems, members and leaders; reshard
+  config, keygen, passwd  change a setting; create a cluster key or a user
+  transfer-leadership     make another voter the leader (alias: hand-over)
+  backup, restore         save all items to a file; create a cluster from it
+  remove, recover, moved  remove a server; recover a quorum; confirm moved data
+  log, keystore, verify   print or check a server's files
+  completion              print a shell completion script
 
 Use it:
-  client                  a prompt
+  client                  open an interactive prompt
   client get, gets, read, set, write, add, replace, append, prepend, cas, incr,
          decr, delete, touch, flush, stats, status, iset, iget, import, export
 
   -V, --version           print the version
-  -h, --help              also of a command: raftcached up --help
+  -h, --help              print help; for one command: raftcached up --help
 `
 
-/** Replaces the program's name in its help and error messages by the one that was typed. */
+/** Replaces the program's name in its help and error messages with the name that was typed. */
 function renameTo(name: string, program: Command): void {
-  const words = program.commands.map((command) => command.name()).join('|')
+  const words = program.commands.flatMap((each) => [each.name(), ...each.aliases()]).join('|')
   const own = new RegExp(
     `\\b${program.name()}(?= (?:${words})\\b| \\[| --)|(?<=^ {2}|\\| )${program.name()}$`,
     'gm',

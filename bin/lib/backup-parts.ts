@@ -1,9 +1,9 @@
 /**
- * Divides all keys among the files that servers of several shards have sent. Pure.
+ * Decides which shard snapshot supplies each hash range of a backup. Pure.
  *
- * Keys may move while the files are taken: then two files have the same keys, or none has them. Of two, the
- * one counts whose shard got them later. Where none has them, further files are needed; any will do, as all
- * were taken after the backup began.
+ * A range that migrates during the backup may be in two snapshots or in none. Of two, the shard
+ * that received it later wins. A missing range needs more snapshots; any of them is valid, because
+ * all were taken after the backup began.
  */
 import {
   ALL_HASHES,
@@ -15,13 +15,13 @@ import { rangesOf } from '../../src/protocol/cluster/shard-map.ts'
 import type { Config } from '../../src/server/raft/types.ts'
 
 export interface Shares {
-  /** For each file the hashes whose keys count in it. */
+  /** For each snapshot, the hash ranges to take from it. */
   readonly ranges: readonly (readonly HashRange[])[]
-  /** Hashes that no file has. */
+  /** Hash ranges that no snapshot contains. */
   readonly missing: readonly HashRange[]
 }
 
-/** @param configs Those of the files. */
+/** @param configs The configuration in each snapshot. */
 export function sharesOf(configs: readonly Pick<Config, 'shard'>[]): Shares {
   const ranges: HashRange[][] = configs.map(() => [])
   let missing: HashRange[] = [ALL_HASHES]
@@ -32,9 +32,9 @@ export function sharesOf(configs: readonly Pick<Config, 'shard'>[]): Shares {
     for (const range of shard ? rangesOf(shard) : [ALL_HASHES]) {
       let added: HashRange[] = [range]
       for (const others of ranges) for (const other of others) added = without(added, other)
-      for (const piece of added) {
-        ranges[at] = withPiece(ranges[at] ?? [], piece)
-        missing = without(missing, piece)
+      for (const part of added) {
+        ranges[at] = withPiece(ranges[at] ?? [], part)
+        missing = without(missing, part)
       }
     }
   }

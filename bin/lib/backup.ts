@@ -25,14 +25,14 @@ import { sharesOf } from './backup-parts.ts'
 import { Progress } from './output.ts'
 import { onStopSignal, type StopSignal } from './signals.ts'
 
-/** While keys move, the files of all shards may lack some. So often they are asked for further ones. */
-const TURNS_MAX = 10
+/** The limit on rounds of snapshots. During a migration, one round may miss some keys. */
+const ROUNDS_MAX = 10
 
 export interface Backup {
   readonly bytes: number
   readonly header: KeystoreHeader
   readonly itemCount: number
-  /** What was taken, from one server of each shard. */
+  /** The snapshots, from one server of each shard. */
   readonly parts: readonly Part[]
 }
 
@@ -41,19 +41,17 @@ interface Part extends KeystorePart {
   readonly bytes: number
 }
 
-/** Who has the keys of a shard. */
+/** The servers that can supply a shard's snapshot. */
 interface Source {
-  /** In the order in which to ask them. */
+  /** In order of preference. */
   readonly servers: readonly Address[]
-  /** The id of the group that the backup must be of; null for any. */
+  /** The group ID that the snapshot must have; null for any. */
   readonly group: string | null
 }
 
 /**
- * Takes a backup. The file at `path` is replaced only once the new one is complete and checked.
- *
- * Of several shards all are asked at the same time, each for a file of its own. Then these are joined
- * into one, which any command takes that takes a backup.
+ * Takes a backup, and replaces the file at `path` only once the new one is complete and verified.
+ * The snapshots of all shards are fetched in parallel, and then merged into one file.
  */
 export async function takeBackup(cluster: Cluster, path: string): Promise<Backup> {
   const { io, servers } = cluster
@@ -65,24 +63,24 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
   const removeAll = async () => {
     for (const each of paths) await disk.remove(each).catch(() => {})
   }
-  const removal = atSignal(removeAll)
+  const removal = removeOnSignal(removeAll)
   try {
     const parts: Part[] = []
     let shares = sharesOf([])
-    for (let turn = 0; shares.missing.length > 0; turn++) {
-      if (turn === TURNS_MAX) throw new Error(whyIncomplete(parts))
+    for (let round = 0; shares.missing.length > 0; round++) {
+      if (round === ROUNDS_MAX) throw new Error(whyIncomplete(parts))
       const sources = await sourcesOf(cluster)
-      const places = sources.map((_, shard) => {
-        return sources.length === 1 && turn === 0 ? first : `${path}.shard-${shard}.${turn}.tmp`
+      const targets = sources.map((_, shard) => {
+        return sources.length === 1 && round === 0 ? first : `${path}.shard-${shard}.${round}.tmp`
       })
-      for (const place of places) paths.add(place)
-      parts.push(...(await takeAll(servers, sources, places)))
+      for (const target of targets) paths.add(target)
+      parts.push(...(await takeAll(servers, sources, targets)))
       shares = sharesOf(parts.map(({ header }) => header.config))
     }
     const [only] = parts
-    const isSole = parts.length === 1 && only !== undefined
-    const backup = isSole ? { ...only, parts } : await join(disk, parts, shares.ranges, joined)
-    await disk.rename(isSole ? only.path : joined, path).catch(cantWrite(path))
+    const isOnly = parts.length === 1 && only !== undefined
+    const backup = isOnly ? { ...only, parts } : await join(disk, parts, shares.ranges, joined)
+    await disk.rename(isOnly ? only.path : joined, path).catch(cantWrite(path))
     await disk.syncDirectory(directory).catch(cantWrite(path))
     return backup
   } catch (error) {
@@ -93,18 +91,18 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
   }
 }
 
-/** There may be shards that nobody was asked for, as a server did not name them. */
+/** The cause may be a server that did not list the other shards, so that none was queried. */
 function whyIncomplete(parts: readonly Part[]): string {
   const [{ header, from } = {}] = parts
   const { shard } = header?.config ?? {}
-  if (!from || !shard || shard.count <= parts.length / TURNS_MAX) {
-    return 'some keys were on their way from one shard to another each time: try again, or store shards --cancel first'
+  if (!from || !shard || shard.count <= parts.length / ROUNDS_MAX) {
+    return 'some keys were migrating between shards at every attempt: try again, or run store shards --cancel first'
   }
   const who = `server ${addressText(from)}`
   return `${who} has shard ${shard.index} of ${shard.count}, and did not name the others`
 }
 
-/** @param shares For each part the hashes whose keys are taken from it. */
+/** @param shares For each part, the hash ranges to take from it. */
 async function join(
   disk: Disk,
   parts: readonly Part[],
@@ -125,7 +123,7 @@ async function join(
   return { bytes, parts, ...(await check(disk, path, 'the joined file is', null)) }
 }
 
-// ---------------------------------------------------------------- whom to ask
+// ---------------------------------------------------------------- choosing servers
 
 async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
   if (whom === 'load balancer') {
@@ -133,7 +131,7 @@ async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
     if (status.shards) return sourcesIn(status, status.shards)
     return [{ servers: serversOf(status), group: status.cluster }]
   }
-  // If it does not answer, it will say why when it is asked for the backup.
+  // If the server is unreachable, the backup request will report why.
   const status = await fetchStatus(io, asked, whom).catch(() => null)
   if (!status?.shards) return [{ servers: asked, group: null }]
   const isAsked = ({ cip, cport }: MemberStatus) =>
@@ -143,8 +141,8 @@ async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
 }
 
 /**
- * Those shards are left out that are only being founded, or have no keys as the others have all.
- * @param asked Of the shard with this server, only these are asked.
+ * Omits shards that are still bootstrapping, or own no keys while the others cover all ranges.
+ * @param asked For the shard that contains `server`, only `servers` are queried.
  */
 function sourcesIn(
   status: ClusterStatus,
@@ -156,11 +154,11 @@ function sourcesIn(
   )
   const named = shards.flatMap(({ ranges = [] }) => ranges)
   const areAllNamed = difference([ALL_HASHES], named).length === 0
-  const founded = shards.filter(({ members, ranges = [] }, shard) => {
+  const bootstrapped = shards.filter(({ members, ranges = [] }, shard) => {
     if (shard === 0) return true
     return areAllNamed ? ranges.length > 0 : members.some((id) => joined.has(id))
   })
-  return founded.map((shard) => {
+  return bootstrapped.map((shard) => {
     const source = sourceOf(status, shard)
     return asked && shard.members.includes(asked.server)
       ? { ...source, servers: asked.servers }
@@ -181,30 +179,31 @@ function sourceOf(status: ClusterStatus, { shard, leader, whyNoLeader, members }
   }
 }
 
-/** The servers to ask, followers first, because the leader has the most work. */
+/** The servers to query: followers first, because the leader is the busiest. */
 function serversOf({
   cluster,
   leader,
   members,
   whyNoLeader,
 }: Pick<ClusterStatus, 'cluster' | 'leader' | 'members' | 'whyNoLeader'>): Address[] {
-  // A load balancer also names servers of other clusters that use it by mistake.
-  const able = members.filter(
+  // A load balancer also lists servers of other clusters that register with it by mistake.
+  const available = members.filter(
     (each) => each.alive !== false && each.cluster !== null && each.cluster === cluster,
   )
-  if (able.length === 0) throw new Error(`no server is known: ${whyNoLeader ?? 'none answers'}`)
+  if (available.length === 0)
+    throw new Error(`no server is known: ${whyNoLeader ?? 'none answers'}`)
   const rank = ({ id, voter }: MemberStatus) => (id === leader ? 1 : voter ? 0 : 2)
-  return able
+  return available
     .sort((a, b) => rank(a) - rank(b))
     .map(({ cip, cport }) => ({ host: cip, port: cport }))
 }
 
 // ---------------------------------------------------------------- the files
 
-/** What comes from all servers together. */
-class Receiving {
+/** The combined progress of all downloads. */
+class Downloads {
   readonly progress: Progress
-  /** Why one shard has no backup: then those of the others need not go on. */
+  /** The first shard's failure, which aborts the other downloads. */
   failure: Error | null = null
   #total = 0
 
@@ -217,55 +216,54 @@ class Receiving {
     this.progress.begin(this.#total)
   }
 
-  /** A server sent only so much of its file, and the next one is asked. */
-  beginAnew(bytes: number, receivedBytes: number): void {
+  /** Discounts a partial download before the next server is tried. */
+  discard(bytes: number, receivedBytes: number): void {
     this.begin(-bytes)
     this.progress.add(-receivedBytes)
   }
 }
 
-/** @throws the first error, once all that was under way has ended. */
+/** @throws the first error, once all downloads have finished or aborted. */
 async function takeAll(
   io: Io,
   sources: readonly Source[],
   paths: readonly string[],
 ): Promise<Part[]> {
-  const receiving = new Receiving(io)
+  const downloads = new Downloads(io)
   const taken = sources.map((source, shard) => {
-    const part = takeFromAny(io, source, paths[shard] as string, receiving)
+    const part = takeFromAny(io, source, paths[shard] as string, downloads)
     return part.catch((error: Error) => {
-      if (receiving.failure) return null
+      if (downloads.failure) return null
       const isShard = sources.length > 1 && !(error instanceof FileError || 'code' in error)
       if (isShard) error.message = `shard ${shard}: ${error.message}`
-      receiving.failure = error
+      downloads.failure = error
       return null
     })
   })
   const parts = await Promise.all(taken)
-  receiving.progress.clear()
-  if (receiving.failure) throw receiving.failure
+  downloads.progress.clear()
+  if (downloads.failure) throw downloads.failure
   return parts.filter((part) => part !== null)
 }
 
 /**
- * Tries one server after the other until one sends a complete backup.
- * @throws FileError if the file can't be written; LoginError if a server refused the login; else an
- * Error with what each server said.
+ * Tries each server in turn until one sends a complete snapshot.
+ * @throws FileError if the file can't be written; otherwise the servers' combined errors.
  */
 async function takeFromAny(
   io: Io,
   { servers, group }: Source,
   path: string,
-  receiving: Receiving,
+  downloads: Downloads,
 ): Promise<Part> {
   const failures: Error[] = []
   for (const from of servers) {
     try {
-      const bytes = await fetchInto(io, from, path, receiving)
-      const what = `server ${addressText(from)}: what came is`
+      const bytes = await fetchInto(io, from, path, downloads)
+      const what = `server ${addressText(from)}: the received snapshot is`
       return { path, from, bytes, ...(await check(io.disk, path, what, group)) }
     } catch (error) {
-      if (receiving.failure) throw receiving.failure
+      if (downloads.failure) throw downloads.failure
       // If this machine's disk fails, another server would not help.
       if (!(error instanceof Error) || error instanceof FileError || 'code' in error) throw error
       failures.push(error)
@@ -274,22 +272,19 @@ async function takeFromAny(
   throw joined(failures)
 }
 
-/**
- * Joins the errors into one. If any of them is a LoginError so is the result, because the command
- * has an exit status for that.
- */
+/** Combines errors. The result is a LoginError if any of them is: that has its own exit status. */
 function joined(failures: readonly Error[]): Error {
   const words = failures.map(({ message }) => message).join('; ')
   const refusal = failures.find((failure) => failure instanceof LoginError)
   return refusal ? new LoginError(words, refusal.isFinal) : new Error(words)
 }
 
-/** @returns how many bytes were received. */
+/** @returns the number of bytes received. */
 async function fetchInto(
   io: Io,
   from: Address,
   path: string,
-  receiving: Receiving,
+  downloads: Downloads,
 ): Promise<number> {
   const file = await io.disk.open(path, { create: true }).catch(cantWrite(path))
   let expected = 0
@@ -298,31 +293,31 @@ async function fetchInto(
     await fetchBackup(io, from, {
       begin(bytes) {
         expected = bytes
-        receiving.begin(bytes)
+        downloads.begin(bytes)
       },
-      async write(piece) {
-        if (receiving.failure) throw receiving.failure
-        await file.write([piece], offset).catch(cantWrite(path))
-        offset += piece.length
-        receiving.progress.add(piece.length)
+      async write(chunk) {
+        if (downloads.failure) throw downloads.failure
+        await file.write([chunk], offset).catch(cantWrite(path))
+        offset += chunk.length
+        downloads.progress.add(chunk.length)
       },
     })
     await file.datasync().catch(cantWrite(path))
     return offset
   } catch (error) {
-    receiving.beginAnew(expected, offset)
+    downloads.discard(expected, offset)
     throw error
   } finally {
-    receiving.progress.clear()
+    downloads.progress.clear()
     await file.close()
   }
 }
 
 /**
- * Reads the whole file to check it.
- * @param what Begins the sentence that says what is wrong.
- * @param group The id of the group that it must be of; null for any.
- * @throws Error if it is damaged, or of another cluster.
+ * Reads the whole file to verify it.
+ * @param what The beginning of the error message.
+ * @param group The group ID that the file must have; null for any.
+ * @throws Error if the file is corrupt, or belongs to another cluster.
  */
 async function check(
   disk: Disk,
@@ -333,12 +328,12 @@ async function check(
   let itemCount = 0
   const header = await readKeystore(disk, path, () => itemCount++).catch((error: Error) => {
     if ('code' in error) throw error
-    throw new Error(`${what} damaged: ${error.message}`)
+    throw new Error(`${what} corrupt: ${error.message}`)
   })
   if (!header) throw new Error(`${path} is gone`)
   // A server of another cluster may use the address by now.
   if (group !== null && header.clusterId !== group) {
-    throw new Error(`${what} of cluster ${header.clusterId}, not of ${group}`)
+    throw new Error(`${what} from cluster ${header.clusterId}, not ${group}`)
   }
   return { header, itemCount }
 }
@@ -351,7 +346,7 @@ export const SIGNAL_EXIT: Readonly<Record<StopSignal, number>> = {
 }
 
 /** Removes the incomplete files when the command is interrupted. */
-function atSignal(removeAll: () => Promise<void>): { cancel(): void } {
+function removeOnSignal(removeAll: () => Promise<void>): { cancel(): void } {
   return onStopSignal((signal) => {
     const exit = () => process.exit(SIGNAL_EXIT[signal])
     removeAll().then(exit, exit)

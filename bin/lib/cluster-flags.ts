@@ -1,4 +1,4 @@
-/** Finds the cluster that a command is for, from its flags, and the login for its servers. */
+/** The flags that select a command's cluster and credentials. */
 
 import type { Command } from 'commander'
 import type { Cluster } from '../../src/admin/cluster.ts'
@@ -18,19 +18,19 @@ export interface ClusterFlags extends BalancersFlags, TlsFlags {
 
 export function addClusterFlags(
   command: Command,
-  serverHelp = 'ask this server instead of a load balancer',
+  serverHelp = 'query this server instead of a load balancer',
 ): Command {
   return addBalancersFlags(command, 5002, 'clients')
     .option('--server <host:port>', serverHelp, parseAddress)
-    .option('--auth-file <path>', 'log in to servers as the first user of this file')
-    .option('--tls', 'speak TLS; the three below say so too')
-    .option('--tls-ca <path>', "the authority that has signed the servers' certificates (PEM)")
-    .option('--tls-cert <path>', 'a certificate for servers that want one')
-    .option('--tls-key <path>', 'its private key')
+    .option('--auth-file <path>', 'log in to servers as the first user in this file')
+    .option('--tls', 'connect with TLS; implied by the other --tls flags')
+    .option('--tls-ca <path>', "CA certificate that verifies the servers' certificates (PEM)")
+    .option('--tls-cert <path>', 'client certificate, for servers that require one (PEM)')
+    .option('--tls-key <path>', 'private key for --tls-cert')
     .hook('preAction', () => warnAbout(command.opts().authFile))
 }
 
-/** Says on standard error if others can read a file of passwords or keys. */
+/** Warns on standard error if a file of passwords or keys is world-readable. */
 export function warnAbout(path: string | undefined, what?: string): void {
   const warning = path === undefined ? null : warningAbout(path, what)
   if (warning !== null) printWarning(warning)
@@ -40,7 +40,6 @@ export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<Cluster
   return clusterWith(plain, flags, await readWayIn(plain.disk, flags, printWarning))
 }
 
-/** What a command needs to be let in. */
 export interface WayIn {
   readonly login: Login | null
   readonly tls: ClientTls | null

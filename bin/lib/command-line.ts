@@ -1,8 +1,6 @@
 /**
- * Finds the command line that runs a program of this package, for hints that people can copy.
- *
- * It works in any folder. `npx client` would not: outside this project it would fetch a different
- * package.
+ * Builds command lines for hints that users can copy. They work in any directory, unlike
+ * `npx client`, which would fetch a different package outside this project.
  */
 import { realpathSync } from 'node:fs'
 import { delimiter, dirname, extname, join, resolve } from 'node:path'
@@ -10,11 +8,11 @@ import { fileURLToPath } from 'node:url'
 
 /** How this process was started. */
 export interface Start {
-  /** The folder that has the programs. */
+  /** The directory that contains the programs. */
   readonly directory: string
-  /** The path of this process's program, as it was called. */
+  /** The path of this process's program, as it was invoked. */
   readonly argv1: string
-  /** The folders in PATH. */
+  /** The directories in PATH. */
   readonly path: readonly string[]
   readonly node: string
 }
@@ -41,10 +39,7 @@ export function commandLineOf(name: 'store' | 'client', start: Start = thisStart
   return `${node} ${quoted(program)}`
 }
 
-/**
- * Whether a folder is in the user's own PATH. npm and npx add others for the programs that they
- * start.
- */
+/** Whether a directory is in the user's own PATH, and was not added by npm or npx. */
 function isOfUser(directory: string): boolean {
   return directory !== '' && !/[/\\]node_modules[/\\]/.test(`${directory}/`)
 }
@@ -67,7 +62,7 @@ function realPath(file: string): string | null {
   }
 }
 
-/** Quotes a word for a shell, if that is needed. */
+/** Quotes a word for a shell, if necessary. */
 export function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

@@ -1,6 +1,4 @@
-/**
- * Explains errors of a data directory in one line: what is wrong with which path, and what to do.
- */
+/** Explains data directory errors in one line: what is wrong with which path, and what to do. */
 import { constants } from 'node:os'
 
 /** System calls on open files, whose errors do not name a path. Sockets use other calls. */
@@ -12,10 +10,10 @@ const REASONS: Readonly<Record<string, string>> = {
   EIO: "can't be read or written, its disk fails: see the system's log, and choose a --data on another disk",
   ESTALE: "can't be reached any more: mount its file system again, or choose another --data",
   ENAMETOOLONG: 'is too long a name: choose a shorter --data',
-  ELOOP: 'goes through a link that leads to itself: mend it, or choose another --data',
+  ELOOP: 'contains a symbolic link loop: fix the link, or choose another --data',
   // Creating a directory with its parents also fails with ENOENT when the disk is full.
   ENOENT:
-    "can't be made, a link there leads nowhere or the disk is full: mend that, or choose another --data",
+    "can't be created, a symbolic link is broken or the disk is full: fix that, or choose another --data",
 }
 
 const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']

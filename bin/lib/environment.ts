@@ -1,10 +1,9 @@
 /**
- * Lets every flag also be set by an environment variable: `--auth-file` by RAFTCACHED_AUTH_FILE, unless
- * the option names another one.
+ * Creates commander programs whose flags can also be set by environment variables: `--auth-file` by
+ * RAFTCACHED_AUTH_FILE, unless the option names another variable.
  *
- * It provides a commander program that knows its version. All commands that are added to it support
- * the variables; a typed flag overrides its variable, and `--help` names the variables. A switch is
- * turned on by 1, true, yes or on, and off by 0, false, no or off. An empty variable is ignored.
+ * A typed flag overrides its variable, and an empty variable is ignored. A boolean flag is enabled
+ * by 1, true, yes or on, and disabled by 0, false, no or off.
  */
 import { createRequire } from 'node:module'
 import { Command, type Option } from 'commander'
@@ -12,22 +11,18 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 
 const MANIFEST = createRequire(import.meta.url)('raftcached/package.json') as { version: string }
 
-/** The version of this program. */
 export const VERSION = MANIFEST.version
 
 const PREFIX = 'RAFTCACHED_'
 
-/**
- * Flags without a variable: `--force`, since it allows what can't be undone, has to be typed each
- * time; `--version` is only a question; and the others say what to do, not how.
- */
-const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get', '--right']
+/** Flags without a variable: `--force` permits irreversible changes; the rest select actions. */
+const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get', '--role']
 
-/**
- * The flags that say where the cluster is, by their attribute names. Earlier ones override later
- * ones.
- */
-const PLACES = [['server'], ['lb'], ['lbip', 'lbport']]
+/** Groups of alternative flags, by attribute name. In a group, earlier ones override later ones. */
+const ALTERNATIVES = [
+  [['server'], ['lb'], ['lbip', 'lbport']],
+  [['replicas'], ['copies']],
+]
 
 const ON = ['1', 'true', 'yes', 'on']
 const OFF = ['0', 'false', 'no', 'off']
@@ -40,20 +35,17 @@ export function createProgram(name: string): Command {
     for (const one of [program, command]) {
       for (const option of one.options) readSwitch(one, option)
     }
-    preferTypedPlace(command)
+    for (const group of ALTERNATIVES) preferTyped(command, group)
   })
 }
 
-/** What was typed stays on its line; a guess at what was meant has the next one. */
+/** Escapes the typed text, but keeps commander's suggestion on a line of its own. */
 function printableError(text: string): string {
   const [error = '', guess = ''] = text.trimEnd().split(/(?=\n\(Did you mean [^\n]*$)/)
   return `${printableMessage(error)}${guess && `\n${printableMessage(guess.trimStart())}`}\n`
 }
 
-/**
- * A commander program whose options have their variables. They are set before an option is added,
- * because commander would only show them in the help if they were set later.
- */
+/** Assigns each option's variable before it is added: commander would not read one set later. */
 class EnvironmentCommand extends Command {
   override createCommand(name?: string): Command {
     return new EnvironmentCommand(name)
@@ -80,10 +72,7 @@ function addVariable(option: Option): void {
   option.env(variable)
 }
 
-/**
- * Reads a switch from its variable. Commander alone would turn it on whatever the variable's value
- * is.
- */
+/** Parses a boolean flag's variable. Commander alone would enable the flag for any value. */
 function readSwitch(command: Command, option: Option): void {
   const { envVar } = option
   const name = option.attributeName()
@@ -97,14 +86,11 @@ function readSwitch(command: Command, option: Option): void {
   )
 }
 
-/**
- * Makes a typed place override the variables of the other places: with `--lbport 6002`,
- * RAFTCACHED_LB and RAFTCACHED_SERVER are ignored.
- */
-function preferTypedPlace(command: Command): void {
+/** A typed flag overrides the variables of its alternatives: `--lbport` ignores RAFTCACHED_LB. */
+function preferTyped(command: Command, group: readonly string[][]): void {
   const isTyped = (name: string) => command.getOptionValueSource(name) === 'cli'
-  const at = PLACES.findIndex((names) => names.some(isTyped))
-  for (const name of PLACES.slice(0, Math.max(0, at)).flat()) {
+  const at = group.findIndex((names) => names.some(isTyped))
+  for (const name of group.slice(0, Math.max(0, at)).flat()) {
     const option = command.options.find((one) => one.attributeName() === name)
     if (option && command.getOptionValueSource(name) === 'env') forget(command, option)
   }

@@ -15,7 +15,7 @@ export function parsePort(text: string): number {
   return port
 }
 
-/** Parses the port for HTTP; 0 means none. */
+/** Parses the HTTP port; 0 disables HTTP. */
 export function parseHttpPort(text: string): number {
   return text.trim() === '0' ? 0 : parsePort(text)
 }
@@ -41,7 +41,7 @@ function parseAddresses(text: string): Address[] {
   return text.split(',').map(parseAddress)
 }
 
-/** Parses a list of addresses in which blanks do not count. */
+/** Parses a list of addresses, ignoring whitespace. */
 export function parseView(text: string): Address[] {
   return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
 }
@@ -57,30 +57,26 @@ export interface BalancersFlags {
   readonly lbport: number
 }
 
-/** Adds the flags that say where load balancers are. */
 export function addBalancersFlags(command: Command, port: number, whose: string): Command {
   return command
     .option(
       '--lb <list>',
-      `load balancers, host:port,host:port, their ports for ${whose}`,
+      `load balancers, as host:port,host:port with their ports for ${whose}`,
       parseAddresses,
     )
-    .option('--lbip <host>', 'the load balancer, where there is one', parseHost, '127.0.0.1')
-    .option('--lbport <port>', `its port for ${whose}`, parsePort, port)
+    .option('--lbip <host>', 'load balancer address, if there is only one', parseHost, '127.0.0.1')
+    .option('--lbport <port>', `load balancer port for ${whose}`, parsePort, port)
 }
 
 export function parseCount(text: string): number {
   const count = Number(text)
   if (!Number.isInteger(count) || count < 1) {
-    throw new InvalidArgumentError('a whole number from 1 on.')
+    throw new InvalidArgumentError('expected an integer of at least 1.')
   }
   return count
 }
 
-/**
- * Parses how many servers a new cluster starts with. A single one would wait for another, and take
- * no writes.
- */
+/** Parses a new cluster's server count. One server would wait for another, and reject writes. */
 export function parseServers(text: string): number {
   const count = parseCount(text)
   if (count < 2) throw new InvalidArgumentError('a new cluster needs two.')
@@ -106,7 +102,7 @@ function parseBytes(text: string): number {
   return bytes
 }
 
-/** Without a unit, a smaller amount of memory or disk space is not meant as bytes. */
+/** A smaller size without a unit is probably not meant as bytes. */
 const BARE_BYTES_MIN = 64 * 1024
 
 /** Parses an amount of memory or disk space. memcached's `-m 64` means MiB, so `64` is refused. */
@@ -140,12 +136,12 @@ export function parseItemSize(text: string): number {
 export function parseSeconds(text: string): number {
   const seconds = Number(text)
   if (text.trim() === '' || !Number.isSafeInteger(seconds) || seconds < 0) {
-    throw new InvalidArgumentError('seconds, a whole number from 0 on.')
+    throw new InvalidArgumentError('expected a whole number of seconds, 0 or more.')
   }
   return seconds
 }
 
-/** Parses the path of a Unix socket. `stats` shows it, in a line. */
+/** Parses a Unix socket path. Control characters would break its line in `stats`. */
 export function parseSocketPath(text: string): string {
   const hasControls = [...text].some((character) => character < ' ' || character === '\x7f')
   if (text === '' || hasControls) {
@@ -154,7 +150,6 @@ export function parseSocketPath(text: string): string {
   return text
 }
 
-/** Parses the mode of a file, in octal digits. */
 export function parseMode(text: string): number {
   if (!/^0?[0-7]{3}$/.test(text)) {
     throw new InvalidArgumentError('a mode is three octal digits, like 770.')
@@ -162,9 +157,7 @@ export function parseMode(text: string): number {
   return Number.parseInt(text, 8)
 }
 
-/**
- * Parses `--evict-after`. With less than a restart takes, servers would be removed at each restart.
- */
+/** Parses `--evict-after`. With a shorter time, every restart would evict the server. */
 export function parseEvictAfter(text: string): number {
   const ms = parseCount(text)
   if (ms < 5_000) throw new InvalidArgumentError('milliseconds, 5000 at least.')
@@ -176,7 +169,7 @@ export function parseZone(text: string): string {
   throw new InvalidArgumentError(`a name of up to ${ZONE_LENGTH_MAX} characters.`)
 }
 
-/** Parses the size of a segment. With smaller ones the log would start new files all the time. */
+/** Parses a segment size. With smaller segments the log would constantly create files. */
 export function parseSegmentBytes(text: string): number {
   const bytes = parseCount(text)
   if (bytes < 64 * 1024) throw new InvalidArgumentError('bytes, 65536 at least.')
@@ -185,6 +178,7 @@ export function parseSegmentBytes(text: string): number {
 
 export function parseVoters(text: string): number {
   const count = parseCount(text)
-  if (count < 3 || count % 2 === 0) throw new InvalidArgumentError('an odd number from 3 on.')
+  if (count < 3 || count % 2 === 0)
+    throw new InvalidArgumentError('expected an odd number of at least 3.')
   return count
 }

@@ -3,10 +3,9 @@
 import { printable } from '../../src/protocol/printable.ts'
 
 /** The part of the help that explains how keys and values are printed. */
-export const ESCAPES = `Keys and values are printed as they are, so that each entry stays one line with these
-exceptions: a backslash is \\\\, line ends and tabs are \\n, \\r and \\t, other control bytes
-and characters that nobody would see \\xHH; in values that are not UTF-8 so is every byte past
-ASCII. bash's printf %b undoes it.`
+export const ESCAPES = `Keys and values are escaped so that each entry stays on one line: a backslash is \\\\, and
+line ends and tabs are \\n, \\r and \\t. Other control bytes and invisible characters are \\xHH,
+as is every non-ASCII byte of a value that is not UTF-8. bash's printf %b reverses this.`
 
 /** Prints a key, which is latin1 text with one character for each byte. */
 export function printableKey(key: string): string {

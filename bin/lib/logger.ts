@@ -3,11 +3,7 @@ import { type Logger, pino } from 'pino'
 import { LossyOutput } from './lossy-output.ts'
 import { createReadable } from './readable-log.ts'
 
-/**
- * It writes to standard error: readable lines on a terminal, and JSON lines otherwise, for log
- * collectors.
- * @param isVerbose Whether it also writes what only helps to find a fault.
- */
+/** Logs to standard error: readable lines on a terminal, and JSON lines otherwise. */
 export function createLogger(name: string, isVerbose = false): Logger {
   const level = isVerbose ? 'debug' : 'info'
   const options = {
@@ -17,7 +13,7 @@ export function createLogger(name: string, isVerbose = false): Logger {
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
   }
   const output = new LossyOutput(2, (lost) => {
-    log.warn({ lost }, `log lines that nobody took are lost: ${lost}`)
+    log.warn({ lost }, `log lines dropped because the output was blocked: ${lost}`)
   })
   const readable = process.stderr.isTTY
     ? createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })

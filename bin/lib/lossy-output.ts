@@ -1,17 +1,16 @@
 /**
- * Writes lines to standard output or error without ever blocking the process, even if nobody reads
- * them.
+ * Writes lines to standard output or error without blocking, even on a full pipe, a terminal after
+ * Ctrl-S, or a full disk.
  *
- * That happens with a full pipe, a terminal after Ctrl-S, or a full disk. In: whole lines. A line
- * that is not accepted at once waits and is tried again. If too much is waiting, or a write fails,
- * lines are lost; `onLost` is told how many as soon as lines are accepted again. Lines that are
- * written just before the process ends still get out if somebody reads them.
+ * A line that is not accepted is queued and retried. If the queue is full or a write fails, lines
+ * are dropped, and `onLost` receives their count when writes succeed again. On exit the queue is
+ * flushed if the reader accepts it in time.
  */
 import fs from 'node:fs'
 
 const WAITING_BYTES_MAX = 256 * 1024
 const RETRY_MS = 100
-/** How long the process delays its end for a slow reader. */
+/** How long the process delays its exit for a slow reader. */
 const END_MS = 250
 const END_STEP_MS = 10
 
@@ -35,8 +34,7 @@ export class LossyOutput {
     const line = Buffer.from(text)
     const isFull = this.#waitingBytes + line.length > WAITING_BYTES_MAX || this.#lostCount > 0
     if (this.#waiting.length > 0 && isFull) {
-      // Once a line is lost the next ones are too, until nothing waits, so that lines are lost in
-      // one piece.
+      // Keep dropping until the queue is empty, so that the dropped lines form a single gap.
       this.#lostCount++
       return
     }
@@ -46,13 +44,13 @@ export class LossyOutput {
   }
 
   #flush(): void {
-    let isTaken = false
+    let isWritten = false
     for (let line = this.#waiting[0]; line; line = this.#waiting[0]) {
       let count = line.length
       try {
-        mustNotBlock(this.#fd)
+        setNonBlocking(this.#fd)
         count = fs.writeSync(this.#fd, line)
-        isTaken = true
+        isWritten = true
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return this.#flushLater()
         this.#lostCount++
@@ -61,7 +59,7 @@ export class LossyOutput {
       if (count < line.length) this.#waiting[0] = line.subarray(count)
       else this.#waiting.shift()
     }
-    if (!isTaken || this.#lostCount === 0) return
+    if (!isWritten || this.#lostCount === 0) return
     const lostCount = this.#lostCount
     this.#lostCount = 0
     this.#onLost(lostCount)
@@ -86,12 +84,10 @@ export class LossyOutput {
 }
 
 /**
- * Makes writes to the stream return at once instead of waiting.
- *
- * This is called before each write, because other processes may share the pipe, and Node resets its
- * mode whenever one of them ends. Files have no such mode, and need none.
+ * Makes the stream non-blocking. Call it before each write: other processes may share the pipe, and
+ * Node resets its mode whenever one of them exits. Files have no such mode, and need none.
  */
-function mustNotBlock(fd: number): void {
+function setNonBlocking(fd: number): void {
   const stream = fd === 1 ? process.stdout : fd === 2 ? process.stderr : null
   const { _handle: handle } = (stream ?? {}) as {
     _handle?: { setBlocking?(isBlocking: boolean): void }

@@ -1,4 +1,4 @@
-/** Writes long output no faster than it is read, and shows progress on a terminal. */
+/** Writes long output with backpressure, and shows progress on a terminal. */
 import type { Writable } from 'node:stream'
 import type { Clock } from '../../src/io/io.ts'
 
@@ -10,7 +10,7 @@ const MIB = 1024 * 1024
 /** The reader of the output has closed it, as `| head` does. */
 class ReaderGoneError extends Error {}
 
-/** Collects lines and writes them in large pieces. */
+/** Buffers lines and writes them in large chunks. */
 export class Output {
   readonly #stream: Writable
   #lines: string[] = []
@@ -30,12 +30,12 @@ export class Output {
     this.#characters += text.length + 1
   }
 
-  /** Writes the lines if there are many. */
+  /** Flushes if the buffer is full. */
   async maybeFlush(): Promise<void> {
     if (this.#characters >= CHUNK_CHARACTERS) await this.flush()
   }
 
-  /** Writes all lines, and resolves when the stream has taken them. */
+  /** Writes all lines, and resolves when the stream has accepted them. */
   async flush(): Promise<void> {
     if (this.isEmpty) return
     const text = this.#lines.join('')
@@ -52,18 +52,12 @@ function whyUnwritten({ code }: NodeJS.ErrnoException): Error {
   return isGone ? new ReaderGoneError() : new Error(`standard output can't be written (${code})`)
 }
 
-/**
- * Ignores errors of the standard streams. This is for commands that do something, which should
- * finish even if nobody reads their output. Commands that only print use `printing`.
- */
+/** Ignores errors of the standard streams, so that a command finishes its work without a reader. */
 export function ignoreUnwritten(): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
 }
 
-/**
- * Runs a function that prints. It is no failure if the reader closes the output early; other errors
- * are.
- */
+/** Runs a function that prints. A reader that closes the output early is not a failure. */
 export async function printing(print: (out: Output) => Promise<void>): Promise<void> {
   const out = new Output(process.stdout)
   try {
@@ -90,7 +84,7 @@ export class Progress {
     this.#startMs = clock.monotonicMs()
   }
 
-  /** Starts the time anew, and sets how many bytes are to come. */
+  /** Restarts the timer, and sets the expected total. */
   begin(totalBytes: number): void {
     this.#total = totalBytes
     this.#startMs = this.#clock.monotonicMs()
@@ -125,7 +119,6 @@ export function describeProgress(bytes: number, total: number | null, elapsedMs:
   return `[${bar}] ${percent}%  ${bytes} of ${total} bytes  ${rate} MB/s`
 }
 
-/** Prints a progress message on standard error. */
 export function printProgress(line: string): void {
   process.stderr.write(`${line}\n`)
 }

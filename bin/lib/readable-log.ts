@@ -1,8 +1,8 @@
-/** Makes lines of a log readable for people: one line each, whatever texts are in them. */
+/** Formats log entries for reading: one line each, whatever text they contain. */
 import { type PrettyOptions, prettyFactory } from 'pino-pretty'
 import { printableMessage } from '../../src/protocol/printable.ts'
 
-/** @returns a function that takes lines of pino, and others too, with their line ends or without. */
+/** @returns a formatter for pino lines and plain text, with or without a line ending. */
 export function createReadable(options: PrettyOptions): (line: string) => string {
   const pretty = prettyFactory(options)
   return (line) => {

@@ -12,7 +12,7 @@ import {
   parseSocketPath,
 } from './flags.ts'
 
-/** The mode of a Unix socket, unless another one is given: as of memcached. */
+/** The default mode of a Unix socket, as in memcached. */
 const SOCKET_MODE = 0o700
 
 export interface ClientsFlags {
@@ -32,34 +32,40 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
   return command
     .option(
       '--max-connections <count>',
-      'of clients to a server, at the same time',
+      'maximum number of client connections per server',
       parseCount,
       CONNECTIONS_MAX,
     )
     .option(
       '--client-memory <size>',
-      'for requests and replies under way: past it the greediest wait (default: 256m)',
+      'memory limit for in-flight requests and replies; near the limit, the connections using the most are paused (default: 256m)',
       parseClientMemory,
     )
     .option(
       '--idle-timeout <seconds>',
-      'close a connection over which nothing was asked for so long; 0 for never',
+      'close client connections that are idle for this long; 0 for never',
       parseSeconds,
       0,
     )
     .option('--socket <path>', socketHelp, parseSocketPath)
     .addOption(
-      new Option('--socket-mode <mode>', 'of the Unix socket, in octal: who may write may connect')
+      new Option(
+        '--socket-mode <mode>',
+        'permissions of the Unix socket, in octal; connecting requires write permission',
+      )
         .argParser(parseMode)
         .default(SOCKET_MODE, SOCKET_MODE.toString(8)),
     )
-    .option('--auth-file <path>', 'clients have to log in: lines user:password, or store passwd')
+    .option(
+      '--auth-file <path>',
+      'require clients to log in: a file of user:password lines, or one written by store passwd',
+    )
     .option(
       '--allow-anonymous',
       'serve without --auth-file even if all other servers require a login',
     )
-    .option('--enable-shutdown', "a client's shutdown command stops the server it is sent to")
-    .option('--verbose', 'servers log more, such as why they give or refuse a vote')
+    .option('--enable-shutdown', 'allow clients to stop a server with the shutdown command')
+    .option('--verbose', 'log debug messages, such as why a vote was granted or rejected')
 }
 
 export interface AddressFlags {
@@ -79,18 +85,22 @@ export function addAddressFlags(command: Command): Command {
     .option('--sport <port>', 'port for peers (TCP and UDP)', parsePort, 6001)
     .option(
       '--advertise-cip <host>',
-      'what clients are told, where it differs from --cip',
+      'address advertised to clients, if different from --cip',
       parseHost,
     )
-    .option('--advertise-sip <host>', 'what peers are told, where it differs from --sip', parseHost)
+    .option(
+      '--advertise-sip <host>',
+      'address advertised to peers, if different from --sip',
+      parseHost,
+    )
 }
 
 export function addHttpFlags(command: Command, usual: string): Command {
   return command
-    .option('--hport <port>', `port for HTTP; 0 for none (default: ${usual})`, parseHttpPort)
+    .option('--hport <port>', `port for HTTP; 0 disables HTTP (default: ${usual})`, parseHttpPort)
     .option(
       '--http-host <list>',
-      'names by which it is reached over HTTP, besides those that the cluster knows',
+      'host names to accept in HTTP requests, in addition to those the cluster knows',
       parseNames,
     )
 }

@@ -13,11 +13,8 @@ import { readPageFiles } from './page-files.ts'
 import type { AddressFlags } from './service-flags.ts'
 import { exit, onStopSignal } from './signals.ts'
 
-/**
- * For commands that run for long: they report errors without waiting for a reader of standard
- * error.
- */
-const complain = (text: string) => new LossyOutput(2).write(text)
+/** Reports an error without blocking on standard error. */
+const printError = (text: string) => new LossyOutput(2).write(text)
 
 /** Runs a long-running command. Windows cannot sync a directory, which durability depends on. */
 export async function runService(name: string, run: () => Promise<void>): Promise<void> {
@@ -25,31 +22,24 @@ export async function runService(name: string, run: () => Promise<void>): Promis
     if (process.platform !== 'win32') return await run()
     throw new Error('Windows is not supported: use WSL (wsl --install), and run it there')
   } catch (error) {
-    complain(`${name}: ${explain(error)}\n`)
+    printError(`${name}: ${explain(error)}\n`)
     process.exitCode = 1
   }
 }
 
-/**
- * How many files and sockets a server or a load balancer may have open besides its clients'
- * connections: logs, peers, backups.
- */
+/** File descriptors reserved for everything except clients: logs, peers and backups. */
 const OWN_FILES_MAX = 250
-/** Where there are few for connections, this part of them is for HTTP. */
+/** The fraction of connections reserved for HTTP when file descriptors are scarce. */
 const HTTP_PART = 1 / 8
 
-/**
- * Half of the memory, shared by the servers. The other half is for the log's newest entries,
- * connections and the system.
- */
+/** The servers share half of the memory. The rest is for recent log entries, clients and the OS. */
 export function defaultMemoryLimit(serverCount: number): number {
   return Math.floor(machineMemoryBytes() / 2 / serverCount)
 }
 
 /**
- * How many connections a process accepts, and how many at its port for HTTP. It takes fewer than
- * wanted if the system allows too few open files: a process that can't open its own files would end,
- * while one that refuses connections goes on.
+ * The connection limits, lowered to fit the open file limit: a process that can't open its own
+ * files would exit, while one that rejects connections keeps running.
  */
 export async function connectionsFor(
   log: Logger,
@@ -65,31 +55,29 @@ export async function connectionsFor(
     const needed = OWN_FILES_MAX + Math.ceil(hport === 0 ? wanted : wanted / (1 - HTTP_PART))
     log.warn(
       {},
-      `--max-connections ${wanted} needs ${needed} open files, and this process may have ${openMax}: takes ${connectionsMax} connections; raise its limit (ulimit -n, LimitNOFILE=), or lower --max-connections`,
+      `--max-connections ${wanted} needs ${needed} open files, and this process may have ${openMax}: accepting ${connectionsMax} connections; raise its limit (ulimit -n, LimitNOFILE=), or lower --max-connections`,
     )
   }
   return { connectionsMax, httpConnectionsMax }
 }
 
-/**
- * The address that others are told. One that means "all addresses of this machine" would not help
- * them.
- */
-export function advertised(flag: 'cip' | 'sip', bound: string, said: string | undefined): string {
-  if (said !== undefined) return said
+/** The address to advertise. A wildcard address would be useless to other machines. */
+export function advertised(
+  flag: 'cip' | 'sip',
+  bound: string,
+  configured: string | undefined,
+): string {
+  if (configured !== undefined) return configured
   if (!isEveryAddress(bound)) return bound
-  throw new Error(`--${flag} ${bound} can't be told to others: add --advertise-${flag} <host>`)
+  throw new Error(`--${flag} ${bound} can't be advertised: add --advertise-${flag} <host>`)
 }
 
-/**
- * Creates a logger. The module is loaded only when it is needed, so that short commands start
- * faster.
- */
+/** Loads the logger module on demand, so that short commands start faster. */
 export async function createLogger(name: string, isVerbose?: boolean): Promise<Logger> {
   return (await import('./logger.ts')).createLogger(name, isVerbose)
 }
 
-/** Explains errors of a data directory, and throws them. */
+/** Rethrows an error, with an explanation if it concerns the data directory. */
 export function throwOf(directory: string): (error: unknown) => never {
   return (error) => {
     throw explainData(directory, error)
@@ -130,8 +118,8 @@ interface Stoppable {
 }
 
 /**
- * Starts a service, and stops it in order at a signal, or when its parent process (`store up`) is
- * gone. A signal during the start ends the process at once: every start is safe after a crash.
+ * Starts a service, and stops it gracefully on a signal or when its parent (`store up`) exits.
+ * A signal during startup exits immediately, which is safe because startup tolerates crashes.
  */
 export async function runUntilStopped<T extends Stoppable>(
   directory: string,
@@ -146,7 +134,7 @@ export async function runUntilStopped<T extends Stoppable>(
       await running?.stop()
       exit(0)
     } catch (error) {
-      complain(`${explain(explainData(directory, error))}\n`)
+      printError(`${explain(explainData(directory, error))}\n`)
       process.exit(1)
     }
   }

@@ -1,20 +1,16 @@
-/** Handles the signals that ask a process to end, and the loss of its terminal. */
+/** Handles termination signals, and the loss of the terminal. */
 import { isatty } from 'node:tty'
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export type StopSignal = (typeof STOP_SIGNALS)[number]
 
-/**
- * The standard streams that are terminals. This is read at the start, because they may be gone
- * later.
- */
+/** The standard streams that are terminals. Read at startup, because they may disappear. */
 const terminals = [0, 1, 2].filter((fd) => isatty(fd))
 
 /**
- * Calls `stop` for each signal that asks the process to end. When a session closes (SIGHUP), that
- * is only meant for processes that were started on a terminal. Others are meant to go on, as with
- * nohup, whose setting Node reverts.
+ * Calls `stop` for each termination signal. SIGHUP counts only for a process started on a terminal.
+ * Other processes must survive it, as with nohup, whose signal disposition Node resets.
  */
 export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): void } {
   const listener = (signal: StopSignal) => {
@@ -29,9 +25,8 @@ export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): vo
 }
 
 /**
- * Ends this process, also when its terminal is gone. Node restores the terminal's mode when it
- * exits, and if the terminal is gone it aborts, which may write all of its memory to a file. So the
- * process then ends by SIGHUP.
+ * Exits the process. Node restores the terminal's mode on exit, and aborts if the terminal is gone,
+ * which may dump core. In that case the process terminates by SIGHUP instead.
  */
 export function exit(code = process.exitCode): never {
   if (terminals.some((fd) => !isatty(fd))) {

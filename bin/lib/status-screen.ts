@@ -1,9 +1,8 @@
 /**
- * Draws the screen of `store status`: an overview in, lines out. Pure; no terminal.
+ * Renders the output of `store status`, as shown in docs/reference/status.md. Pure.
  *
- * Problems come first. No line is longer than the screen is wide: texts continue in the next line,
- * and long addresses lose their beginning. Text from the network can neither end a line nor control
- * the terminal. docs/reference/status.md shows screens.
+ * No line is wider than the screen: text wraps, and long addresses are truncated on the left. Text
+ * from the network is escaped, so that it can neither end a line nor control the terminal.
  */
 
 import { byVersion } from '../../src/admin/differences.ts'
@@ -47,7 +46,7 @@ interface Column {
 
 const ADDRESS_CHARACTERS_MIN = 12
 
-/** The smallest width that is supported; it must leave room for the indent. */
+/** The smallest supported width; it must exceed the indent. */
 const COLUMNS_MIN = 20
 
 /** @returns all lines, each with its line end. */
@@ -65,7 +64,7 @@ export function drawScreen(overview: Overview, given: Look = PLAIN): string {
       wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
     ),
     members.length === 0 ? [] : membersTable(overview, look),
-    hasFigures(overview) ? figures(overview, look) : [],
+    hasStatistics(overview) ? statistics(overview, look) : [],
     summary(overview, look),
   ]
   const blocks = parts.filter((lines) => lines.length > 0)
@@ -80,7 +79,7 @@ function headline(overview: Overview, look: Look): string[] {
   const where = member ? `, ${addressOf(member)}` : ''
   const who =
     leader === null
-      ? `no leader: ${whyNoLeader ?? 'nobody says why'}`
+      ? `no leader: ${whyNoLeader ?? 'reason unknown'}`
       : `server ${leader} leads${where}`
   const term = member?.term ? `, term ${member.term}` : ''
   const lines = wrapped(`cluster ${cluster ?? '(none yet)'}: ${who}${term}`, columns)
@@ -121,7 +120,7 @@ function describeShard({ shard, membership, ...votes }: ShardOverview): string {
   return `shard ${shard}: ${describeVotes(votes)}${membership === null ? '' : `; ${membership}`}`
 }
 
-/** @returns null unless shards differ, as while they are changed. */
+/** @returns null unless the shards' read modes differ, as they do during a change. */
 function readsOf(shards: readonly ShardOverview[]): string | null {
   const modes = new Set(shards.flatMap(({ reads }) => reads ?? []))
   if (modes.size < 2) return null
@@ -141,7 +140,7 @@ const MEMBER_COLUMNS: readonly Column[] = [
   { title: 'position', isNumber: true, cell: ({ lastIndex }) => known(lastIndex, String) },
   { title: 'behind', isNumber: true, cell: behind },
   { title: 'heard', isNumber: true, cell: (member) => known(member.lastHeardMsAgo, describeSpan) },
-  { title: '', cell: doing },
+  { title: '', cell: learnerState },
 ]
 
 const SHARD_COLUMN: Column = {
@@ -170,15 +169,15 @@ function behind(member: MemberOverview): Cell {
   }
 }
 
-/** What a learner is doing. Everything else in a note is shown above, as a problem. */
-function doing({ voter, conditions }: MemberOverview): string {
+/** A learner's state. Other conditions are shown above the table, as problems. */
+function learnerState({ voter, conditions }: MemberOverview): string {
   const has = (wanted: string) => !voter && conditions?.some(({ code }) => code === wanted)
   return has('catchingUp') ? 'catching up' : has('standby') ? 'stands by' : ''
 }
 
-// ---------------------------------------------------------------- figures
+// ---------------------------------------------------------------- statistics
 
-const FIGURE_COLUMNS: readonly Column[] = [
+const STATISTIC_COLUMNS: readonly Column[] = [
   { title: 'server', cell: ({ id }) => id },
   { title: 'items', isNumber: true, cell: ({ items }) => known(items, countText) },
   { title: 'memory', isNumber: true, cell: ({ itemBytes }) => known(itemBytes, sizeText) },
@@ -190,19 +189,19 @@ const FIGURE_COLUMNS: readonly Column[] = [
   { title: 'writes/s', isNumber: true, cell: (member) => known(member.writesPerSecond, countText) },
 ]
 
-function hasFigures({ members }: Overview): boolean {
+function hasStatistics({ members }: Overview): boolean {
   return members.some(({ items }) => items !== null)
 }
 
-function figures(overview: Overview, look: Look): string[] {
+function statistics(overview: Overview, look: Look): string[] {
   const { readsPerSecond, writesPerSecond } = overview
   const members = overview.members.filter(({ items }) => items !== null)
-  const rows = members.map((member) => cellsOf(FIGURE_COLUMNS, member))
+  const rows = members.map((member) => cellsOf(STATISTIC_COLUMNS, member))
   // The other columns have no total, because all servers of a shard have the same items.
   const total = [known(readsPerSecond, countText), known(writesPerSecond, countText)]
-  const blanks = FIGURE_COLUMNS.slice(1 + total.length).map(() => '')
+  const blanks = STATISTIC_COLUMNS.slice(1 + total.length).map(() => '')
   if (rows.length > 1) rows.push(['all', ...blanks, ...total].map(asCell))
-  return table(FIGURE_COLUMNS, rows, look)
+  return table(STATISTIC_COLUMNS, rows, look)
 }
 
 function diskFree(member: MemberOverview): Cell {
@@ -257,10 +256,9 @@ function asCell(cell: Cell | string): Cell {
 }
 
 /**
- * Breaks a text into lines between words; a word that is longer than a line is broken too. Lines
- * after the first are indented.
- * @param columns The width; it has to be larger than the indent and the mark.
- * @param mark Comes before the first line.
+ * Wraps text between words, and inside a word longer than a line. Continuation lines are indented.
+ * @param columns The width; it must exceed both the indent and the mark.
+ * @param mark The prefix of the first line.
  */
 export function wrapped(given: string, columns: number, mark = ''): string[] {
   const text = printable(Buffer.from(given))
@@ -287,9 +285,9 @@ export function wrapped(given: string, columns: number, mark = ''): string[] {
   return [...lines, line]
 }
 
-/** Draws the screen from this status alone, without what only the members themselves can tell. */
+/** Renders the screen from this status alone, without querying the members. */
 export function describeStatus(status: ClusterStatus): string {
-  const nobody = new Map()
-  const heard = { told: nobody, samples: nobody, before: nobody, silences: nobody }
+  const empty = new Map()
+  const heard = { told: empty, samples: empty, before: empty, silences: empty }
   return drawScreen(overviewOf({ status, balancers: [], answering: new Set(), ...heard }))
 }

@@ -1,5 +1,3 @@
-/** `store addlb`: its flags, help and action. */
-
 import { type Command, Option } from 'commander'
 import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
@@ -19,22 +17,24 @@ interface AddlbFlags extends ServiceFlags {
 
 export function register(program: Command): void {
   addHttpFlags(addGuardFlags(program.command('addlb')), '8000')
-    .description('start a load balancer, in the foreground')
+    .description(
+      'run a load balancer in the foreground; it provides discovery and proxies no traffic',
+    )
     .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
     .option('--sip <host>', 'address for servers (UDP)', parseHost, '127.0.0.1')
     .option('--sport <port>', 'port for servers (UDP)', parsePort, 5001)
-    .option('--data <dir>', 'directory for its data (default: ./data/lb-<cport>)')
-    .option('--shards <count>', 'how many shards a new cluster gets (default: 1)', parseShards)
-    .option('--single-copy', 'a new cluster has each key on one server only: no failover')
+    .option('--data <dir>', 'data directory (default: ./data/lb-<cport>)')
+    .option('--shards <count>', 'number of shards in a new cluster (default: 1)', parseShards)
+    .option('--single-copy', 'create the cluster with a replication factor of 1: no failover')
     .addOption(
-      new Option('--discover <policy>', 'which servers get-servers names')
+      new Option('--discover <policy>', 'which servers get-servers returns to clients')
         .choices(DISCOVER_POLICIES)
         .default('leader'),
     )
     .option(
       '--max-connections <count>',
-      'of clients, at the same time',
+      'maximum number of client connections',
       parseCount,
       BALANCER_CONNECTIONS_MAX,
     )

@@ -1,5 +1,3 @@
-/** `store addsrv`: its flags, help and action. */
-
 import type { Command } from 'commander'
 import { withHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
@@ -50,43 +48,48 @@ interface ServerFlags extends ServiceFlags, AddressFlags, BalancersFlags, Client
 
 export function register(program: Command): void {
   const command = addBalancersFlags(addGuardFlags(program.command('addsrv')), 5001, 'servers')
-  addClientsFlags(command, 'a Unix socket for clients, besides TCP')
+  addClientsFlags(command, 'also accept clients on this Unix socket')
   addAddressFlags(addHttpFlags(command, '--cport plus 1000'))
-    .description('start a server, in the foreground')
-    .option('--data <dir>', 'directory for its data (default: ./data/srv-<cport>)')
+    .description('run a server in the foreground')
+    .option('--data <dir>', 'data directory (default: ./data/srv-<cport>)')
     .option(
       '--zone <name>',
-      'what fails together, such as a rack: servers of a shard are spread over zones (default: the host)',
+      "failure domain, such as a rack; each shard's servers are spread across zones (default: the host)",
       parseZone,
     )
     .option('--request-timeout <ms>', 'how long a request waits for a leader', parseCount, 2_000)
     .option(
       '--evict-after <ms>',
-      'a server silent for so long is replaced',
+      'replace a server that has been unreachable for this long',
       parseEvictAfter,
       30_000,
     )
     .option(
       '--max-voters <count>',
-      'more servers than that stand by; an odd number',
+      'maximum number of voters, an odd number; additional servers are standbys',
       parseVoters,
       5,
     )
-    .option('--segment-bytes <bytes>', 'of a file of the log', parseSegmentBytes, SEGMENT_BYTES)
+    .option(
+      '--segment-bytes <bytes>',
+      'maximum size of a log segment',
+      parseSegmentBytes,
+      SEGMENT_BYTES,
+    )
     .option(
       '--scrub-interval <ms>',
-      'so often what is on disk is read again, and mended where it rotted',
+      'interval between background scrubs, which verify checksums and repair corrupt files',
       parseCount,
       SCRUB_INTERVAL_MS,
     )
     .option(
       '--memory-limit <size>',
-      'for items, like 512m or 2g; 0 for none (default: half of the memory)',
+      'memory limit for items, such as 512m or 2g; 0 for no limit (default: half of the memory)',
       parseCapacity,
     )
     .option(
       '--disk-reserve <size>',
-      'writes are refused rather than less left free; 0 for none (default: 256m, on a small disk less)',
+      'reject writes that would leave less free disk space; 0 for no reserve (default: 256m, less on a small disk)',
       parseCapacity,
     )
     .addHelpText(
@@ -128,7 +131,7 @@ export function register(program: Command): void {
             onLeave: () => {
               logger.info(
                 { directory },
-                'removed from the cluster: stopping; started again, it joins again',
+                'removed from the cluster: stopping; this server rejoins if it is restarted',
               )
               stop()
             },

@@ -10,15 +10,15 @@ import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-fl
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
-  addClusterFlags(program.command('backup <file>'), 'take it from this server')
-    .description('write all items of a live cluster, as of one entry of its log, to a file')
-    .option('--force', 'replace a file that is there')
+  addClusterFlags(program.command('backup <file>'), 'take the backup from this server')
+    .description('write a snapshot of all items in a running cluster to a file')
+    .option('--force', 'overwrite an existing file')
     .addHelpText(
       'after',
       `
-Everything that was acknowledged before it began is in it, and the cluster goes on meanwhile.
-A follower is asked where there is one. The file is checked before it takes its name;
-store keystore prints it, store verify checks it again, store restore makes a cluster of it.
+The backup contains every write acknowledged before it began, and the cluster stays available.
+It is read from a follower if possible, and verified before the file gets its final name.
+store keystore prints a backup, store verify checks it, and store restore creates a cluster.
 
 Example:
   store backup ./backup-$(date +%F)`,
@@ -28,10 +28,6 @@ Example:
     )
 }
 
-/**
- * @param cluster Load balancers, which name the servers, or a server.
- * @param isForced Whether an existing file may be replaced.
- */
 async function backUp(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
   const { disk } = cluster.io
   const names = await disk.list(dirname(path)).catch(cantWrite(path))

@@ -1,7 +1,4 @@
-/**
- * `store config`: shows and changes the settings that apply to a whole cluster. Each shard keeps them
- * in its own log.
- */
+/** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
 import { Argument, type Command } from 'commander'
 import { askAllLeaders, changeAllShards } from '../../src/admin/ask-leader.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
@@ -14,21 +11,21 @@ import { printing, printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
-    .addArgument(new Argument('[setting]', 'one of them').choices(SETTING_NAMES))
-    .argument('[value]', 'a new one, for it')
-    .description('print the settings of this cluster, or change one')
-    .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
+    .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
+    .argument('[value]', 'the new value')
+    .description('print the cluster-wide settings, or change one')
+    .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
       'after',
       `
-All servers have the same, and keep them.
+Settings apply to all servers, and persist across restarts.
 
-  item-size  how long a value may be, from 1k to 16m, and 1m at first. What is stored
-             stays when it becomes smaller.
-  reads      quorum, as at first: before a read is answered a majority confirms that the
-             leader leads; no clock is trusted. lease: the leader answers alone, faster,
-             and the cluster relies on clocks that run equally fast, within 10 %. After a
-             leader died, the next one is elected up to 600 ms later.
+  item-size  Maximum size of a value, from 1k to 16m (default: 1m). Lowering it does not
+             affect stored items.
+  reads      quorum (default): the leader confirms its leadership with a quorum before it
+             serves a read. This does not depend on clocks.
+             lease: the leader serves reads locally, which is faster. Clock rates must agree
+             within 10 %, and failover takes up to 600 ms longer.
 
 Examples:
   store config item-size 4m
@@ -52,10 +49,7 @@ interface Setting {
   readonly stat: string
   /** The request that changes it, to be followed by the new value. */
   readonly request: string
-  /**
-   * Checks a value that the user typed, and returns it as the request needs it.
-   * @throws Error if no cluster can have that value.
-   */
+  /** Converts a typed value to its form in the request. @throws Error if it is invalid. */
   readonly parse: (text: string) => string
   readonly describe: (value: string) => string
 }
@@ -87,7 +81,7 @@ type SettingName = keyof typeof SETTINGS
 
 const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[]
 
-/** @param only The setting to print; all of them if it is missing. */
+/** @param only The setting to print; all of them by default. */
 async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
   const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
@@ -97,7 +91,7 @@ async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> 
     for (const [at, name] of names.entries()) {
       const values = shards.map((told) => told[at] ?? '')
       if (new Set(values).size === 1) out.line(lineOf(name, values[0] ?? ''))
-      // Somebody is changing it, or gave up.
+      // A change is in progress, or was abandoned.
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
     }
   })
@@ -120,7 +114,7 @@ function isReadMode(text: string): text is ReadMode {
   return READ_MODES.some((mode) => mode === text)
 }
 
-/** @param shard Which one has this value, if the others have another one. */
+/** @param shard The shard with this value, if the shards differ. */
 function lineOf(name: SettingName, value: string, shard?: number): string {
   const where = shard === undefined ? '' : ` in shard ${shard}`
   return printableMessage(`${name}${where}: ${SETTINGS[name].describe(value)}`)
@@ -129,6 +123,6 @@ function lineOf(name: SettingName, value: string, shard?: number): string {
 function valueIn(lines: readonly string[], stat: string): string {
   const prefix = `STAT ${stat} `
   const line = lines.find((candidate) => candidate.startsWith(prefix))
-  if (!line) throw new Error(`the leader does not tell its ${stat}: is it older than this?`)
+  if (!line) throw new Error(`the leader does not report ${stat}: it may run an older version`)
   return line.slice(prefix.length)
 }

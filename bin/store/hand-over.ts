@@ -6,11 +6,15 @@ import { io } from '../lib/io.ts'
 import { printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
-  addClusterFlags(program.command('hand-over'))
-    .argument('[id]', 'the server that leads now; needed where there are several shards')
-    .description('let another voter lead; the server that led stays, and follows')
-    .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
-    .addHelpText('after', '\nExamples:\n  store hand-over\n  store hand-over 4e1b20c7')
+  addClusterFlags(program.command('transfer-leadership'))
+    .alias('hand-over')
+    .argument('[id]', "the current leader's ID; required in a sharded cluster")
+    .description('make another voter the leader; the old leader becomes a follower')
+    .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
+    .addHelpText(
+      'after',
+      '\nExamples:\n  store transfer-leadership\n  store transfer-leadership 4e1b20c7',
+    )
     .action(async (id: string | undefined, flags: ClusterFlags & { timeout: number }) => {
       const cluster = await clusterOf(io, flags)
       process.stdout.write(`${await handOver(cluster, id, flags.timeout, printProgress)}\n`)

@@ -6,13 +6,13 @@ import { io } from '../lib/io.ts'
 export function register(program: Command): void {
   program
     .command('keygen <file>')
-    .description('add a new cluster key to a file, which is made if it is not there')
+    .description('append a new cluster key to a file, creating the file if necessary')
     .addHelpText(
       'after',
       `
-Members send with the first key of the file, accept all, and read it again when it changes.
-To replace a key: add one on all machines; then make it the first on all; then remove the
-old one. store status shows when all have taken a step.
+Members send with the first key in the file, accept all of its keys, and reload it on change.
+To rotate keys, complete each step on all machines: add the new key, move it to the first line,
+and remove the old key. store status shows when all members have completed a step.
 
 Example:
   store keygen /etc/raftcached/cluster.key`,

@@ -17,22 +17,20 @@ import { printing } from '../lib/output.ts'
 export function register(program: Command): void {
   program
     .command('keystore <path>')
-    .description(
-      "print the items in a server's keystore file, or in a backup: key and value, a line each",
-    )
+    .description("print the key and value of each item in a server's snapshot or a backup")
     .option(
       '--full',
-      'key, flags, when it expires or -, cas unique (,stale ,won where marked) and value',
+      'print key, flags, expiry time or -, CAS unique (with ,stale or ,won if set) and value',
     )
     .addHelpText(
       'after',
       `
-Prints them in the order of the file, which differs between servers: sort before you
-compare. The file is as of some entry of the log, and store verify says of which.
+Items are printed in file order, which differs between servers: sort them before comparing.
+A snapshot (the keystore file) reflects the log up to one entry, which store verify prints.
 
 ${ESCAPES}
 
-Only reads, also while the server runs, and copies as well.
+This command is read-only. It works on a running server's directory, and on a copy.
 
 Examples:
   store keystore ./data/srv-7001 | grep '^user:'
@@ -42,9 +40,8 @@ Examples:
 }
 
 /**
- * @param named A server's directory, or one file of items, such as a backup.
- * @throws Error if there is no keystore file, or if it is damaged. In that case the printed lines
- * may be wrong.
+ * @param named A server's data directory, or a snapshot file such as a backup.
+ * @throws Error if the snapshot is missing or corrupt. Lines already printed may then be wrong.
  */
 function printKeystore(named: string, isFull: boolean): Promise<void> {
   return printing(async (out) => {
@@ -63,7 +60,7 @@ function printKeystore(named: string, isFull: boolean): Promise<void> {
       (await readKeystore(disk, `${groupDirectory}/${KEYSTORE}`, onItem)) === null
     ) {
       throw new Error(
-        `${path} holds no keystore file; one is written when a server stops in order, and now and then: see store log for the writes`,
+        `${path} holds no keystore file; a server writes one periodically and on a graceful stop: use store log to see the writes`,
       )
     }
     if ((await disk.list(groupDirectory)).includes(SNAPSHOT)) {
@@ -74,10 +71,7 @@ function printKeystore(named: string, isFull: boolean): Promise<void> {
   })
 }
 
-/**
- * The fields of `--full`. Marks, which few items have, are appended to the CAS unique, so that
- * every value comes after the same number of words.
- */
+/** The fields of `--full`. State bits are appended to the CAS unique, to keep the field count. */
 function itemFields(
   { flags, expiresAtMs, casUnique, marks }: Item,
   header: KeystoreHeader,

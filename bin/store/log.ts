@@ -18,20 +18,19 @@ import { type Output, Progress, printing } from '../lib/output.ts'
 export function register(program: Command): void {
   program
     .command('log <dir>')
-    .description("print the writes in a server's log: index, key and value, a line each")
-    .option('--full', 'every entry: index, term, time, command and value')
-    .option('-f, --follow', 'the newest ten lines, and then what is written, until Ctrl-C')
+    .description("print the index, key and value of each write in a server's log")
+    .option('--full', 'print every entry: index, term, time, command and value')
+    .option('-f, --follow', 'print the last ten lines, then new entries until Ctrl-C')
     .addHelpText(
       'after',
       `
-Prints the set, add and cas entries that are in effect, in order; what a later leader
-replaced is left out. An add or cas stands here whether or not it stored anything, and
-deletes only with --full, as all other entries. The newest ones may not be committed yet:
-with --follow a line on standard error says so when a later leader has replaced some.
+Prints set, add and cas entries in log order, omitting those that a later leader overwrote. An
+add or cas appears even if it stored nothing. Deletes and other entries need --full. The newest
+entries may be uncommitted; --follow reports on standard error if a later leader overwrites them.
 
 ${ESCAPES}
 
-Only reads, also while the server runs, and copies as well.
+This command is read-only. It works on a running server's directory, and on a copy.
 
 Examples:
   store log ./data/srv-7001 | tail
@@ -46,11 +45,11 @@ interface LogFlags {
   readonly follow?: boolean
 }
 
-/** With `--follow` this many of the newest lines are printed first. */
+/** How many existing lines `--follow` prints first. */
 const NEWEST_LINES = 10
 const FOLLOW_MS = 200
 
-/** @throws Error if the log is damaged, after everything readable was printed. */
+/** @throws Error if the log is corrupt, after printing everything readable. */
 function printLog(directory: string, flags: LogFlags): Promise<void> {
   return printing(async (out) => {
     const progress = new Progress(io.clock)
@@ -78,11 +77,11 @@ function printLog(directory: string, flags: LogFlags): Promise<void> {
       await log.close()
     }
     const [damage] = log.findings.filter(({ kind }) => kind === 'damage')
-    if (damage) throw new Error(`${describeFinding(damage)}; store verify tells more`)
+    if (damage) throw new Error(`${describeFinding(damage)}; run store verify for details`)
     if (log.beginning) {
       const { index } = log.beginning.base
       process.stderr.write(
-        `store log: entries up to ${index} are not in the log; store verify tells more\n`,
+        `store log: entries up to ${index} are not in the log; run store verify for details\n`,
       )
     }
     if (flags.follow) await followLog(disk, logDirectory, log, out, flags)
@@ -122,7 +121,7 @@ function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
   return bodies.flatMap((body) => (full ? fullLine(entry, body) : writeLine(entry, body)) ?? [])
 }
 
-/** The number that a client has given to a command stands on a line of its own. */
+/** Splits off an idempotent write's sequence number, which is printed on its own line. */
 function numberApart(body: Buffer): Buffer[] {
   const command = withoutNumber(body)
   const number = body.subarray(0, body.length - command.length)

@@ -1,8 +1,4 @@
-/**
- * `store moved`: lets a person confirm that a copied or moved data directory is the only one of its
- * server.
- */
-
+/** `store moved`: confirms that a relocated data directory is its server's only one in use. */
 import type { Command } from 'commander'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
 import { io } from '../lib/io.ts'
@@ -14,10 +10,11 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-A server whose data directory is a copy waits until every other voter confirms that no
-other process has its id. Where some of them are gone, this says it in their place. The
-server must not run. Of a copy that is older than what the original acknowledged, writes
-may be lost that no majority of the others has: leave those to it, and start an empty one.
+A server whose data directory is a copy waits until every other voter confirms that no other
+process uses its ID. If some voters are gone, use this command instead. Stop the server first.
+
+Warning: do not confirm an out-of-date copy. Writes that the original acknowledged after the
+copy was made can be lost. If in doubt, start the server with an empty data directory instead.
 
 Example:
   store moved ./data/srv-7001`,
@@ -29,12 +26,12 @@ async function confirmMove(directory: string): Promise<void> {
   const { serverId, clusterId, why } = await confirmMoved(io, directory)
   if (why === null) {
     process.stdout.write(
-      `nothing to confirm: ${directory} is where server ${serverId} had it; start the server\n`,
+      `nothing to confirm: the data directory of server ${serverId}, ${directory}, has not moved; start the server\n`,
     )
     return
   }
   process.stdout.write(
-    `confirmed: ${directory} is the data of server ${serverId} of cluster ${clusterId} from now on; start it. ` +
-      `Its original is stopped where the others hear it. What that one acknowledged after the copy was made is not here.\n`,
+    `confirmed: ${directory} is now the data directory of server ${serverId} of cluster ${clusterId}; start the server. ` +
+      `The original is stopped if it contacts the other members. Writes that it acknowledged after the copy was made are not in this directory.\n`,
   )
 }

@@ -1,4 +1,3 @@
-/** `store node`: its flags, help and action. */
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
@@ -30,15 +29,15 @@ interface NodeFlags extends KeyFlags {
 
 export function register(program: Command): void {
   addKeyFlags(program.command('node'))
-    .description('run a node of a sharded store with JSON over HTTP, in the foreground')
+    .description('run a node of a sharded store with a JSON API, in the foreground')
     .addOption(
-      new Option('--socket-address <host:port>', 'where this node answers HTTP')
+      new Option('--socket-address <host:port>', "this node's HTTP address")
         .env('SOCKET_ADDRESS')
         .argParser(parseAddress)
         .makeOptionMandatory(),
     )
     .addOption(
-      new Option('--view <list>', 'the same address of every node, this one included')
+      new Option('--view <list>', 'the HTTP addresses of all nodes, including this one')
         .env('VIEW')
         .argParser(parseView)
         .makeOptionMandatory(),
@@ -46,18 +45,18 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         '--shard-count <count>',
-        'into how many shards a new cluster is divided; not for a node that is added to one',
+        'number of shards in a new cluster; omit it when joining an existing cluster',
       )
         .env('SHARD_COUNT')
         .argParser(parseShards),
     )
-    .option('--data <dir>', 'directory for its data (default: ./data/node-<host>-<port>)')
+    .option('--data <dir>', 'data directory (default: ./data/node-<host>-<port>)')
     .addHelpText(
       'after',
       `
-Nothing else has to run: the first three nodes of the view have a load balancer each. The other
-ports of a node follow from the one that is typed: with 8080, memcached clients connect to 7080,
-nodes talk over 6080, and the load balancer has 5080 and 4080.
+No other process is needed: the first three nodes in the view each run a load balancer. A node's
+other ports derive from its HTTP port. With 8080, memcached clients use 7080, peers use 6080, and
+the load balancer uses 5080 and 4080.
 
 Examples:
   store node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1

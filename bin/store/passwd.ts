@@ -1,4 +1,4 @@
-/** `store passwd`: makes a user's line for the auth file, with a hash in place of the password. */
+/** `store passwd`: creates a user's line for the auth file, with a hashed password. */
 
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
@@ -15,22 +15,26 @@ import { io } from '../lib/io.ts'
 export function register(program: Command): void {
   program
     .command('passwd <user> [file]')
-    .description("write a user's line into an auth file, or print it; the password is hashed")
+    .description('add or update a user in an auth file, or print the line; the password is hashed')
     .addOption(
-      new Option('--right <right>', 'what the user may do (default: as it was, or write)').choices(
-        RIGHTS,
-      ),
+      new Option(
+        '--right, --role <role>',
+        "the user's role (default: unchanged, or write)",
+      ).choices(RIGHTS),
     )
-    .option('--prefix <text>', 'the user has only keys that begin so (default: as it was, or all)')
+    .option(
+      '--prefix <text>',
+      'restrict the user to keys with this prefix (default: unchanged, or all keys)',
+    )
     .addHelpText(
       'after',
       `
-It asks for the password, or takes the first line of standard input. A file of lines
-user:password gets the form with rights, in which those users are admins. Servers read the
-file again by themselves.
+The password is read from a prompt, or from the first line of standard input. A file of
+user:password lines is converted to the format with roles, and its users become admins. Servers
+reload the file automatically. --right is an alias for --role.
 
 Examples:
-  store passwd ops /etc/raftcached/users --right admin
+  store passwd ops /etc/raftcached/users --role admin
   store passwd shop /etc/raftcached/users --prefix sessions/ < password.txt`,
     )
     .action(async (user: string, path: string | undefined, flags: PasswdFlags) => {
@@ -39,11 +43,11 @@ Examples:
     })
 }
 
-/** A login has to fit into a short request. */
+/** A login must fit in a short request. */
 const PASSWORD_BYTES_MAX = 256
 
 interface PasswdFlags {
-  readonly right?: Right
+  readonly role?: Right
   readonly prefix?: string
 }
 
@@ -54,14 +58,14 @@ async function passwd(name: string, path: string | undefined, flags: PasswdFlags
   }
   if (/[\s*]/.test(flags.prefix ?? '')) throw new Error('a prefix has no blank and no *')
   const hash = await hashOf(bytesOf(await readPassword(name)))
-  /** What is not said stays as it was. */
+  /** Omitted flags keep the user's current settings. */
   const lineFor = (before?: string) => {
     const old = before === undefined ? null : parseAccount(before, `${path}: user ${name}`)
-    const { right = old?.right ?? 'write', prefix = textOf(old?.prefix ?? '') } = flags
-    if (right === 'admin' && prefix !== '' && flags.prefix === undefined) {
+    const { role = old?.right ?? 'write', prefix = textOf(old?.prefix ?? '') } = flags
+    if (role === 'admin' && prefix !== '' && flags.prefix === undefined) {
       throw new Error(`an admin has all keys, and ${name} has a prefix: --prefix '' removes it`)
     }
-    const line = `${name} ${right} ${prefix}* ${hash}`
+    const line = `${name} ${role} ${prefix}* ${hash}`
     parseAccount(line, `user ${name}`)
     return line
   }
@@ -74,13 +78,13 @@ async function passwd(name: string, path: string | undefined, flags: PasswdFlags
   })
   const { right, prefix = '' } = accounts.find((each) => each.name === bytesOf(name)) ?? {}
   const keys = prefix === '' ? 'all keys' : `keys that begin with ${textOf(prefix)}`
-  return `${path}: user ${name} has the right ${right}, for ${keys}`
+  return `${path}: user ${name} has the role ${right}, for ${keys}`
 }
 
-/** Users of memcached's form keep their passwords, and may go on to do everything. Comments stay. */
+/** Converts from memcached's format. Users keep their passwords and become admins. */
 async function inNewForm(lines: readonly string[], path: string): Promise<string[]> {
   if (lines.every(saysNothing)) return [...lines]
-  // Once a password is hashed, nobody can see what was wrong with it.
+  // Warn now: a suspect password can't be detected once it is hashed.
   const accounts = parseAuthFile(Buffer.from(lines.join('\n')), path, printWarning)
   const converted = [...lines]
   let at = -1
@@ -88,9 +92,9 @@ async function inNewForm(lines: readonly string[], path: string): Promise<string
     at = lines.findIndex((line, each) => each > at && !saysNothing(line))
     const text = textOf(name)
     if (/\s/.test(text)) {
-      throw new Error(`${path}: a file with rights can't have the user ${text}: rename it first`)
+      throw new Error(`${path}: a file with roles can't have the user ${text}: rename it first`)
     }
-    // Commands log in as the first user of a file, which a hash would end.
+    // Commands log in as the first user, so that password stays in plaintext.
     const isKept = index === 0 && /^[!-#%-~]+$/.test(secret)
     converted[at] = `${text} admin * ${isKept ? secret : await hashOf(secret)}`
   }
@@ -101,7 +105,7 @@ function hashOf(password: string): Promise<string> {
   return hashPassword(password, Buffer.from(io.random.hex(SALT_BYTES), 'hex'))
 }
 
-/** The first line of standard input. A terminal asks twice, and shows nothing of it. */
+/** Reads the first line of standard input. On a terminal it prompts twice, without echo. */
 async function readPassword(name: string): Promise<string> {
   const { stdin: input, stderr } = process
   const terminal = input.isTTY === true
@@ -120,8 +124,8 @@ async function readPassword(name: string): Promise<string> {
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\0\ufffd]/.test(password)) {
       throw new Error(`a password is text in UTF-8 of up to ${PASSWORD_BYTES_MAX} bytes`)
     }
-    if (!terminal || password === (await ask('the same again: '))) return password
-    throw new Error('the two differ: nothing was changed')
+    if (!terminal || password === (await ask('retype the password: '))) return password
+    throw new Error('the passwords do not match: nothing was changed')
   } finally {
     reader.close()
   }

@@ -12,7 +12,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
   ['status', () => import('./status/command.ts')],
   ['shards', () => import('./shards/command.ts')],
   ['remove', () => import('./remove.ts')],
-  ['hand-over', () => import('./hand-over.ts')],
+  ['transfer-leadership', () => import('./hand-over.ts')],
   ['config', () => import('./config.ts')],
   ['keygen', () => import('./keygen.ts')],
   ['passwd', () => import('./passwd.ts')],
@@ -32,7 +32,7 @@ export async function storeProgram(word = ''): Promise<Command> {
     .description('A durable, replicated key-value store that any memcached client can use.')
     .showHelpAfterError()
   if (word === '--version' || word === '-V') return program
-  // `completion` describes all the other subcommands.
+  // `completion` needs every subcommand. An alias is not in the table, so it loads them all too.
   const only = word === 'completion' ? undefined : SUBCOMMANDS.get(word)
   const loaders = only ? [only] : [...SUBCOMMANDS.values()]
   for (const { register } of await Promise.all(loaders.map((load) => load()))) register(program)

@@ -1,4 +1,4 @@
-/** `store recover`: explains what a recovery without a quorum means, and does it with `--force`. */
+/** `store recover`: explains the effects of recovering from quorum loss; `--force` performs it. */
 import type { Command } from 'commander'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
@@ -12,13 +12,13 @@ import { createLogger, throwOf } from '../lib/service.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
-    .description('when a majority of the disks is lost for good: let one survivor go on alone')
-    .requiredOption('--data <dir>', "the survivor's data directory; the server must not run")
+    .description('recover from the permanent loss of a quorum, using one surviving server')
+    .requiredOption('--data <dir>', "the survivor's data directory; stop the server first")
     .option(
       '--lost <shard>',
-      'no server of this shard is left: ask the cluster, and begin it anew in an empty --data',
+      'recreate this shard without its items in an empty --data, if all of its servers are lost',
     )
-    .option('--force', 'do it; without, it only says what would be lost')
+    .option('--force', 'perform the recovery; otherwise only print what would be lost')
     .addHelpText(
       'after',
       `
@@ -36,7 +36,7 @@ Examples:
     })
 }
 
-/** Those that the server is started with take their place. */
+/** Placeholders, replaced by the addresses with which the server is started. */
 const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
 
 async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
@@ -48,15 +48,15 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   const lines = [
     `server ${serverId} of ${shard ? `shard ${shard.index}, ` : ''}cluster ${clusterId}: its log ends at ${upTo}`,
     '',
-    'What a recovery means:',
-    `  - Writes that others acknowledged after ${upTo} are lost.`,
-    `  - Entries after ${commitIndex} may never have been acknowledged; they count from now on.`,
-    `  - The ${shard ? 'shard' : 'cluster'} goes on as ${newClusterId}, with this server alone. Keep other members of`,
-    `    ${clusterId} from starting until their data directories are moved away: they end when a`,
-    '    load balancer that knows of the recovery tells them so; without one, two of three go on.',
+    'Effects of recovery:',
+    `  - Writes that other servers acknowledged after ${upTo} are lost.`,
+    `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
+    `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
+    `    ${clusterId} until their data directories are moved away. A load balancer that knows of the`,
+    '    recovery stops them; without one, a majority of them would keep running the old cluster.',
     ...(shard
       ? [
-          '  - Other shards keep their keys. This one answers once all of them have said which those are.',
+          '  - Other shards keep their keys. This shard serves requests once all have reported their ranges.',
         ]
       : []),
     '',
@@ -69,12 +69,12 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   }
   lines.push(
     `Done. Start this server with the same --data, then another one with an empty directory:`,
-    'writes are taken again once there are two. What was there before stays beside it.',
+    'writes are accepted again once there are two. The previous data is kept beside the new data.',
   )
   process.stdout.write(`${lines.join('\n')}\n`)
 }
 
-/** `--lost`: begins a shard anew, without items. */
+/** `--lost`: recreates a shard without its items. */
 async function recoverShard(
   cluster: Cluster,
   name: string,
@@ -86,9 +86,9 @@ async function recoverShard(
   const lines = [
     printableMessage(`shard ${name}, ${group}: no server with its data answers`),
     '',
-    'What it means to give it up:',
+    'Effects of recreating the shard:',
     '  - All of its items are lost. Other shards keep theirs.',
-    '  - Keep its servers from starting until their data directories are moved away.',
+    '  - Do not start its old servers until their data directories are moved away.',
     '',
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
@@ -96,6 +96,6 @@ async function recoverShard(
   await recoverLost(cluster.io, lost, { directory, address: FIRST_ADDRESS })
   const more = isSingle ? '' : ', then others with empty directories'
   process.stdout.write(
-    `Done. Start a server with the same --data${more}.\nSettings of store config have to be given again.\n`,
+    `Done. Start a server with the same --data${more}.\nApply the settings of store config again.\n`,
   )
 }

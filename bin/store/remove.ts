@@ -1,7 +1,4 @@
-/**
- * `store remove`: asks the leader of a server's shard to remove it, until that is done or the time is
- * over.
- */
+/** `store remove`: asks the shard's leader to remove a server, and retries until the timeout. */
 import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
@@ -13,8 +10,8 @@ import { printProgress } from '../lib/output.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('remove <id>'))
-    .description('take a server out of the cluster; it stops, and its data stays where it is')
-    .option('--timeout <ms>', 'give up after so long, and say why', parseCount, 30_000)
+    .description('remove a server from the cluster; the server stops, and its data is kept')
+    .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText('after', '\nExample:\n  store remove 4e1b20c7')
     .action(async (id: string, flags: ClusterFlags & { timeout: number }) =>
       removeServer(await clusterOf(io, flags), id, flags.timeout),

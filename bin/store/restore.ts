@@ -1,4 +1,4 @@
-/** `store restore`: creates servers' data directories from a backup, and says what to do next. */
+/** `store restore`: creates data directories from a backup, and prints the next steps. */
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
@@ -13,21 +13,21 @@ import { type AddressFlags, addAddressFlags } from '../lib/service-flags.ts'
 
 export function register(program: Command): void {
   addAddressFlags(program.command('restore <file>'))
-    .description('make a backup the data of the first server of a new cluster')
+    .description("create the data directory of a new cluster's first server from a backup")
     .requiredOption(
       '--data <dir>',
-      "the server's data directory: empty, or not there yet; given again, each is a shard's",
+      'data directory to create, which must be empty or absent; repeat once per shard',
       (directory: string, before: readonly string[] = []) => [...before, directory],
     )
     .addHelpText(
       'after',
       `
-Name the addresses that store addsrv will be given; where they differ, those count.
-Then start a load balancer with fresh data, this server, and others with empty directories.
-The cluster takes writes when it has two. Items whose time has come meanwhile expire then.
+Pass the addresses that store addsrv will use; if they differ, those of store addsrv apply. Then
+start a load balancer with an empty directory, this server, and more servers with empty
+directories. Writes are accepted once there are two servers. Items keep their expiry times.
 
-For a cluster of several shards give --data once for each: that makes the first server of each,
-at ports that follow each other. The backup may be of any number of shards.
+For a sharded cluster, pass --data once per shard. This creates the first server of each shard,
+on consecutive ports. The backup may come from any number of shards.
 
 Examples:
   store restore ./backup-2026-01-31 --data ./restored/srv-7001
@@ -47,8 +47,8 @@ Examples:
 }
 
 /**
- * @param directories One for each shard that the new cluster gets.
- * @param address The first server's; the ports of the others follow.
+ * @param directories One for each shard of the new cluster.
+ * @param address The first server's address; the others get consecutive ports.
  */
 async function restoreFrom(
   path: string,
@@ -78,7 +78,7 @@ async function restoreFrom(
           '',
           'Start a load balancer with fresh data, then this server with:',
           ...starts,
-          'and others with empty directories: writes are taken once there are two servers.',
+          'and others with empty directories: writes are accepted once there are two servers.',
         ]
       : [
           `the new cluster ${clusterId} has ${servers.length} shards, ${asOf}`,
@@ -88,7 +88,7 @@ async function restoreFrom(
           '',
           'Start a load balancer with fresh data, then all of these servers:',
           ...starts,
-          'and others with empty directories: writes are taken once each shard has two servers.',
+          'and others with empty directories: writes are accepted once each shard has two servers.',
         ]
   if (part) {
     const { index, count } = part

@@ -1,6 +1,4 @@
-/**
- * `store verify`: checks a server's files, and prints a line for each file and for each problem.
- */
+/** `store verify`: checks a server's files, and prints a line for each file and each problem. */
 import type { Command } from 'commander'
 import type { Disk } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
@@ -15,17 +13,17 @@ export function register(program: Command): void {
   program
     .command('verify <path>')
     .description(
-      "check every checksum and index in a server's data, or a backup; exit 1 if damaged",
+      "verify every checksum and index in a server's data or a backup; exit 1 on corruption",
     )
     .addHelpText(
       'after',
       `
-Prints a line for each file, and for all that is off its file, byte, entry and what it is.
-What a crash leaves, such as a torn end of the log, is a note and no damage.
+Prints one line per file, and one per problem with its file, byte offset and entry. Expected
+effects of a crash, such as a torn write at the end of the log, are notes and not corruption.
 
-Only reads, also while the server runs, and copies as well. A server that runs may write
-its keystore and cut its log meanwhile; what does not fit then does at the next look, or
-in the next copy.
+This command is read-only. It works on a running server's directory, and on a copy. A running
+server may write a snapshot and compact its log meanwhile; if the files then do not match, run
+the command again or make a new copy.
 
 Example:
   store verify ./data/srv-7001`,
@@ -33,10 +31,7 @@ Example:
     .action((path: string) => verifyPath(path))
 }
 
-/**
- * @param path A server's directory, or one file of items, such as a backup.
- * @throws Error if something is damaged.
- */
+/** @param path A data directory, or a snapshot such as a backup. @throws Error on corruption. */
 function verifyPath(path: string): Promise<void> {
   return printing(async (out) => {
     const progress = new Progress(io.clock)

@@ -13,11 +13,11 @@ RUN npm pack && npm install --global --prefix /package ./raftcached-*.tgz
 
 FROM ${NODE_IMAGE}
 COPY --from=build /package /usr/local
-# By number, so that Kubernetes can tell that it is not root; the base image calls it node.
+# A numeric ID, so that Kubernetes can verify that it is not root. This is the image's node user.
 RUN install --directory --owner=1000 --group=1000 --mode=700 /data
 USER 1000:1000
 WORKDIR /data
 VOLUME /data
-# Node.js itself is process 1: signals reach it, and it starts no others that it would have to reap.
+# Node.js runs as PID 1: it receives signals directly, and has no child processes to reap.
 ENTRYPOINT ["store"]
 CMD ["--help"]

@@ -1,7 +1,7 @@
 # promtool test rules alerts-test.yml
 #
-# The cluster main is well at first, and small has only two servers. At minute 10 the leader of main
-# dies, and a second later another one leads; at minute 30 the next one dies too, and nobody leads.
+# The cluster main starts healthy, and small has only two servers. At minute 10 main's leader fails,
+# and another is elected a second later. At minute 30 that one fails too, and quorum is lost.
 # Servers a, b and c are main's; d and e are small's.
 
 rule_files: [alerts.yml]
@@ -36,29 +36,29 @@ tests:
           - exp_labels: { severity: warning, job: raftcached, cluster: main, instance: a }
             exp_annotations:
               summary: 'Server a does not answer'
-              description: 'Start it again. If its disk is lost, start it with an empty data directory.'
+              description: 'Restart it. If its disk is lost, start it with an empty data directory.'
       - alertname: RaftcachedMemberSilent
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: b, member: 1a }
             exp_annotations:
-              summary: 'The leader b does not hear member 1a'
-              description: 'Start that server again, or look at the network between the two.'
+              summary: 'The leader b cannot reach member 1a'
+              description: 'Restart that server, or check the network between the two.'
       - { alertname: RaftcachedNoLeader, eval_time: 29m }
       - alertname: RaftcachedNoLeader
         eval_time: 32m
         exp_alerts:
           - exp_labels: { severity: critical, cluster: main }
             exp_annotations:
-              summary: 'Cluster main has no leader: it refuses all requests'
-              description: '`store status` says which servers have to be started.'
+              summary: 'Cluster main has no leader: all requests fail'
+              description: '`store status` shows which servers to start.'
       - { alertname: RaftcachedNoServer, eval_time: 55m }
       - alertname: RaftcachedFewVoters
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: small }
             exp_annotations:
-              summary: 'Cluster small has 2 voters: it survives the death of none'
+              summary: 'Cluster small has 2 voters: it cannot tolerate a failure'
               description: 'Start another server, with an empty data directory.'
 
   - name: a shard without a leader
@@ -78,8 +78,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, cluster: main, shard: 1 }
             exp_annotations:
-              summary: 'No load balancer hears a leader of shard 1 of cluster main'
-              description: 'Requests for its keys are refused, unless servers know one. `store shards` says why.'
+              summary: 'No load balancer can reach a leader of shard 1 of cluster main'
+              description: 'Requests for its keys fail, unless the servers can reach a leader. `store shards` shows why.'
 
   - name: a problem that the diagnosis names
     interval: 1m
@@ -118,37 +118,37 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
-              summary: 'Items take 100% of what server a has for them'
-              description: 'At the limit writes are refused. Raise --memory-limit on all servers.'
+              summary: 'Items use 100% of the memory limit of server a'
+              description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
       - alertname: RaftcachedDiskLow
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
               summary: 'The disk of server a has 3GiB left'
-              description: 'Writes end when half of that is gone. Make room, or move the data to a larger disk.'
+              description: 'Writes are rejected once half of that is used. Free some space, or move the data to a larger disk.'
       - { alertname: RaftcachedFull, eval_time: 9m }
       - alertname: RaftcachedFull
         eval_time: 16m
         exp_alerts:
           - exp_labels: { severity: critical, cluster: main, reason: memory }
             exp_annotations:
-              summary: 'Cluster main refuses writes: out of memory'
-              description: 'Deletes still work. Raise --memory-limit on all servers, or make room on their disks.'
+              summary: 'Cluster main rejects writes: out of memory'
+              description: 'Deletes still work. Raise --memory-limit on all servers, or free some disk space.'
       - alertname: RaftcachedRefusals
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, reason: no_leader }
             exp_annotations:
-              summary: 'Cluster main refuses 1 requests a second: no_leader'
-              description: 'The replies to clients have the reason, and `store status` what is wrong.'
+              summary: 'Cluster main rejects 1 requests per second: no_leader'
+              description: 'The error replies give the reason, and `store status` shows the problem.'
       - alertname: RaftcachedConnections
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, job: raftcached, cluster: main, instance: a }
             exp_annotations:
-              summary: 'Server a has 90% of the connections it takes'
-              description: 'More will be refused. Raise --max-connections, or look for clients that leak them.'
+              summary: 'Server a has 90% of its maximum connections'
+              description: 'Connections over the limit are rejected. Raise --max-connections, or look for clients that leak them.'
 
   - name: what is slow, or differs
     interval: 1m
@@ -173,15 +173,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
-              summary: 'One of 100 syncs of server a takes 190ms'
-              description: 'Look what else uses that disk, and whether it fails. Each write waits for a sync.'
+              summary: 'The p99 fsync latency of server a is 190ms'
+              description: 'Every write waits for an fsync. Check whether the disk is shared or failing.'
       - alertname: RaftcachedMemberBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a, member: 2b }
             exp_annotations:
               summary: 'Member 2b is 25k entries behind'
-              description: 'It would take long to take over. Its disk or its network is too slow.'
+              description: 'It would be slow to take over as leader. Its disk or its network is too slow.'
       - { alertname: RaftcachedLeaderChanges, eval_time: 40m }
       - alertname: RaftcachedLeaderChanges
         eval_time: 70m
@@ -189,25 +189,25 @@ tests:
           - exp_labels: { severity: warning, cluster: main }
             exp_annotations:
               summary: 'Cluster main changed its leader 15 times in 15 minutes'
-              description: 'Slow disks, a slow network or too little processor time are the usual causes.'
+              description: 'The usual causes are slow disks, a slow network or CPU starvation.'
       - alertname: RaftcachedVersions
         eval_time: 70m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main }
             exp_annotations:
               summary: 'Servers of cluster main have different versions'
-              description: 'An upgrade stopped half way: until it is complete, what is new is refused.'
+              description: 'An upgrade is incomplete. New features are unavailable until it finishes.'
       - alertname: RaftcachedBalancerBlind
         eval_time: 30m
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: l }
             exp_annotations:
-              summary: 'Load balancer l hears no leader, although there is one'
-              description: 'Give the servers all load balancers in --lb, and look whether a firewall drops UDP.'
+              summary: 'Load balancer l cannot reach the leader, although there is one'
+              description: 'List all load balancers in --lb on every server, and check whether a firewall drops UDP.'
       - alertname: RaftcachedBalancerDown
         eval_time: 30m
         exp_alerts:
           - exp_labels: { severity: warning, job: raftcached-lb, cluster: main, instance: m }
             exp_annotations:
               summary: 'Load balancer m does not answer'
-              description: 'Reads and writes go on. Clients that look for a server need it.'
+              description: 'Reads and writes continue, but clients need it to discover servers.'

@@ -1,5 +1,5 @@
-# Alerts for Prometheus. `critical` means that clients are refused, or soon will be; `warning`, that
-# somebody should look today. What to do about each is in docs/guides/troubleshoot.md.
+# Alerts for Prometheus. `critical` means that requests are failing, or soon will; `warning` needs
+# attention the same day. The remedies are in docs/guides/troubleshoot.md.
 
 groups:
   - name: raftcached
@@ -9,16 +9,16 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'Cluster {{ $labels.cluster }} has no leader: it refuses all requests'
-          description: '`store status` says which servers have to be started.'
+          summary: 'Cluster {{ $labels.cluster }} has no leader: all requests fail'
+          description: '`store status` shows which servers to start.'
 
       - alert: RaftcachedShardNoLeader
         expr: max by (cluster, shard) (raftcached_balancer_shard_has_leader) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'No load balancer hears a leader of shard {{ $labels.shard }} of cluster {{ $labels.cluster }}'
-          description: 'Requests for its keys are refused, unless servers know one. `store shards` says why.'
+          summary: 'No load balancer can reach a leader of shard {{ $labels.shard }} of cluster {{ $labels.cluster }}'
+          description: 'Requests for its keys fail, unless the servers can reach a leader. `store shards` shows why.'
 
       # Covers what the other rules do not: certificates, migrations, and shards that cannot reach each other.
       - alert: RaftcachedProblem
@@ -34,7 +34,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No server of cluster {{ $labels.cluster }} answers'
-          description: 'Either all are down, or Prometheus does not reach their HTTP ports.'
+          description: 'Either all are down, or Prometheus cannot reach their HTTP ports.'
 
       - alert: RaftcachedServerDown
         expr: up{job="raftcached"} == 0
@@ -42,22 +42,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Server {{ $labels.instance }} does not answer'
-          description: 'Start it again. If its disk is lost, start it with an empty data directory.'
+          description: 'Restart it. If its disk is lost, start it with an empty data directory.'
 
       - alert: RaftcachedMemberSilent
         expr: raftcached_member_up == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'The leader {{ $labels.instance }} does not hear member {{ $labels.member }}'
-          description: 'Start that server again, or look at the network between the two.'
+          summary: 'The leader {{ $labels.instance }} cannot reach member {{ $labels.member }}'
+          description: 'Restart that server, or check the network between the two.'
 
       - alert: RaftcachedFewVoters
         expr: min by (cluster) (raftcached_voters and raftcached_leader == 1) < 3
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Cluster {{ $labels.cluster }} has {{ $value }} voters: it survives the death of none'
+          summary: 'Cluster {{ $labels.cluster }} has {{ $value }} voters: it cannot tolerate a failure'
           description: 'Start another server, with an empty data directory.'
 
       - alert: RaftcachedLeaderChanges
@@ -65,7 +65,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Cluster {{ $labels.cluster }} changed its leader {{ $value | humanize }} times in 15 minutes'
-          description: 'Slow disks, a slow network or too little processor time are the usual causes.'
+          description: 'The usual causes are slow disks, a slow network or CPU starvation.'
 
       - alert: RaftcachedMemberBehind
         expr: raftcached_member_behind_entries > 1000
@@ -73,15 +73,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Member {{ $labels.member }} is {{ $value | humanize }} entries behind'
-          description: 'It would take long to take over. Its disk or its network is too slow.'
+          description: 'It would be slow to take over as leader. Its disk or its network is too slow.'
 
       - alert: RaftcachedMemoryLow
         expr: raftcached_memory_bytes / raftcached_memory_limit_bytes > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Items take {{ $value | humanizePercentage }} of what server {{ $labels.instance }} has for them'
-          description: 'At the limit writes are refused. Raise --memory-limit on all servers.'
+          summary: 'Items use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
+          description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
 
       - alert: RaftcachedDiskLow
         expr: raftcached_disk_free_bytes < 2 * raftcached_disk_kept_bytes
@@ -89,23 +89,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The disk of server {{ $labels.instance }} has {{ $value | humanize1024 }}B left'
-          description: 'Writes end when half of that is gone. Make room, or move the data to a larger disk.'
+          description: 'Writes are rejected once half of that is used. Free some space, or move the data to a larger disk.'
 
       - alert: RaftcachedFull
         expr: sum by (cluster, reason) (rate(raftcached_refused_total{reason=~"memory|disk"}[5m])) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'Cluster {{ $labels.cluster }} refuses writes: out of {{ $labels.reason }}'
-          description: 'Deletes still work. Raise --memory-limit on all servers, or make room on their disks.'
+          summary: 'Cluster {{ $labels.cluster }} rejects writes: out of {{ $labels.reason }}'
+          description: 'Deletes still work. Raise --memory-limit on all servers, or free some disk space.'
 
       - alert: RaftcachedRefusals
         expr: sum by (cluster, reason) (rate(raftcached_refused_total{reason=~"no_leader|outcome_unknown"}[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Cluster {{ $labels.cluster }} refuses {{ $value | humanize }} requests a second: {{ $labels.reason }}'
-          description: 'The replies to clients have the reason, and `store status` what is wrong.'
+          summary: 'Cluster {{ $labels.cluster }} rejects {{ $value | humanize }} requests per second: {{ $labels.reason }}'
+          description: 'The error replies give the reason, and `store status` shows the problem.'
 
       - alert: RaftcachedSlowDisk
         expr: >-
@@ -114,16 +114,16 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'One of 100 syncs of server {{ $labels.instance }} takes {{ $value | humanizeDuration }}'
-          description: 'Look what else uses that disk, and whether it fails. Each write waits for a sync.'
+          summary: 'The p99 fsync latency of server {{ $labels.instance }} is {{ $value | humanizeDuration }}'
+          description: 'Every write waits for an fsync. Check whether the disk is shared or failing.'
 
       - alert: RaftcachedConnections
         expr: memcached_current_connections{job="raftcached"} / memcached_max_connections > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Server {{ $labels.instance }} has {{ $value | humanizePercentage }} of the connections it takes'
-          description: 'More will be refused. Raise --max-connections, or look for clients that leak them.'
+          summary: 'Server {{ $labels.instance }} has {{ $value | humanizePercentage }} of its maximum connections'
+          description: 'Connections over the limit are rejected. Raise --max-connections, or look for clients that leak them.'
 
       - alert: RaftcachedVersions
         expr: count by (cluster) (count by (cluster, version) (raftcached_build_info{job="raftcached"})) > 1
@@ -131,7 +131,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Servers of cluster {{ $labels.cluster }} have different versions'
-          description: 'An upgrade stopped half way: until it is complete, what is new is refused.'
+          description: 'An upgrade is incomplete. New features are unavailable until it finishes.'
 
       - alert: RaftcachedBalancerBlind
         expr: >-
@@ -140,8 +140,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'Load balancer {{ $labels.instance }} hears no leader, although there is one'
-          description: 'Give the servers all load balancers in --lb, and look whether a firewall drops UDP.'
+          summary: 'Load balancer {{ $labels.instance }} cannot reach the leader, although there is one'
+          description: 'List all load balancers in --lb on every server, and check whether a firewall drops UDP.'
 
       - alert: RaftcachedBalancerDown
         expr: up{job="raftcached-lb"} == 0
@@ -149,4 +149,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Load balancer {{ $labels.instance }} does not answer'
-          description: 'Reads and writes go on. Clients that look for a server need it.'
+          description: 'Reads and writes continue, but clients need it to discover servers.'

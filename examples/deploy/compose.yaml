@@ -6,15 +6,15 @@
 # The load balancer has the ports 5002 and 8000 (HTTP), the servers 7001 to 7003 and 8001 to 8003
 # (HTTP). The machine itself reaches them at 127.0.0.1, other containers of this network at
 # `raftcached`. Both work because the processes share one network namespace and advertise 0.0.0.0,
-# which clients replace by the host that they asked. The ports between servers are on the
-# namespace's loopback interface, which nobody else can reach.
+# which clients replace with the host that they connected to. Peer ports are bound to the
+# namespace's loopback interface, which is unreachable from outside.
 
 x-container: &container
   image: raftcached
-  # Also after the machine has started again. To take a server out, stop its container first, and
-  # then use `store remove`: otherwise it joins again.
+  # Also restarts after a reboot. To remove a server, stop its container first, and
+  # then use `store remove`: otherwise it rejoins.
   restart: unless-stopped
-  # A server that stops writes all of its items to a file.
+  # A server writes a snapshot on shutdown.
   stop_grace_period: 5m
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
@@ -29,7 +29,7 @@ x-process: &process
 
 x-server: &server
   <<: *process
-  # Items may take half of it.
+  # Items may use half of this memory.
   mem_limit: 2g
 
 x-health: &health
@@ -39,7 +39,7 @@ x-health: &health
   start_period: 1m
 
 services:
-  # Only holds the network namespace, so that each of the others can restart alone.
+  # Only holds the network namespace, so that the other containers can restart independently.
   raftcached:
     <<: *container
     build:

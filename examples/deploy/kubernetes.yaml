@@ -1,6 +1,6 @@
-# Three servers and a load balancer, in one namespace (see docs/guides/deploy-containers.md). `image`
-# and the sizes are yours to set. Memcached clients connect to the service raftcached, at
-# port 7001, which leads to any server that is ready. The client library finds the leader through
+# Three servers and a load balancer, in one namespace (see docs/guides/deploy-containers.md). Adjust
+# `image` and the sizes. Memcached clients connect to the service raftcached, at
+# port 7001, which routes to any ready server. The client library finds the leader through
 # raftcached-lb:5002.
 #
 # The pods wait for the Secret with the cluster key:
@@ -46,7 +46,7 @@ metadata:
   labels: { app.kubernetes.io/name: raftcached }
 spec:
   serviceName: raftcached-servers
-  # 3 survive the loss of one, 5 that of two. Scale down only while all pods are ready, and never below
+  # 3 tolerate one failure, 5 two. Scale down only while all pods are ready, and never below
   # 3: stopping servers pass their votes to standbys, so those that stay keep a majority of five voters.
   replicas: 3
   # One server alone never becomes ready, so the second must not wait for the first. Updates still
@@ -61,9 +61,9 @@ spec:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '8001'
     spec:
-      # A server that stops writes all of its items to a file.
+      # A server writes a snapshot on shutdown.
       terminationGracePeriodSeconds: 300
-      # Variables of services would begin with RAFTCACHED_, as the program's own do.
+      # Service variables would begin with RAFTCACHED_, and collide with the program's settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
@@ -73,7 +73,7 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      # Never two servers on one machine. For a trial on a single one, remove this.
+      # At most one server per machine. Remove this to try it on a single machine.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -114,7 +114,7 @@ spec:
             - { name: http, containerPort: 8001 }
             - { name: peers, containerPort: 6001 }
             - { name: peers-udp, containerPort: 6001, protocol: UDP }
-          # A start reads all items from disk. Until that is done nothing answers.
+          # A server loads all items from disk at startup, and answers no probe until then.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -128,7 +128,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 4
             failureThreshold: 2
-          # Items may take half of the memory, and need four times their size on disk.
+          # Items may use half of the memory, and need four times their size on disk.
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }
@@ -150,7 +150,7 @@ spec:
         resources:
           requests: { storage: 8Gi }
 ---
-# Machines are emptied one server at a time, and the next only when the last is ready again.
+# Drains evict one server at a time, and wait until it is ready again.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -162,7 +162,7 @@ spec:
     matchLabels: { app.kubernetes.io/name: raftcached, app.kubernetes.io/component: server }
 ---
 # ---------------------------------------------------------------- load balancer
-# It has no address of its own, so that datagrams of the servers follow its pod at once.
+# Headless, so that the servers' datagrams follow the pod as soon as it moves.
 apiVersion: v1
 kind: Service
 metadata:
@@ -239,7 +239,7 @@ spec:
       volumes:
         - name: cluster-key
           secret: { secretName: raftcached-cluster-key, defaultMode: 288 } # 0440
-  # The id of the cluster: without it, empty servers that start before the others would form a new
+  # Stores the cluster ID. Without it, empty servers that start before the others would form a new
   # one.
   volumeClaimTemplates:
     - metadata:
@@ -249,9 +249,9 @@ spec:
         resources:
           requests: { storage: 100Mi }
 ---
-# ---------------------------------------------------------------- who may connect
-# In addition to the cluster key: only servers and load balancers reach the ports between them.
-# This works where the network of the cluster enforces such policies.
+# ---------------------------------------------------------------- network policy
+# In addition to the cluster key: only servers and load balancers may reach the peer ports.
+# This requires a network plugin that enforces policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

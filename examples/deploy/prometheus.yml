@@ -1,5 +1,5 @@
-# For Prometheus: reads the figures of one cluster. A second cluster needs jobs with another value
-# of the label `cluster`, by which the alerts and the dashboard tell clusters apart.
+# Scrapes the metrics of one cluster. A second cluster needs its own jobs with a different `cluster`
+# label, which the alerts and the dashboard use to distinguish clusters.
 
 global:
   scrape_interval: 15s

@@ -52,3 +52,8 @@ export function isStatusOf(expected: MemberStatus, status: ClusterStatus): boole
   // An old server does not name itself, but it reports no term except its own.
   return members.every((member) => (member.id === expected.id) === (member.term !== null))
 }
+
+/** The reply to `shard-count` without its percentage, for which released servers send no field. */
+export function reshardingStage(progress: string): string {
+  return progress.replace(/^[\d.]+ %/, '')
+}

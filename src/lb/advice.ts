@@ -1,10 +1,9 @@
 /**
- * Advice for operators on a refused server, or a missing leader that only they can explain. Pure.
+ * Advice for operators about a rejected server, or a missing leader that needs their action. Pure.
  *
- * A load balancer can't know whether missing data is lost or only late. So each text first names
- * what to start, and then which data directories to remove if that data is lost: the servers that
- * are left then form a new cluster. That does not apply to one shard of a cluster whose other shards
- * have their data.
+ * A load balancer can't know whether missing data is lost or only late. So each message first says
+ * what to start, and then which directories to remove if the data is lost, so that the remaining
+ * servers bootstrap a new cluster. That does not apply to a shard while other shards have data.
  */
 import { addressText } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
@@ -13,18 +12,18 @@ import type { Life } from './duplicate-servers.ts'
 
 interface Facts {
   readonly cluster: string
-  /** The id of the server that may form the cluster; null once it is formed. */
+  /** The ID of the server that may bootstrap the cluster; null once the cluster exists. */
   readonly formedBy: string | null
   /** The load balancer's data directory. */
   readonly directory: string
-  /** The last reports of all servers that register. */
+  /** The latest report of each registered server. */
   readonly reports: readonly Report[]
 }
 
-/** What to do when no server that registers has the cluster's data. */
+/** What to do when no registered server has the cluster's data. */
 export function adviceOnData(facts: Facts, isSharded: boolean): string {
   const { cluster, formedBy, directory, reports } = facts
-  const others = strangers(cluster, reports)
+  const others = foreignServers(cluster, reports)
   const former = reports.find((report) => report.id === formedBy && !others.includes(report))
   if (former) return former.waits ?? `waiting for server ${formedBy} to form the cluster`
   const [other] = others
@@ -35,13 +34,13 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
   const missing =
     formedBy === null
       ? `no server with data of cluster ${cluster} registers`
-      : `waiting for server ${formedBy}, which shall form the cluster or has formed it`
+      : `waiting for server ${formedBy}, which was chosen to bootstrap the cluster`
   // These servers joined the cluster without data, and would wait for its data for ever.
   const joined = reports.filter((report) => report.cluster === cluster).map(directoryOf)
   const more = joined.length === 0 ? '' : `, and those of ${joined.join(', ')}`
   const them = joined.length === 0 ? 'it' : 'all of them'
   const lost = isSharded ? 'the data of every shard' : 'it'
-  return `${missing}: start what has that data, or wait while it is read; only if ${lost} is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms`
+  return `${missing}: start the servers that have the data, or wait while they load it; only if ${lost} is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms`
 }
 
 /** What to do when no server has a shard's data, while other shards have theirs. */
@@ -54,16 +53,13 @@ export function adviceOnLeader(facts: Facts): string {
   return `${strangersIn(facts)}; start the servers that are missing, and if the data of most voters is lost see "store recover --help"`
 }
 
-/**
- * The part of a text that names servers of other clusters, which can't help; empty if there are
- * none.
- */
+/** A message suffix that lists servers of other clusters; empty if there are none. */
 export function strangersIn({ cluster, reports }: Facts): string {
-  const others = strangers(cluster, reports)
+  const others = foreignServers(cluster, reports)
   return others.length === 0 ? '' : `; ${listed(others)} of another cluster`
 }
 
-function strangers(cluster: string, reports: readonly Report[]): Report[] {
+function foreignServers(cluster: string, reports: readonly Report[]): Report[] {
   return reports.filter((report) => report.cluster !== null && report.cluster !== cluster)
 }
 
@@ -90,7 +86,7 @@ export function refusalOfForeign({ cluster, directory }: Report, ours: string): 
 }
 
 export function refusalOfDuplicate({ report, copyOf }: Life): string {
-  return `server ${report.id} runs already, at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
+  return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
 }
 
 /** A process's address and data directory. */

@@ -50,7 +50,7 @@ export class Bootstrap {
   #isSaved: boolean
   /** A recovered cluster that servers report, which would replace this balancer's cluster. */
   #claim: { readonly cluster: string; readonly sinceMs: number; heardMs: number } | null = null
-  #isFounderGone = false
+  #isBootstrapperGone = false
   /** The members, as the cluster's last leader reported them. */
   members: Report['members']
 
@@ -87,7 +87,7 @@ export class Bootstrap {
 
   /** The chosen server joined another shard before it was asked to bootstrap, so another one may. */
   founderGone(): void {
-    this.#isFounderGone = true
+    this.#isBootstrapperGone = true
   }
 
   /** Adopts the group that the resharding plan names for this shard. */
@@ -114,11 +114,11 @@ export class Bootstrap {
       if (formedBy === null) return []
       return this.#save({ cluster: this.#options.createClusterId(), formedBy })
     }
-    if (!this.#isFounderGone) return null
+    if (!this.#isBootstrapperGone) return null
     const live = this.#registry.live(nowMs)
     const free = live.find((server) => server.mayForm && server.report.cluster === null)
     if (!free) return []
-    this.#isFounderGone = false
+    this.#isBootstrapperGone = false
     return this.#save({ cluster: this.#record.cluster, formedBy: free.report.id })
   }
 

@@ -1,13 +1,12 @@
 /**
- * The clients of a load balancer: takes their lines, and answers them in turns.
+ * Serves a load balancer's TCP clients, round-robin.
  *
- * One turn of the event loop answers a bounded number of lines, and each client only a few of them.
- * Then the servers' datagrams and the timers are served, and then the clients that come next. So
- * whoever asks much holds up neither the cluster nor the other clients.
+ * One turn of the event loop answers a bounded number of lines, and only a few per client, so a
+ * busy client delays neither the servers' datagrams, nor timers, nor other clients.
  *
- * What clients do not take is bounded for each of them and for all together. The closer the sum
- * comes to its bound, the less may be unsent for a client that gets more answers: those that take
- * the least wait first. A client for which nothing waits always gets its next answer.
+ * Backpressure bounds unsent replies per client and in total. As the total nears its limit the
+ * per-client limit shrinks, so the slowest readers pause first. A client with nothing unsent always
+ * gets its next reply.
  */
 import { endStream, STALLED_MS } from '../io/end-stream.ts'
 import type {
@@ -21,54 +20,45 @@ import type {
   Timer,
 } from '../io/io.ts'
 
-/** A client gets so many answers at once, and no more once they have so many bytes. */
+/** The limits on one client's replies in one slice. */
 const SLICE_LINES_MAX = 16
 const SLICE_BYTES = 16 * 1024
-/** So many clients are answered before everything else has its turn. */
+/** The number of slices before yielding to the event loop. */
 const TURN_SLICES_MAX = 16
 
-/** A longer line ends the connection. While more than that is unanswered nothing more is read. */
+/** A longer line closes the connection. Reading pauses while more than this is unanswered. */
 const LINE_BYTES_MAX = 1_024
 const NEWLINE = 10
 const NO_BYTES = Buffer.alloc(0)
 
-/** While more than this is unsent for a client, its next lines wait. */
+/** A client's requests wait while more than this is unsent. */
 const UNSENT_BYTES_MAX = 64 * 1024
-/** The same for all clients together. */
 const ALL_UNSENT_BYTES_MAX = 64 * 1024 * 1024
-/** A client may have this part of what is left of that. */
-const PART_OF_REST = 1 / 64
+/** The fraction of the remaining total that one client may use. */
+const REMAINDER_FRACTION = 1 / 64
 
-/** A client that asks nothing for this long is disconnected. */
 const IDLE_MS = 60_000
-/** How often clients are checked for being idle or stuck, and those that wait for having room. */
+/** The interval between checks for idle, stalled and resumable clients. */
 const CHECK_MS = 1_000
-/**
- * Beyond the limit, this many clients at a time are told why they are refused, and others are just
- * disconnected: each takes a file descriptor until it closes.
- */
+/** How many excess connections get an error; each holds a file descriptor, so others are closed. */
 const REFUSED_MAX = 32
 
-/** Answers one line, without its end. */
+/** Answers one line, given without its line ending. */
 export type Answer = (line: string) => string
 
 export interface ClientsOptions {
   readonly io: Io
   readonly address: Address
-  /** Absent: clients speak no TLS. */
   readonly tls?: ServerTls | undefined
   readonly connectionsMax: number
-  /**
-   * Called for each turn. What has been put together for one line may serve all others of that
-   * turn, as nothing else happens meanwhile.
-   */
+  /** Called for each turn. No state changes within a turn, so its replies may be cached. */
   readonly beginTurn: () => Answer
 }
 
 export class Clients {
   readonly #options: ClientsOptions
   readonly #clients = new Set<Client>()
-  /** Those that have lines to be answered, in the order of their turns. */
+  /** Clients with unanswered lines, in serving order. */
   readonly #due = new Set<Client>()
   readonly #refused = new Set<Stream>()
   /** The sum of `countedBytes`. */
@@ -130,7 +120,7 @@ export class Clients {
     this.#isTurnDue = false
     const answer = this.#options.beginTurn()
     let sliceCount = 0
-    // A client that is added again while this runs comes last.
+    // A client that is re-added during the loop moves to the end.
     for (const client of this.#due) {
       if (sliceCount++ === TURN_SLICES_MAX) return this.#addDue(client)
       this.#due.delete(client)
@@ -140,9 +130,12 @@ export class Clients {
     }
   }
 
-  /** How much may be unsent for a client that gets more answers. */
+  /** The current per-client limit on unsent bytes. */
   get #unsentMax(): number {
-    return Math.min(UNSENT_BYTES_MAX, (ALL_UNSENT_BYTES_MAX - this.#unsentBytes) * PART_OF_REST)
+    return Math.min(
+      UNSENT_BYTES_MAX,
+      (ALL_UNSENT_BYTES_MAX - this.#unsentBytes) * REMAINDER_FRACTION,
+    )
   }
 
   #count(client: Client): void {
@@ -165,29 +158,29 @@ export class Clients {
 }
 
 interface ClientEvents {
-  /** It has lines to be answered, and may have room for the answers. */
+  /** The client has unanswered lines, and may have buffer space for the replies. */
   readonly onDue: () => void
   readonly onClosed: () => void
 }
 
 class Client implements StreamHandler {
-  /** What counts for it in the sum of all clients. */
+  /** This client's contribution to the total of unsent bytes. */
   countedBytes = 0
   readonly #stream: Stream
   readonly #io: Io
   readonly #clock: Clock
   readonly #events: ClientEvents
-  /** What it has sent; answered up to `#at`. */
+  /** Received bytes; answered up to `#at`. */
   #input = NO_BYTES
   #at = 0
   #isPaused = false
   #isEnded = false
-  /** Its next lines wait until it has taken answers, or until others have. */
+  /** Whether its requests wait until this client, or others, have read their replies. */
   #isWaiting = false
-  /** When it last asked something or waited for an answer. */
+  /** When it last sent a request or had a reply pending. */
   #activeMs: number
   #writtenBytes = 0
-  /** How many of those bytes it had taken when it last took any, and when that was. */
+  /** How many of the written bytes it has read, and when that count last advanced. */
   #taken: { readonly bytes: number; readonly atMs: number }
 
   constructor(stream: Stream, io: Io, events: ClientEvents) {
@@ -212,7 +205,7 @@ class Client implements StreamHandler {
 
   onData(chunk: Buffer): void {
     this.#activeMs = this.#clock.monotonicMs()
-    // This copies the chunk, whose memory is used again.
+    // This copies the chunk, whose buffer is reused.
     this.#input = Buffer.concat([this.#input.subarray(this.#at), chunk])
     this.#at = 0
     if (!this.#isPaused && this.#input.length > LINE_BYTES_MAX) {
@@ -235,13 +228,9 @@ class Client implements StreamHandler {
     this.#events.onClosed()
   }
 
-  // ---------------------------------------------------------------- its turns
+  // ---------------------------------------------------------------- replies
 
-  /**
-   * Answers its next lines, a few at most.
-   * @param unsentMax Once so much is unsent, the rest has to wait.
-   * @returns whether it needs another turn.
-   */
+  /** Answers one slice of lines, within `unsentMax`. @returns whether it needs another turn. */
   answerSome(answer: Answer, unsentMax: number): boolean {
     const unsentBytes = this.unsentBytes
     let text = ''
@@ -255,11 +244,11 @@ class Client implements StreamHandler {
     if (text !== '') this.#stream.write(text)
     this.#writtenBytes += text.length
     this.#isWaiting = line !== null && !hasRoom(this.unsentBytes, unsentMax)
-    if (line === null) this.#readOn()
+    if (line === null) this.#resumeReading()
     return line !== null && !this.#isWaiting
   }
 
-  /** @returns null if no line is complete. The last one needs no end if nothing follows. */
+  /** @returns null if no line is complete. The end of the stream completes the last line. */
   #nextLine(): string | null {
     const { length } = this.#input
     const found = this.#input.indexOf(NEWLINE, this.#at)
@@ -270,8 +259,8 @@ class Client implements StreamHandler {
     return line
   }
 
-  /** Goes on reading once all lines are answered. */
-  #readOn(): void {
+  /** Resumes reading once all lines are answered. */
+  #resumeReading(): void {
     const rest = this.#input.subarray(this.#at)
     if (rest.length > LINE_BYTES_MAX) return this.destroy()
     this.#input = rest.length > 0 ? Buffer.from(rest) : NO_BYTES // the rest of the chunk is freed
@@ -281,7 +270,7 @@ class Client implements StreamHandler {
     if (this.#isEnded) endStream(this.#stream, this.#io.timers)
   }
 
-  /** To be called now and then. Disconnects a client that asks nothing, or takes no answers. */
+  /** Call it periodically. Disconnects a client that is idle or does not read its replies. */
   check(nowMs: number): void {
     const { unsentBytes } = this
     const bytes = this.#writtenBytes - unsentBytes
@@ -293,7 +282,6 @@ class Client implements StreamHandler {
   }
 }
 
-/** Whether a client for which so much is unsent may get another answer. */
 function hasRoom(unsentBytes: number, unsentMax: number): boolean {
   return unsentBytes === 0 || unsentBytes < unsentMax
 }

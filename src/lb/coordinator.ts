@@ -1,5 +1,5 @@
 /**
- * Coordinates one shard for a load balancer: answers servers that register, and names servers to
+ * Coordinates one shard for a load balancer: answers server registrations, and selects servers for
  * clients. Pure. In: time and datagrams. Out: datagrams to send and a record to save.
  */
 import type { Address } from '../io/io.ts'
@@ -37,7 +37,7 @@ export const DEFAULT_COORDINATOR_TIMING: CoordinatorTiming = {
 
 export type Action = Send | Save
 
-/** Which servers `get-servers` names, and in what order. */
+/** Which servers `get-servers` returns, and in what order. */
 export const DISCOVER_POLICIES = ['leader', 'round-robin', 'least-requests'] as const
 export type DiscoverPolicy = (typeof DISCOVER_POLICIES)[number]
 
@@ -61,7 +61,7 @@ export class Coordinator {
   readonly bootstrap: Bootstrap
   readonly detector: FailureDetector
   readonly #options: CoordinatorOptions
-  /** Counts answers to clients, so that another server is named first each time. */
+  /** Counts replies to clients, to rotate the server that is listed first. */
   #turn = 0
 
   constructor(options: CoordinatorOptions) {
@@ -146,7 +146,7 @@ export class Coordinator {
       const isSingle = this.#options.isSingle?.() || undefined
       return { type: 'form', founder: report.id, cluster: record.cluster, place, shard, isSingle }
     }
-    // A new server joins only a cluster with a leader, so that it is not tied to one whose data is lost.
+    // A new server joins only a cluster with a leader: one without may have lost its data.
     const isWaiting = record && report.cluster === null && !this.registry.isLed(nowMs)
     return {
       type: 'registered',

@@ -1,73 +1,68 @@
 /**
- * Finds processes that run with the same server id, and which of them uses a copy of the data
- * directory.
+ * Detects processes that share a server ID, and decides which one runs on a copy of the data. Pure.
  *
- * Pure. In: reports. A server that was restarted is a new process too, and datagrams of the old one
- * may still arrive late, twice and out of order. So it proves nothing that two processes were
- * heard. Instead, load balancers tell each process about the others, and it reports whom it was
- * told about. A can report B only if A still ran after B had started, and the other way round. Two
- * that report each other therefore ran at the same time, which the lock of a single directory does
- * not allow.
+ * Reports from two incarnations prove nothing: after a restart, the old process's datagrams may
+ * arrive late, duplicated or reordered. Instead, load balancers send each process the IDs of the
+ * other incarnations, and the process echoes them. A can echo B only if A was running after B
+ * started, and vice versa. Two processes that echo each other therefore ran concurrently, which the
+ * lock on a single directory prevents.
  *
- * The process that has run for the shorter time came later, and is the copy. After its machine was
- * suspended a process counts its time anew, because the other one has the data that it missed.
+ * The process with the shorter uptime is the copy. Uptime restarts after a machine is suspended,
+ * because the other process has the data that the suspended one missed.
  */
 import type { Address } from '../io/io.ts'
 import { LIVES_MAX, type Report } from '../protocol/cluster/balancer.ts'
 
-/** One process; its `name` is the `life` in its reports. */
+/** One process. `name` is its incarnation ID, which reports serialize as `life`. */
 export interface Life {
   readonly name: string
   readonly from: Address
   readonly report: Report
   readonly heardMs: number
   readonly sinceMs: number
-  /** The process whose data this one has a copy of; null if it is no copy. */
+  /** The process whose data this one has copied; null if it is not a copy. */
   readonly copyOf: Life | null
 }
 
 export class DuplicateServers {
-  readonly #lives = new Map<string, Life>()
+  readonly #incarnations = new Map<string, Life>()
   readonly #forgetMs: number
 
-  /** @param forgetMs A process that is silent for longer is forgotten. */
+  /** @param forgetMs How long an unresponsive process is remembered. */
   constructor(forgetMs: number) {
     this.#forgetMs = forgetMs
   }
 
-  /**
-   * Takes a report.
-   * @returns the process that sent it; null if its version does not report `life`.
-   */
+  /** Records a report. @returns its sender; null if that version reports no incarnation ID. */
   hear(nowMs: number, report: Report, from: Address): Life | null {
-    for (const [name, { heardMs }] of this.#lives) {
-      if (nowMs - heardMs > this.#forgetMs) this.#lives.delete(name)
+    for (const [name, { heardMs }] of this.#incarnations) {
+      if (nowMs - heardMs > this.#forgetMs) this.#incarnations.delete(name)
     }
     const { life: name, runsMs = 0 } = report
     if (name === undefined) return null
-    const known = this.#lives.get(name)
-    if (!known && this.#lives.size >= LIVES_MAX) return null
+    const known = this.#incarnations.get(name)
+    if (!known && this.#incarnations.size >= LIVES_MAX) return null
     const sinceMs = nowMs - runsMs
     const heard = { name, from, report, heardMs: nowMs, sinceMs, copyOf: known?.copyOf ?? null }
-    this.#lives.set(name, heard)
-    for (const other of this.#lives.values()) {
-      if (heard.copyOf || other.copyOf || !areBoth(heard, other)) continue
+    this.#incarnations.set(name, heard)
+    for (const other of this.#incarnations.values()) {
+      if (heard.copyOf || other.copyOf || !ranConcurrently(heard, other)) continue
       const [first, second] = isLater(heard, other) ? [other, heard] : [heard, other]
-      this.#lives.set(second.name, { ...second, copyOf: first })
+      this.#incarnations.set(second.name, { ...second, copyOf: first })
       if (second === heard) break
     }
-    return this.#lives.get(name) ?? null
+    return this.#incarnations.get(name) ?? null
   }
 
-  /** The names of the other processes, to be told to this one; undefined if there are none. */
+  /** The other incarnation IDs, to send to this process; undefined if there are none. */
   othersOf(name: string | undefined): string[] | undefined {
-    const others = [...this.#lives.keys()].filter((other) => other !== name)
+    const others = [...this.#incarnations.keys()].filter((other) => other !== name)
     return name === undefined || others.length === 0 ? undefined : others
   }
 
-  /** A process that runs on a copy of the data and was heard lately, if there is one. */
+  /** A process that runs on a copy of the data and has reported recently, if any. */
   copy(nowMs: number): Life | null {
-    const copies = [...this.#lives.values()].filter(
+    const copies = [...this.#incarnations.values()].filter(
       ({ copyOf, heardMs }) => copyOf && nowMs - heardMs <= this.#forgetMs,
     )
     return copies[0] ?? null
@@ -75,9 +70,9 @@ export class DuplicateServers {
 }
 
 /** Whether the two processes report each other. */
-function areBoth(a: Life, b: Life): boolean {
-  const says = (one: Life, other: Life) => one.report.others?.includes(other.name) ?? false
-  return a !== b && says(a, b) && says(b, a)
+function ranConcurrently(a: Life, b: Life): boolean {
+  const echoes = (one: Life, other: Life) => one.report.others?.includes(other.name) ?? false
+  return a !== b && echoes(a, b) && echoes(b, a)
 }
 
 function isLater(a: Life, b: Life): boolean {

@@ -1,8 +1,8 @@
 /**
  * Sends heartbeats to a shard's leader, and asks for an election when it is unresponsive. Pure.
  *
- * The detector only suspects; the voters decide. It polls the other servers for their log positions,
- * and asks the voter with the newest log to campaign. Votes and terms make that safe, so a wrong
+ * The detector only suspects; the voters decide. It polls the servers for their log positions, and
+ * asks the voter with the newest log to campaign. Votes and terms make that safe, so a wrong
  * suspicion, or two load balancers, cost time and never data.
  */
 import type { Report } from '../protocol/cluster/balancer.ts'
@@ -50,7 +50,7 @@ export class FailureDetector {
     return this.#search.phase === 'campaigning' ? this.#search.id : null
   }
 
-  /** Whether the server follows, and forwards requests to, a leader that this balancer can't reach. */
+  /** Whether the server follows, and forwards to, a leader that this balancer can't reach. */
   followsHidden(report: Report): boolean {
     return this.#hidden !== null && isFollowing(report, this.#hidden)
   }

@@ -1,16 +1,15 @@
 /**
  * The load balancer process: the sockets, the timer and the file that the coordinator needs.
  *
- * Servers talk to it over UDP (protocol/cluster/balancer.ts), clients over TCP in lines. Each answer to a
- * client ends with a line `end`:
+ * Servers use UDP (protocol/cluster/balancer.ts). Clients send lines over TCP, and each reply ends
+ * with the line `end`:
  *
- *     get-servers    ip:port of servers to use, as the policy says, or
+ *     get-servers    ip:port of the servers to use, according to the policy, or
  *                    `SERVER_ERROR no leader: <why>`
  *     status         one JSON line about the cluster and its members
  *
- * On disk it has `cluster`, a checked line for each shard that it knows: its id, and which server may
- * form it; where there are several, also how many, and a line that says which shards new servers are to
- * join.
+ * The file `cluster` has one checksummed line per shard, with its ID and bootstrap server. In a
+ * sharded cluster it also has the shard count, and a line with the placement of new servers.
  */
 
 import type { ClusterKeys } from '../auth/cluster-keys.ts'
@@ -52,8 +51,8 @@ import { ShardCoordinators } from './shards.ts'
 /** How often the coordinator runs for each heartbeat. */
 const TICKS_PER_HEARTBEAT = 2
 export const BALANCER_CONNECTIONS_MAX = 10_000
-/** After this time without a leader the log says why, and again each time that has doubled. */
-const SAY_WHY_MS = 5_000
+/** The reason for a missing leader is logged after this time, and whenever the time has doubled. */
+const EXPLAIN_AFTER_MS = 5_000
 
 export interface BalancerOptions {
   readonly io: Io
@@ -64,25 +63,23 @@ export interface BalancerOptions {
   readonly server: Address
   readonly directory: string
   readonly discover?: DiscoverPolicy
-  /** How many shards a new cluster gets; absent: one, whatever an older one has. */
+  /** The shard count of a new cluster; 1 by default. An existing cluster keeps its own count. */
   readonly shards?: number
-  /** A new cluster has each key on one server only, and no failover. */
+  /** Whether a new cluster has a replication factor of one, and no failover. */
   readonly isSingle?: boolean
   /** See `ClusterStatus`. */
   readonly unusedDataPorts?: readonly number[] | undefined
-  /** How many clients may be connected at the same time. */
   readonly connectionsMax?: number
-  /** Absent: clients speak no TLS. */
   readonly tls?: ServerTls | undefined
-  /** Absent: members talk in the clear, and everybody can pass for one. */
+  /** If absent, datagrams are plaintext, and any process can impersonate a member. */
   readonly keys?: ClusterKeys | undefined
   readonly timing?: CoordinatorTiming
-  /** Called when the file can't be written; the process must end then. */
+  /** Called when the file can't be written; the process must then exit. */
   readonly onFailure: (error: Error) => void
 }
 
 export class Balancer {
-  /** Where this process answers HTTP. Servers are told, so that they answer its web page. */
+  /** This process's HTTP address. Servers receive it, and accept its web page's requests. */
   http: BalancerHttp | undefined
   readonly gate: Gate
   readonly #options: BalancerOptions
@@ -94,13 +91,10 @@ export class Balancer {
   /** The ids of all leaders. */
   #lastLeaders = ''
   #leaderlessSinceMs: number
-  #sayWhyMs = SAY_WHY_MS
-  /**
-   * The `life` of the last process that was refused because it runs on a copy of another one's
-   * data.
-   */
+  #explainAfterMs = EXPLAIN_AFTER_MS
+  /** The incarnation ID of the last process that was rejected as a duplicate. */
   #lastCopy: string | undefined
-  #isCountSaid = false
+  #isCountLogged = false
   #saving: Promise<void> = Promise.resolve()
 
   private constructor(options: BalancerOptions, shards: ShardCoordinators, lock: Lock) {
@@ -122,8 +116,7 @@ export class Balancer {
   static async start(options: BalancerOptions): Promise<Balancer> {
     const { io, directory } = options
     await io.disk.makeDirectory(directory)
-    // If an earlier process died between a rename and its sync, that file can be read but is not
-    // durable yet.
+    // A crash between a rename and its sync leaves a file that is readable but not yet durable.
     await io.disk.syncDirectory(directory)
     const lock = await io.disk.lock(`${directory}/lock`)
     if (!lock) throw new Error(`${directory} is in use by another process`)
@@ -149,7 +142,7 @@ export class Balancer {
     return balancer
   }
 
-  /** The servers that it hears, the leaders first. */
+  /** The available servers, leaders first. */
   get servers(): readonly Report[] {
     const nowMs = this.#nowMs
     const others = this.#shards.servers(nowMs, 'round-robin')
@@ -161,7 +154,7 @@ export class Balancer {
     return this.#shards.whyNoLeader(this.#nowMs)
   }
 
-  /** undefined if there is one. */
+  /** Undefined in an unsharded cluster. */
   get shards(): readonly ShardStatus[] | undefined {
     return this.#shards.status(this.#nowMs).shards
   }
@@ -204,7 +197,7 @@ export class Balancer {
         if (action.message.type === 'campaign') {
           this.#options.logger.info(
             { to: action.to },
-            'the leader is silent: asking for a campaign',
+            'the leader is unresponsive: requesting an election',
           )
         }
         let { message } = action
@@ -214,7 +207,7 @@ export class Balancer {
         }
         this.#socket?.send(encodeDatagram(message), action.to)
       } else {
-        // One after the other, because they write the same file.
+        // Saves are serialized, because they write the same file.
         this.#saving = this.#saving.then(() => this.#save(action.record))
         await this.#saving
       }
@@ -236,7 +229,9 @@ export class Balancer {
       return onFailure(asError(error))
     }
     this.#shards.clusterSaved(record)
-    const how = record.formedBy ? `server ${record.formedBy} shall form it` : 'servers have it'
+    const how = record.formedBy
+      ? `server ${record.formedBy} will bootstrap it`
+      : 'it exists on the servers'
     logger.info({}, `cluster ${record.cluster}: ${how}`)
   }
 
@@ -246,9 +241,9 @@ export class Balancer {
     const { logger } = this.#options
     if (leaders.length === this.#shards.count) {
       this.#leaderlessSinceMs = nowMs
-      this.#sayWhyMs = SAY_WHY_MS
-    } else if (nowMs - this.#leaderlessSinceMs >= this.#sayWhyMs) {
-      this.#sayWhyMs *= 2
+      this.#explainAfterMs = EXPLAIN_AFTER_MS
+    } else if (nowMs - this.#leaderlessSinceMs >= this.#explainAfterMs) {
+      this.#explainAfterMs *= 2
       logger.warn({}, `no leader: ${this.#shards.whyNoLeader(nowMs)}`)
     }
     const ids = leaders.map(({ id }) => id).join()
@@ -266,13 +261,13 @@ export class Balancer {
     if (leaders.length === 0) logger.warn({}, 'no leader')
   }
 
-  /** Says that the cluster has another number of shards than was asked for. */
+  /** Warns once if the cluster's shard count differs from `--shards`. */
   #announceCount(): void {
     const { shards: wanted } = this.#options
     const { count, records } = this.#shards
-    if (wanted === undefined || wanted === count || records.length === 0 || this.#isCountSaid)
+    if (wanted === undefined || wanted === count || records.length === 0 || this.#isCountLogged)
       return
-    this.#isCountSaid = true
+    this.#isCountLogged = true
     const has = count === 1 ? 'one shard' : `${count} shards`
     this.#options.logger.warn(
       {},
@@ -288,10 +283,7 @@ export class Balancer {
 
   // ---------------------------------------------------------------- clients
 
-  /**
-   * Answers the lines of one turn. The status, and why there is no leader, are put together once
-   * for all of them.
-   */
+  /** Returns the handler for one turn, which caches the status and the no-leader reply. */
   #beginTurn(): Answer {
     let status: string | null = null
     let noLeader: string | null = null
@@ -317,7 +309,7 @@ export class Balancer {
     return { ...this.#shards.status(this.#nowMs), gate: this.gate.status, access, unusedDataPorts }
   }
 
-  /** @returns null if there is no server to name. */
+  /** @returns null if no server is available. */
   #serverLines(): string | null {
     const servers = this.#shards.servers(this.#nowMs, this.#options.discover ?? 'leader')
     if (servers.length === 0) return null
@@ -329,14 +321,14 @@ export class Balancer {
   }
 }
 
-/** What the file says; the count is null if there is none. */
-interface Known {
+/** The contents of the file; `count` is null if the file does not exist. */
+interface Stored {
   readonly records: readonly ClusterRecord[]
   readonly count: number | null
   readonly placed: ReadonlyMap<string, number>
 }
 
-async function loadRecords({ io, directory }: BalancerOptions): Promise<Known> {
+async function loadRecords({ io, directory }: BalancerOptions): Promise<Stored> {
   const path = `${directory}/cluster`
   const bytes = await io.disk.readFile(path)
   const records: ClusterRecord[] = []
@@ -354,7 +346,7 @@ async function loadRecords({ io, directory }: BalancerOptions): Promise<Known> {
       records.push({ cluster, formedBy: formedBy === '-' ? null : formedBy })
     } else {
       throw new Error(
-        `${path} is damaged; remove it if servers with data are there to tell the cluster's id`,
+        `${path} is corrupt; remove it if servers with data are running, which will report the cluster ID`,
       )
     }
   }

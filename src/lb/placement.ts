@@ -1,18 +1,14 @@
 /**
  * Decides which shard each new server joins. Pure.
  *
- * In: the new servers, and where the members of each shard are. Out: a shard for each new server. So
- * that one failure takes as few members of a shard as possible, servers of the same zone are spread
- * over all shards; then the smallest shard comes first. It is asked again until a server has joined:
- * nothing is lost by another answer.
+ * Servers of one zone are spread across shards, so that a zone failure costs each shard as few
+ * members as possible. Ties go to the smallest shard. A placement may safely change until the
+ * server has joined.
  */
 export interface NewServer {
   readonly id: string
   readonly zone: string
-  /**
-   * It has left a shard that had too many. So it joins one that has too few, whatever the zones are: else it
-   * might come back, and be let go again.
-   */
+  /** Whether rebalancing moved it. It then joins a short shard in any zone, to avoid flapping. */
   readonly isReleased?: boolean
 }
 
@@ -36,7 +32,7 @@ export function placementOf(
   return placed
 }
 
-/** Up to this size a shard lacks servers, when one more comes; the smallest one always does. */
+/** The largest size at which a shard is short of servers, counting the new one. */
 function tooFew(shards: readonly (readonly string[])[]): number {
   const sizes = shards.map(({ length }) => length)
   const fair = Math.floor(sizes.reduce((sum, size) => sum + size, 1) / sizes.length)

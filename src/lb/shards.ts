@@ -1,10 +1,9 @@
 /**
- * Watches over all shards of a cluster: has a coordinator for each, and tells it what the servers of
- * that shard report. Pure.
+ * Runs one coordinator per shard, and routes each server's reports to its shard. Pure.
  *
- * Servers without a cluster are given to a shard (placement.ts) until they have joined one. A new
- * cluster is formed only when all its shards can be: then each of them has a record on disk, and is
- * never formed again. Later the cluster itself says how many shards it has, and which groups they are.
+ * New servers are assigned to a shard (placement.ts) until they join one. A cluster is bootstrapped
+ * only when all of its shards can be. Each shard then has a record on disk, and is never
+ * bootstrapped again. From then on the cluster itself reports its shard count and groups.
  */
 import type { Address } from '../io/io.ts'
 import type { Division, Neighbour, Report, ToBalancer } from '../protocol/cluster/balancer.ts'
@@ -27,11 +26,11 @@ import { placementOf } from './placement.ts'
 
 export interface ShardCoordinatorsOptions {
   readonly nowMs: number
-  /** One for each shard that was founded, or is being founded. */
+  /** One for each shard that has been or is being bootstrapped. */
   readonly records: readonly ClusterRecord[]
-  /** The shards that servers were to join when this load balancer ran last. */
+  /** The shard assignments of new servers, saved by the previous run. */
   readonly placed: ReadonlyMap<string, number>
-  /** How many shards there are, or a new cluster gets. */
+  /** The shard count of the existing cluster, or of a new one. */
   readonly count: number
   readonly isSingle: boolean
   readonly random: () => number
@@ -40,43 +39,40 @@ export interface ShardCoordinatorsOptions {
   readonly directory: string
 }
 
-/** A server that is to form a group of a new plan has so long. */
+/** How long a server has to bootstrap a group for a resharding plan. */
 const FORMING_MS = 10_000
-/**
- * A new cluster is formed no sooner than this after the first server has registered: a server with
- * data that was started at the same time may need a little longer to register.
- */
+/** Bootstrap waits this long after the first registration, in case a server with data is slower. */
 const START_SPREAD_MS = 500
 
 export class ShardCoordinators {
   readonly #options: ShardCoordinatorsOptions
   #coordinators: Coordinator[] = []
   #placed: Map<string, number>
-  /** Since when groups of a new plan are being formed. */
+  /** When each group of a resharding plan began to bootstrap. */
   readonly #formingMs = new Map<number, number>()
-  /** What the cluster has planned last. */
-  #division: Division | null = null
+  /** The cluster's latest resharding plan. */
+  #plan: Division | null = null
   /** The id that a new cluster gets. */
   #newId: string | null = null
   /** The last tick at which no server was running. */
   #noServerMs: number
-  /** Counts answers to clients, so that another shard's leader is named first each time. */
+  /** Counts replies to clients, to rotate the shard that is listed first. */
   #turn = 0
 
   constructor(options: ShardCoordinatorsOptions) {
     this.#options = options
     this.#placed = new Map(options.placed)
     this.#noServerMs = options.nowMs
-    this.#divide(options.nowMs, options.count, options.records)
+    this.#reset(options.nowMs, options.count, options.records)
   }
 
-  /** The shards that servers without a cluster are to join. */
+  /** The shard that each new server should join. */
   get placed(): ReadonlyMap<string, number> {
     return this.#placed
   }
 
-  /** Begins anew, with so many shards. */
-  #divide(nowMs: number, count: number, records: readonly ClusterRecord[]): void {
+  /** Replaces all coordinators with `count` new ones. */
+  #reset(nowMs: number, count: number, records: readonly ClusterRecord[]): void {
     this.#coordinators = Array.from({ length: count }, (_, index) => {
       const record = records.find(({ cluster }) => count === 1 || shardOfGroup(cluster) === index)
       return this.#createCoordinator(nowMs, index, record ?? null)
@@ -87,20 +83,20 @@ export class ShardCoordinators {
     const { random, timing, directory, isSingle } = this.#options
     return new Coordinator({
       ...{ nowMs, random, timing, directory, record },
-      // Flags count only for a new cluster.
+      // The flag applies only to a new cluster.
       isSingle: () =>
-        this.#division ? this.first.registry.reports.some((each) => each.isSingle) : isSingle,
+        this.#plan ? this.first.registry.reports.some((each) => each.isSingle) : isSingle,
       createClusterId: () => this.#newGroupId(index),
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
-      isLater: () => index > 0 && this.#division !== null,
+      isLater: () => index > 0 && this.#plan !== null,
       isPartOfLiveCluster: (nowMs) => this.#isPartOfLiveCluster(nowMs, index),
       neighbours: () => this.#neighboursOf(index),
     })
   }
 
-  /** Whether this shard has been founded already, and servers of other shards have their data. */
+  /** Whether this shard has been bootstrapped, and servers of other shards have their data. */
   #isPartOfLiveCluster(nowMs: number, shard: number): boolean {
-    if (this.#division?.groups[shard] === null) return false
+    if (this.#plan?.groups[shard] === null) return false
     const own = this.#coordinators[shard]
     if (own?.registry.liveReports(nowMs).some(({ id }) => id === own.record?.formedBy)) return false
     return this.#coordinators.some((other) => {
@@ -112,21 +108,21 @@ export class ShardCoordinators {
 
   #newGroupId(index: number): string {
     const id = this.#options.createClusterId()
-    // It must never be taken for a group that this shard had before.
-    if (this.#division) return laterGroupId(this.first.cluster ?? id, index, id)
+    // The ID must differ from that of every earlier group of this shard.
+    if (this.#plan) return laterGroupId(this.first.cluster ?? id, index, id)
     this.#newId ??= id
     return groupIdOf(this.#newId, index)
   }
 
-  /** The cluster is divided anew: it tells which shards there are, and their groups. */
-  #learnDivision({ cluster, division }: Report): Action[] {
+  /** Adopts a newer resharding plan, which lists the shards and their groups. */
+  #learnPlan({ cluster, division }: Report): Action[] {
     const { first } = this
-    // Whoever has been there for long enough may found the new groups at once.
+    // Use the balancer's start time, so that the new groups need no further bootstrap delay.
     const { nowMs } = this.#options
     const isOurs =
       cluster !== null && clusterOfGroup(first.cluster ?? '') === clusterOfGroup(cluster)
-    if (!division || !isOurs || division.number <= (this.#division?.number ?? 0)) return []
-    this.#division = division
+    if (!division || !isOurs || division.number <= (this.#plan?.number ?? 0)) return []
+    this.#plan = division
     const { groups, ended } = division
     this.#coordinators = groups.map((_, index) => {
       const known = this.#coordinators[index]
@@ -142,7 +138,7 @@ export class ShardCoordinators {
     return this.#coordinators.length
   }
 
-  /** The first shard's, which stand for the cluster where it has no other. */
+  /** Shard 0's coordinator, which represents the whole of an unsharded cluster. */
   get first(): Coordinator {
     return this.#coordinators[0] as Coordinator
   }
@@ -157,12 +153,12 @@ export class ShardCoordinators {
 
   receive(nowMs: number, message: ToBalancer, from: Address): Action[] {
     const { server } = message
-    const learned = this.#learnDivision(server)
+    const learned = this.#learnPlan(server)
     this.#learnCount(nowMs, server)
     if (server.cluster !== null) this.#placed.delete(server.id)
     if (server.was !== undefined)
       for (const each of this.#coordinators) each.registry.forget(server.was)
-    if (this.#isOver(server)) return [...learned, ...this.#nameOthers(message, from)]
+    if (this.#isRemoved(server)) return [...learned, ...this.#sendNeighbours(message, from)]
     if (this.#isTooEarly(nowMs, message)) return learned
     const shard = this.#shardOf(nowMs, server)
     for (const [index, coordinator] of this.#coordinators.entries()) {
@@ -173,8 +169,8 @@ export class ShardCoordinators {
     return [...learned, ...(this.#coordinators[shard]?.receive(nowMs, message, from) ?? [])]
   }
 
-  /** Tells a server whose shard has ended where others are: they know that, and it has to hear it. */
-  #nameOthers(message: ToBalancer, to: Address): Action[] {
+  /** Points a removed shard's server to the other shards, which will report the removal to it. */
+  #sendNeighbours(message: ToBalancer, to: Address): Action[] {
     if (message.type !== 'register') return []
     const { server, place } = message
     const { cluster } = server
@@ -184,35 +180,31 @@ export class ShardCoordinators {
     return [{ kind: 'send', to, message: answer }]
   }
 
-  /** Whether the server is of a group that is no shard any more. */
-  #isOver({ cluster }: Report): boolean {
-    if (cluster === null || !this.#division) return false
-    const { groups, ended } = this.#division
+  /** Whether the server's group is no longer a shard. */
+  #isRemoved({ cluster }: Report): boolean {
+    if (cluster === null || !this.#plan) return false
+    const { groups, ended } = this.#plan
     const group = groups[shardOfGroup(cluster)]
     const origin = originOf(cluster)
     return group === undefined || (group ?? origin) !== origin || ended.includes(origin)
   }
 
   /**
-   * Whether a server without a cluster can't be told yet which shard it is to join: the others have had
-   * no time to say where they are, or the first load balancer is still founding shards, and may want this
-   * server for one of them.
+   * Whether it is too early to assign a new server to a shard: the others have had no time to
+   * register, or the first load balancer is still bootstrapping shards and may need this server.
    */
   #isTooEarly(nowMs: number, message: ToBalancer): boolean {
     const { cluster, joins } = message.server
     if (this.count === 1 || cluster !== null || joins !== undefined) return false
     const { nowMs: startedMs, timing } = this.#options
     const isFirst = message.type === 'register' && message.place === 0
-    const isFounding = this.#division === null && this.records.length < this.count
-    return nowMs - startedMs < timing.formAfterMs || (!isFirst && isFounding)
+    const isBootstrapping = this.#plan === null && this.records.length < this.count
+    return nowMs - startedMs < timing.formAfterMs || (!isFirst && isBootstrapping)
   }
 
-  /**
-   * The cluster says itself how many shards it has. Of one that has a single shard only those servers
-   * know it that have something of it.
-   */
+  /** Adopts the reported shard count. Only a server with data can know that there is one shard. */
   #learnCount(nowMs: number, { cluster, shards, commitIndex }: Report): void {
-    if (this.#division) return
+    if (this.#plan) return
     const { records } = this
     const isOurs = records.every((record) => {
       return cluster !== null && clusterOfGroup(record.cluster) === clusterOfGroup(cluster)
@@ -221,7 +213,7 @@ export class ShardCoordinators {
       commitIndex > 0 && records.every((record) => shardOfGroup(record.cluster) === 0)
     if (cluster === null || !isOurs || (shards === undefined && !mayBeOne)) return
     const count = Math.min(shards ?? 1, SHARDS_MAX)
-    if (count !== this.count) this.#divide(nowMs, count, records)
+    if (count !== this.count) this.#reset(nowMs, count, records)
   }
 
   #shardOf(nowMs: number, report: Report): number {
@@ -238,15 +230,15 @@ export class ShardCoordinators {
   }
 
   /**
-   * The shard that a server without a cluster is to join. Until there is a cluster all wait together.
-   * Then the answer stays: a server that is told of several shards might join the wrong one.
+   * The shard that a new server should join. Until the cluster exists, all wait in shard 0. After
+   * that the assignment is stable: a server offered several shards might join the wrong one.
    */
   #place(nowMs: number, { id, joins, zone, sip, was }: Report): number {
     if (this.records.length === 0) return 0
     const placed = joins ?? this.#placed.get(id)
-    const wanted = this.#division?.wanted ?? this.count
+    const wanted = this.#plan?.wanted ?? this.count
     if (placed !== undefined && placed < wanted) return placed
-    // A shard that is to end can't give its keys away with one server.
+    // A shard that is being removed can't migrate its keys with only one server.
     const alone = this.#coordinators.findIndex((coordinator, shard) => {
       const leader = shard < wanted ? null : coordinator.leader(nowMs)
       if (!leader || leader.isSingle) return false
@@ -258,7 +250,7 @@ export class ShardCoordinators {
     const zones = this.#coordinators.slice(0, wanted).map((coordinator) => {
       const others = coordinator.registry.liveReports(nowMs).filter((report) => report.id !== id)
       const zones = others.map((report) => report.zone ?? report.sip)
-      // A shard of which no member was heard has one all the same: the server that founded it.
+      // A shard has at least its bootstrap server, even if no member has reported.
       const { record } = coordinator
       const isHeard = others.some((each) => each.cluster !== null || each.id === record?.formedBy)
       return isHeard || !record ? zones : ['', ...zones]
@@ -269,7 +261,7 @@ export class ShardCoordinators {
     return shard
   }
 
-  /** Gives all servers that wait to shards, if there are enough: the cluster is formed then. */
+  /** Distributes the waiting servers across the shards, once there are enough to bootstrap. */
   #spread(nowMs: number): void {
     const live = this.first.registry.liveReports(nowMs)
     const needed = this.count * this.first.bootstrap.serversNeeded
@@ -293,11 +285,11 @@ export class ShardCoordinators {
   }
 
   /**
-   * A server that was to form a group of a new plan may never do so. Nothing is lost if others do: a group has no
-   * keys before the plan has its name.
+   * Restarts a new group's bootstrap after a timeout, because its server may never complete it.
+   * This is safe: a group has no keys until the plan names it.
    */
-  #formAnew(nowMs: number): void {
-    for (const [index, group] of (this.#division?.groups ?? []).entries()) {
+  #retryBootstrap(nowMs: number): void {
+    for (const [index, group] of (this.#plan?.groups ?? []).entries()) {
       const coordinator = this.#coordinators[index]
       const isForming = group === null && coordinator?.record && !coordinator.leader(nowMs)
       const sinceMs = this.#formingMs.get(index) ?? nowMs
@@ -309,7 +301,7 @@ export class ShardCoordinators {
   }
 
   tick(nowMs: number): Action[] {
-    this.#formAnew(nowMs)
+    this.#retryBootstrap(nowMs)
     const coordinators = this.#coordinators
     if (this.records.length === 0) {
       if (coordinators.every((each) => each.registry.liveReports(nowMs).length === 0)) {
@@ -319,8 +311,7 @@ export class ShardCoordinators {
       if (this.count > 1) this.#spread(nowMs)
     }
     const mayForm =
-      this.#division !== null ||
-      coordinators.every((each) => each.bootstrap.founder(nowMs) !== null)
+      this.#plan !== null || coordinators.every((each) => each.bootstrap.founder(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
   }
 
@@ -329,7 +320,7 @@ export class ShardCoordinators {
     return this.#coordinators.flatMap((coordinator) => coordinator.leader(nowMs) ?? [])
   }
 
-  /** The servers to name to clients, in the order in which to try them: each takes every request. */
+  /** The servers to offer to clients, in order of preference. Each accepts requests for any key. */
   servers(nowMs: number, policy: DiscoverPolicy): Report[] {
     if (this.count === 1) return this.first.servers(nowMs, policy)
     const lists = this.#coordinators.map((coordinator) => coordinator.servers(nowMs, policy))
@@ -338,7 +329,7 @@ export class ShardCoordinators {
     return Array.from({ length: most }, (_, at) => lists.flatMap((list) => list[at] ?? [])).flat()
   }
 
-  /** Why not every shard has a leader, for people; null if all have one. */
+  /** A message that explains why a shard has no leader; null if all have one. */
   whyNoLeader(nowMs: number): string | null {
     if (this.count > 1 && this.records.length === 0) {
       const why = this.#whyNotFormed(nowMs)
@@ -363,7 +354,7 @@ export class ShardCoordinators {
           : [`server ${id}`]
       })
       const those = [...new Set(names)].join(', ')
-      return `a cluster of ${this.count} shards needs this version everywhere; of an earlier one: ${those}`
+      return `a cluster of ${this.count} shards needs this version everywhere; upgrade ${those}`
     }
     const needed = this.count * this.first.bootstrap.serversNeeded
     const there = this.#coordinators.flatMap((each) => each.registry.liveReports(nowMs)).length
@@ -407,7 +398,7 @@ export class ShardCoordinators {
   }
 }
 
-/** The id of a group that is founded later than its cluster. */
+/** The ID of a group that is added to an existing cluster. */
 function laterGroupId(cluster: string, index: number, random: string): string {
   return `${clusterOfGroup(cluster)}-${index}-${random.slice(0, 8)}`
 }

@@ -113,7 +113,7 @@ export function whyNoLeader(state: ShardState, options: StatusOptions, nowMs: nu
   if (lack !== null) return `none for ${goneMs} ms, ${lack}${strangersIn(facts)}`
   const search = detector.candidate
     ? `server ${detector.candidate} was asked to campaign`
-    : 'asking the servers how far their logs go'
+    : 'polling the servers for their log positions'
   const advice = goneMs < ADVISE_AFTER_MS ? '' : adviceOnLeader(facts)
   return `none for ${goneMs} ms, ${voters.length} voters answer, ${search}${advice}`
 }

@@ -588,7 +588,7 @@ export class Member {
     if (state === this.#lastState) return
     this.#lastState = state
     const shard = this.#shards ? { shard: this.#shards.place.index } : {}
-    this.#options.logger.info({ term, role, ...shard }, state)
+    this.#options.logger.info({ term, role, leader: leaderId, ...shard }, state)
   }
 
   // ---------------------------------------------------------------- sockets

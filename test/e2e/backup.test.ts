@@ -207,7 +207,11 @@ describe('what goes wrong is one clear line, and leaves nothing half', () => {
 
   test.each([
     ['an early end', 'BACKUP 100\r\nkeystore 1 ', 'it closed the connection before the end'],
-    ['a file that is none', 'BACKUP 4\r\nnone\r\nEND\r\n', 'what came is damaged: b.tmp: '],
+    [
+      'a file that is none',
+      'BACKUP 4\r\nnone\r\nEND\r\n',
+      'the received snapshot is corrupt: b.tmp: ',
+    ],
     [
       'more than was said',
       'BACKUP 4\r\nnone more than that',

@@ -332,15 +332,15 @@ describe('refusals are one clear line and exit status 1', () => {
     const { code, stderr } = await failure('addsrv', '--sip', '0.0.0.0', '--cport', firstPort)
     expect(code).toBe(1)
     expect(stderr).toBe(
-      "store addsrv: --sip 0.0.0.0 can't be told to others: add --advertise-sip <host>\n",
+      "store addsrv: --sip 0.0.0.0 can't be advertised: add --advertise-sip <host>\n",
     )
   })
 
   test.each([
     ['--cport', 'many', /a port is a number from 1 to 65535/],
-    ['--max-connections', '0', /a whole number from 1 on/],
-    ['--idle-timeout', '-1', /seconds, a whole number from 0 on/],
-    ['--idle-timeout', '1.5', /seconds, a whole number from 0 on/],
+    ['--max-connections', '0', /an integer of at least 1/],
+    ['--idle-timeout', '-1', /a whole number of seconds, 0 or more/],
+    ['--idle-timeout', '1.5', /a whole number of seconds, 0 or more/],
     ['--socket-mode', '9', /a mode is three octal digits, like 770/],
   ])('a flag that is none: %s %s', async (flag, value, why) => {
     const { code, stderr } = await failure('addsrv', flag, value)
@@ -396,7 +396,7 @@ describe('a server on its own', () => {
       })
       await eventually('the server', () => log.includes('for clients at'))
       expect(log).toMatch(/--max-connections 10000 needs \d+ open files, and .* may have 500:/)
-      expect(log).toContain(`takes ${granted} connections`)
+      expect(log).toContain(`accepting ${granted} connections`)
     },
   )
 

@@ -194,7 +194,7 @@ test('the key is replaced, and a file without one changes nothing', async () => 
     await expectUndisturbed()
   }
   writeSecret(cluster, 'keys', 'short')
-  await logged('line 1 is no key', 4)
+  await logged('line 1 is not a key', 4)
   await expectUndisturbed()
 })
 

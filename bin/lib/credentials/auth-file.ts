@@ -1,15 +1,15 @@
 /**
- * Reads the file of users who may log in to servers, in UTF-8. In memcached's form it has lines
- * `user:password`, and every user may do everything. The other form has rights:
+ * Parses the UTF-8 file of users who may log in. In memcached's format it has `user:password`
+ * lines, and every user is an admin. The second format adds roles and key prefixes:
  *
  *     users 2
  *     anna  admin  *           $scrypt$ln=15,r=8,p=1$...
  *     shop  write  sessions/*  a password
  *
- * Both forms ignore blank lines and lines that begin with `#`. A password runs to the end of its line.
+ * Both formats ignore blank lines and lines that begin with `#`. A password ends with its line.
  *
- * A file with any invalid line is refused as a whole. A server that ignored such a line would lock
- * that user out, and a server that found no line at all would let everybody in.
+ * One invalid line rejects the whole file. Skipping the line would lock its user out, and skipping
+ * all lines would disable authentication.
  */
 
 import { HASH_START, isHash } from '../../../src/auth/passwords.ts'
@@ -24,7 +24,7 @@ export const HEADER = 'users 2'
 
 type Warn = (warning: string) => void
 
-/** Valid passwords that are probably not what their author meant. Only the first match is reported. */
+/** Valid passwords that are probably mistakes. Only the first match is reported. */
 const SUSPECT_PASSWORDS: readonly (readonly [pattern: RegExp, warning: string])[] = [
   [/\s(#|\/\/\s)/, 'includes what looks like a comment: move a comment to a line of its own'],
   [/^\S*\*,?\s+\S|^\S+[/:]\*$/, 'begins with what looks like a key prefix: a user has only one'],
@@ -38,7 +38,7 @@ const SUSPECT_PASSWORDS: readonly (readonly [pattern: RegExp, warning: string])[
   ],
 ]
 
-/** @throws Error with a message of one line, which never has a password in it. */
+/** @throws Error with a one-line message that never contains a password. */
 export async function readAuthFile(disk: Disk, path: string, warn?: Warn): Promise<Account[]> {
   return parseAuthFile(await readSecretFile(disk, path, '--auth-file'), path, warn)
 }
@@ -69,7 +69,7 @@ export function parseAuthFile(bytes: Buffer, path: string, warn: Warn = () => {}
   throw new Error(`${path} has no user: it needs a line user:password`)
 }
 
-/** @returns the index of the header, which only comments and blank lines may precede; -1 if there is none. */
+/** @returns the header's index, or -1. Only comments and blank lines may precede it. */
 export function findHeader(lines: readonly string[]): number {
   const first = lines.findIndex((line) => !saysNothing(line))
   return lines[first]?.trim().replace(/\s+/, ' ') === HEADER ? first : -1
@@ -99,7 +99,7 @@ function parseLogin(line: string, where: string): Account {
   const [, name, secret] = /^([^: ]+):(.+)$/.exec(line) ?? []
   if (name === undefined || secret === undefined) {
     throw new Error(
-      `${where} is not user:password, with no blank in the user's name; a file with rights begins with a line "${HEADER}"`,
+      `${where} is not user:password, with no blank in the user's name; a file with roles begins with a line "${HEADER}"`,
     )
   }
   return {
@@ -115,29 +115,29 @@ function parseLogin(line: string, where: string): Account {
 export function parseAccount(line: string, where: string): Account {
   const [, name, word, keys, secret] = /^([^:\s]+)\s+(\S+)\s+(\S+)\s+(.+)$/.exec(line.trim()) ?? []
   if (name === undefined || keys === undefined || secret === undefined) {
-    throw new Error(`${where} is not: a user without a colon, a right, keys and a password`)
+    throw new Error(`${where} must have four fields: user (without a colon), role, keys, password`)
   }
   const right = RIGHTS.find((each) => each === word)
-  if (!right) throw new Error(`${where}: the right is one of ${RIGHTS.join(', ')}`)
+  if (!right) throw new Error(`${where}: the role must be one of ${RIGHTS.join(', ')}`)
   if (keys.indexOf('*') !== keys.length - 1) {
     throw new Error(`${where}: keys are * for all, or a prefix with one * at its end`)
   }
   if (right === 'admin' && keys !== '*') {
     throw new Error(`${where}: an admin can back up and flush all keys, so it has no prefix`)
   }
-  // That of another program must not become a password that everybody knows who has seen it.
+  // Another program's hash must not become a plaintext password, usable by anyone who has seen it.
   const isHashed = /^\$[\w-]+\$/.test(secret)
   if (isHashed && /\s/.test(secret)) {
     throw new Error(`${where} has text after the hash: move a comment to a line of its own`)
   }
   if (isHashed && !isHash(secret)) {
-    throw new Error(`${where} has no whole ${HASH_START} hash: store passwd makes one`)
+    throw new Error(`${where} has no valid ${HASH_START} hash: create one with store passwd`)
   }
   const prefix = bytesOf(keys.slice(0, -1))
   return { name: bytesOf(name), right, prefix, secret: bytesOf(secret), isHashed }
 }
 
-/** What commands log in with. @throws Error if the file has only the hash of that password. */
+/** The login that commands use. @throws Error if the first user's password is hashed. */
 export function firstLogin([first]: readonly Account[], path: string): Login {
   if (first && !first.isHashed) return { user: textOf(first.name), password: textOf(first.secret) }
   throw new Error(

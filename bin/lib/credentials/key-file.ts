@@ -1,10 +1,10 @@
-/** The file of a cluster's keys: one a line, and `#` before a comment. `store keygen` makes them. */
+/** The cluster key file, as `store keygen` writes it: one key per line, and `#` comments. */
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { Disk, Io } from '../../../src/io/io.ts'
 import { changeSecretFile, linesOf, readSecretFile, saysNothing } from './secret-file.ts'
 
 const KEY_BYTES = 32
-/** Whoever has recorded a datagram can try keys as fast as machines allow. */
+/** Keys must be long, because one recorded datagram allows an offline brute-force attack. */
 const KEY = /^[!-~]{32,1024}$/
 /** Fewer than one in a million random keys of 32 hexadecimal digits has fewer distinct characters. */
 const DISTINCT_MIN = 6
@@ -14,7 +14,7 @@ const SEPARATOR = /^[^a-z\d]+$|^([^a-z\d])\1{3}|([^a-z\d])\2{3}$/i
 const PLACEHOLDER = /^(<|\$[{(]|\{\{|%)[\w.:/-]+(>|\}+|\)|%)$|^\$[A-Z_]+$/
 const KEYS_MAX = 16
 
-/** @throws Error with a message of one line, which never has a key in it. */
+/** @throws Error with a one-line message that never contains a key. */
 export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
   return parseKeyFile(await readSecretFile(disk, path, '--cluster-key'), path)
 }
@@ -22,16 +22,16 @@ export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
 export function parseKeyFile(bytes: Buffer, path: string): string[] {
   const keys = linesOf(bytes, path).flatMap((line, at) => {
     if (saysNothing(line)) return []
-    const why = whyNoKey(line.trim())
+    const why = whyInvalid(line.trim())
     if (why === null) return line.trim()
-    throw new Error(`${path}: line ${at + 1} is no key: ${why}; store keygen makes one`)
+    throw new Error(`${path}: line ${at + 1} is not a key: ${why}; create one with store keygen`)
   })
   if (keys.length === 0) throw new Error(`${path} has no key: store keygen adds one`)
   if (keys.length <= KEYS_MAX) return keys
-  throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that nobody sends with`)
+  throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that are no longer used`)
 }
 
-function whyNoKey(text: string): string | null {
+function whyInvalid(text: string): string | null {
   if (SEPARATOR.test(text)) return 'it looks like a separator, which needs a # before it'
   if (PLACEHOLDER.test(text)) return 'it looks like a placeholder that was not replaced'
   if (!KEY.test(text)) return 'a key has 32 to 1024 random ASCII characters and no blank'
@@ -40,7 +40,7 @@ function whyNoKey(text: string): string | null {
     : null
 }
 
-/** Adds a new key at the end of a file, which is made if need be. @returns what to tell. */
+/** Appends a new key to a file, creating the file if necessary. @returns the message to print. */
 export async function addKey({ disk, random }: Io, path: string): Promise<string> {
   const key = random.hex(KEY_BYTES)
   const { id } = keyOf(key)

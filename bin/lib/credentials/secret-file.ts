@@ -1,11 +1,11 @@
-/** Reads and writes files with passwords, keys or certificates. No error has anything of their contents in it. */
+/** Reads and writes files of passwords, keys or certificates. Errors never quote their contents. */
 import { chownSync, existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 
-/** @param flag The one that names the file. @throws Error with a message of one line. */
+/** @param flag The flag that names the file. @throws Error with a one-line message. */
 export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
   const bytes = await disk.readFile(path).catch((error) => {
     throw new Error(`${path} can't be read (${error.code}): check ${flag}`)
@@ -15,9 +15,9 @@ export async function readSecretFile(disk: Disk, path: string, flag: string): Pr
 }
 
 /**
- * Replaces a file in one step, or makes it, for its owner alone. One that is there keeps its owner and mode,
- * so that servers can still read it.
- * @param parse Throws if the file would be wrong; then it stays as it is. @returns what it has returned.
+ * Replaces a file atomically. A new file is readable only by its owner; an existing file keeps its
+ * owner and mode, so that servers can still read it.
+ * @param parse Validates the new contents, and supplies the result. If it throws, nothing changes.
  */
 export async function changeSecretFile<T>(
   disk: Disk,
@@ -27,7 +27,8 @@ export async function changeSecretFile<T>(
 ): Promise<T> {
   try {
     const before = statSync(given, { throwIfNoEntry: false })
-    if (before && !before.isFile()) throw new Error(`${given} is no file: name one`)
+    if (before && !before.isFile())
+      throw new Error(`${given} is not a regular file: choose another path`)
     const path = before ? realpathSync(given) : given
     const lines = await change(linesOf((await disk.readFile(path)) ?? Buffer.alloc(0), given))
     const bytes = Buffer.from(`${lines.join('\n')}\n`)
@@ -56,7 +57,7 @@ export function linesOf(bytes: Buffer, path: string): string[] {
   } catch {
     // reported below
   }
-  // UTF-16 without a mark passes for UTF-8 with zero bytes.
+  // UTF-16 without a byte order mark decodes as UTF-8 with zero bytes.
   if (text === null || text.includes('\0')) {
     throw new Error(`${path} is not text in UTF-8: save it in that encoding`)
   }
@@ -65,7 +66,7 @@ export function linesOf(bytes: Buffer, path: string): string[] {
   return lines.at(-1) === '' ? lines.slice(0, -1) : lines
 }
 
-/** Whether a line is empty, or a comment. */
+/** Whether a line is blank or a comment. */
 export function saysNothing(line: string): boolean {
   return /^\s*(#|$)/.test(line)
 }

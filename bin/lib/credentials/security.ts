@@ -1,4 +1,4 @@
-/** Reads the files that say who gets in to a server or a load balancer, and keeps up with their changes. */
+/** Loads the cluster keys, TLS certificates and users of a process, and reloads them on change. */
 import type { Command } from 'commander'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Users } from '../../../src/auth/users.ts'
@@ -25,16 +25,22 @@ export interface GuardFlags extends KeyFlags, TlsFlags {
 
 export function addKeyFlags(command: Command): Command {
   return command
-    .option('--cluster-key <path>', 'only who has a key of this file is a member: store keygen')
-    .option('--accept-plain', 'members without a key count too, while one is brought in')
+    .option(
+      '--cluster-key <path>',
+      'key file that authenticates and encrypts peer traffic; see store keygen',
+    )
+    .option(
+      '--accept-plain',
+      'also accept members without a key, while --cluster-key is rolled out',
+    )
 }
 
 export function addGuardFlags(command: Command): Command {
   return addKeyFlags(command)
-    .option('--tls-cert <path>', 'clients and HTTP speak TLS, with this certificate (PEM)')
-    .option('--tls-key <path>', 'its private key')
-    .option('--tls-ca <path>', 'clients need a certificate that this authority has signed')
-    .option('--tls-optional', 'clients without TLS are served too, while it is brought in')
+    .option('--tls-cert <path>', 'certificate that enables TLS for clients and HTTP (PEM)')
+    .option('--tls-key <path>', 'private key for --tls-cert')
+    .option('--tls-ca <path>', 'require client certificates signed by this CA (PEM)')
+    .option('--tls-optional', 'also accept plaintext clients, while TLS is rolled out')
 }
 
 export async function watchKeys(
@@ -43,7 +49,7 @@ export async function watchKeys(
   { clusterKey: path, acceptPlain = false }: KeyFlags,
 ): Promise<ClusterKeys | undefined> {
   if (path === undefined) {
-    if (acceptPlain) throw new Error('--accept-plain means nothing without --cluster-key: add that')
+    if (acceptPlain) throw new Error('--accept-plain requires --cluster-key')
     return undefined
   }
   const texts = await watchFiles(logger, {
@@ -59,7 +65,7 @@ export async function watchKeys(
   if (acceptPlain) {
     logger.warn(
       {},
-      'everybody can pass for a member: once all have the key, leave out --accept-plain',
+      'any process can impersonate a member: remove --accept-plain once all members have the key',
     )
   }
   return keys
@@ -67,7 +73,7 @@ export async function watchKeys(
 
 export interface WatchedTls {
   readonly tls: ServerTls | undefined
-  /** With which this process reaches the clients' ports of its cluster. */
+  /** The I/O with which this process connects to the client ports of its cluster. */
   readonly io: Io
 }
 
@@ -92,13 +98,13 @@ export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promi
   if (acceptsPlain && current.ca) {
     logger.warn(
       {},
-      'clients get in without a certificate, in the clear: once all speak TLS, leave out --tls-optional',
+      'plaintext clients are accepted without a certificate: remove --tls-optional once all clients use TLS',
     )
   }
   return { tls, io: withTls(io, () => own) }
 }
 
-/** Logs each cause at most once a minute, so that a port scan neither fills the log nor hides other causes. */
+/** Logs each cause at most once a minute, so a port scan can't flood the log or hide others. */
 function createHandshakeLog({ clock }: Io, logger: Logger): (from: Address, cause: string) => void {
   const causes = new Map<string, { readonly loggedMs: number; skippedCount: number }>()
   return (from, cause) => {
@@ -133,7 +139,7 @@ function warnIfInvalid({ clock }: Io, logger: Logger, path: string, pem: Buffer)
 }
 
 function warnIfOpen(logger: Logger, path: string, what: string): void {
-  // `store up` has said it for all of its members.
+  // `store up` has already warned on behalf of its child processes.
   const warning = process.send ? null : warningAbout(path, what)
   if (warning !== null) logger.warn({}, warning)
 }

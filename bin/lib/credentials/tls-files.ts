@@ -1,4 +1,4 @@
-/** Reads certificates and their keys, in PEM, and checks that they can be used. */
+/** Reads and validates PEM certificates and private keys. */
 import type { Certificates, ClientTls, Disk } from '../../../src/io/io.ts'
 import { certificatesIn, contextFor, fitsKey } from '../../../src/io/tls.ts'
 import { readSecretFile } from './secret-file.ts'
@@ -13,7 +13,7 @@ export function tlsPaths({ tlsCert, tlsKey, tlsCa }: TlsFlags): string[] {
   return [tlsCert, tlsKey, tlsCa].filter((path) => path !== undefined)
 }
 
-/** @throws Error with a message of one line that names the file. */
+/** @throws Error with a one-line message that names the file. */
 export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Certificates> {
   const { tlsCert, tlsKey } = flags
   if (tlsCert === undefined || tlsKey === undefined) {
@@ -34,7 +34,7 @@ export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Cer
   return certificates
 }
 
-/** For a command. @returns null if it is to speak no TLS. */
+/** @returns a command's TLS settings; null if it does not use TLS. */
 export async function readClientTls(
   disk: Disk,
   flags: TlsFlags & { readonly tls?: boolean },
@@ -54,7 +54,7 @@ async function readPem(disk: Disk, path: string, flag: string): Promise<Buffer> 
   try {
     if (begunCount > 0 && certificatesIn(pem).length === begunCount) return pem
   } catch {
-    // as for one that is cut short
+    // reported below, like a truncated certificate
   }
   const what = begunCount === 0 ? 'no certificate in PEM' : 'a damaged certificate'
   throw new Error(`${path} has ${what}: check ${flag}`)

@@ -1,28 +1,27 @@
 /**
- * Reads files again when they have changed.
+ * Reloads files when they change.
  *
- * It looks at them five times a second, which also works through symbolic links that are replaced, as in
- * Kubernetes, and on network file systems. A change counts once the files have stayed the same for two
- * looks, so that none is read while it is being written.
+ * Polling also works through replaced symbolic links, as in Kubernetes, and on network file
+ * systems. Files are reloaded only after two identical polls, so that none is read half-written.
  */
 import { promises as fs } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 
-const LOOK_MS = 200
+const POLL_MS = 200
 
 export interface Watched<T> {
   readonly paths: readonly string[]
   /** @throws Error that says what is wrong with the files. */
   readonly read: () => Promise<T>
-  /** Takes what the files have now. @returns what the log is to say of it. */
+  /** Applies the new contents. @returns the message to log. */
   readonly onChange: (value: T) => string
 }
 
 /**
- * Files that have become wrong are reported, and what was read before stays in use.
- * @returns what they have at first. @throws what `read` throws then.
+ * If a reload fails, the error is logged and the previous contents stay in use.
+ * @returns the initial contents. @throws if the initial `read` throws.
  */
 export async function watchFiles<T>(logger: Logger, watched: Watched<T>): Promise<T> {
   const stamp = await stampOf(watched.paths)
@@ -32,20 +31,20 @@ export async function watchFiles<T>(logger: Logger, watched: Watched<T>): Promis
 }
 
 async function follow<T>(logger: Logger, { paths, read, onChange }: Watched<T>, first: string) {
-  let [taken, last, reported] = [first, first, '']
+  let [loaded, last, reported] = [first, first, '']
   for (;;) {
-    await delay(LOOK_MS, null, { ref: false })
+    await delay(POLL_MS, null, { ref: false })
     const before = last
     last = await stampOf(paths)
-    if (last !== before || last === taken) continue
+    if (last !== before || last === loaded) continue
     try {
       const value = await read()
       if ((await stampOf(paths)) !== last) continue
       logger.info({}, onChange(value))
-      taken = last
+      loaded = last
       reported = ''
     } catch (error) {
-      // They are tried again: the cause may pass without a change, as a lack of file descriptors does.
+      // Retry even without a change: the cause may be transient, like a lack of file descriptors.
       const why = explain(error)
       if (reported !== last + why) logger.error({}, `${why}; what was read before stays in use`)
       reported = last + why
@@ -53,7 +52,7 @@ async function follow<T>(logger: Logger, { paths, read, onChange }: Watched<T>, 
   }
 }
 
-/** A text that is another one after each change. A pipe never changes: it can be read only once. */
+/** A string that differs after each change. It is constant for a pipe, which is read only once. */
 async function stampOf(paths: readonly string[]): Promise<string> {
   const stamps: string[] = []
   for (const path of paths) {

@@ -7,13 +7,13 @@ import { wordsOf } from './words.ts'
 export function register(program: Command): void {
   program
     .command('completion')
-    .addArgument(new Argument('<shell>', 'for which').choices(SHELLS))
-    .description('print a script that completes raftcached, store and client in a shell')
+    .addArgument(new Argument('<shell>', 'the target shell').choices(SHELLS))
+    .description('print a shell completion script for raftcached, store and client')
     .addHelpText(
       'after',
       `
-To be sourced when the shell starts. It has what this version takes: nothing has to run,
-and no cluster is asked.
+Source the script when the shell starts. It lists the commands and flags of this version, and
+never runs a program or contacts a cluster.
 
 Examples:
   source <(store completion bash)      in ~/.bashrc

@@ -1,8 +1,6 @@
 /**
- * Writes completion scripts for bash, zsh and fish, from the commands and flags of a program. Pure.
- *
- * A shell sources the script as one text. Where there are no words to offer, it offers files, but
- * only if a file is meant.
+ * Generates completion scripts for bash, zsh and fish. Pure. File names are offered only for values
+ * that are paths.
  *
  * Sources: bash's manual, "Programmable Completion"; zsh's, "_arguments"; fish's `complete`.
  */
@@ -16,10 +14,7 @@ export function completionScript(shell: Shell, programs: readonly ProgramWords[]
   return [...programs.map(write), RAFTCACHED[shell]].join('\n')
 }
 
-/**
- * Completion of `raftcached`: the commands of `store`, and after the word `client` those of
- * `client`.
- */
+/** `raftcached` completes like `store`, or like `client` after that word. */
 const RAFTCACHED: Readonly<Record<Shell, string>> = {
   bash: `\
 # Completion of raftcached for bash.
@@ -79,8 +74,8 @@ const WITH_VALUE = ({ value }: Flag) => value !== null
 // ---------------------------------------------------------------- bash
 
 /**
- * Bash splits words at `=` and `:`, so the word to complete may be only the rest of a value. `-o
- * default` offers files; bash 3 does not have it.
+ * Bash splits words at `=` and `:`, so the word to complete may be only the rest of a value.
+ * `compopt -o default` offers files; bash 3 does not have it.
  */
 function bash({ name, flags, commands }: ProgramWords): string {
   const valueFlags = [...flags, ...commands.flatMap((command) => command.flags)].filter(WITH_VALUE)

@@ -1,9 +1,4 @@
-/**
- * Collects what a shell can complete: the commands, flags and values of a program.
- *
- * They are read from its commander program, so they always match what it accepts.
- * completion-scripts.ts makes scripts out of them.
- */
+/** Extracts the commands, flags and values to complete from a commander program. */
 import type { Argument, Command, Option } from 'commander'
 
 /** What a value can be: one of these words, a file, or something that can't be completed. */
@@ -35,12 +30,12 @@ export interface ProgramWords {
 }
 
 /**
- * @param defaultCommand The command that is run if none is typed: then its flags can be given, too.
+ * @param defaultCommand The command that runs if none is typed; its flags are then valid too.
  * @throws Error if a command has subcommands, which this does not support.
  */
 export function wordsOf(program: Command, defaultCommand?: string): ProgramWords {
   const global = flagsOf(program)
-  const all = program.commands.map((command) => command.name())
+  const all = program.commands.flatMap((command) => [command.name(), ...command.aliases()])
   const commands = program
     .createHelp()
     .visibleCommands(program)

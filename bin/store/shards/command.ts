@@ -7,19 +7,19 @@ import { showShards } from './table.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('shards'))
-    .argument('[count]', 'how many shards there shall be; or add, with a server and a shard')
-    .argument('[id]', 'with add: the server')
-    .argument('[shard]', 'with add: the shard that it is to join')
-    .description('print which servers have which part of the keys, or divide the keys anew')
-    .option('--json', 'print one JSON object; docs/reference/status.md has its fields')
-    .option('--cancel', 'let no more keys move, after the piece on its way')
-    .option('--timeout <ms>', 'give up after so long without any progress', parseCount, 60_000)
+    .argument('[count]', 'the new number of shards; or add, to move a server to another shard')
+    .argument('[id]', 'with add: the server to move')
+    .argument('[shard]', 'with add: the target shard')
+    .description("print each shard's hash ranges and servers, or reshard the cluster")
+    .option('--json', 'print one JSON object, described in docs/reference/status.md')
+    .option('--cancel', 'stop resharding after the current migration batch')
+    .option('--timeout <ms>', 'fail after this long without progress', parseCount, 60_000)
     .addHelpText(
       'after',
       `
-Each shard has the keys whose hashes are in its range, a leader and servers of its own: two at
-least, and three to survive a failure. With a number, keys and servers move until there are so
-many, while clients read and write; the cluster goes on with it when this command ends.
+Each shard owns a range of key hashes, and has its own leader and servers: at least two, or
+three to survive a failure. Resharding migrates keys and rebalances servers while clients read
+and write. It continues in the cluster if this command is interrupted.
 
 Examples:
   store shards

@@ -1,11 +1,7 @@
 /**
- * `store shards`: shows how the keys of a cluster are divided, which servers have each part, and what
- * is planned about them.
- *
- * What is planned follows from the rules by which load balancers place new servers (placement.ts) and
- * from what each shard's leader says about its members.
+ * `store shards`: shows each shard's hash ranges, servers and pending changes. These follow from
+ * the placement rules (src/lb/placement.ts) and from each leader's membership report.
  */
-
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { describeRanges } from '../../../src/admin/format.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
@@ -26,7 +22,7 @@ export interface ShardPlan extends Omit<ShardOverview, 'members'> {
 
 interface ShardMember
   extends Pick<MemberOverview, 'id' | 'cip' | 'cport' | 'voter' | 'role' | 'alive'> {
-  /** What fails together with it: by default its host. */
+  /** The server's failure domain; by default its host. */
   readonly zone: string
 }
 
@@ -36,10 +32,10 @@ export interface Plan {
   readonly whyNoLeader: string | null
   /** The shard that the next new server joins, unless its zone is one of `nextInZones`. */
   readonly next: number
-  /** The same for the zones of which a new server joins another shard. */
+  /** The zones whose next server joins a different shard, and that shard. */
   readonly nextInZones: Readonly<Record<string, number>>
   readonly shards: readonly ShardPlan[]
-  /** How far the keys are from where they shall be; null if all are there. */
+  /** Migration progress; null if no keys remain to migrate. */
   readonly moving: string | null
 }
 
@@ -107,7 +103,7 @@ function printableLine(text: string): string {
 
 function describeShard(plan: ShardPlan): string[] {
   const { shard, ranges, leader, members, membership, problem } = plan
-  const who = leader === null ? 'nobody leads' : `server ${leader} leads`
+  const who = leader === null ? 'no leader' : `server ${leader} leads`
   const rows = members.map((member) => [
     member.id,
     roleText(member),

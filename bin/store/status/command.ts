@@ -6,24 +6,24 @@ import { type StatusFlags, showStatus } from './show.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('status'))
-    .description('print what is wrong, the members, what they hold and do, and who leads')
-    .option('--json', 'print one JSON object; docs/reference/status.md has its fields')
-    .option('--watch', 'again every second, in place on a terminal, until Ctrl-C')
-    .option('--check', 'exit status 1 unless all is well: where a line begins with !')
-    .option('--wait', 'first wait until the next server may be restarted: all voters are there')
+    .description("print the cluster's problems, leaders, members and statistics")
+    .option('--json', 'print one JSON object, described in docs/reference/status.md')
+    .option('--watch', 'refresh every second until Ctrl-C')
+    .option('--check', 'exit with status 1 if there is a problem (a line that begins with !)')
+    .option('--wait', 'first wait until all voters are available, so that one can be restarted')
     .option(
       '--timeout <ms>',
-      'with --wait: give up after so long, and say why',
+      'with --wait: fail after this long, and print the reason',
       parseCount,
       300_000,
     )
     .addHelpText(
       'after',
       `
-  behind    entries of the leader's log that a server is not known to have
-  heard     how long ago whom was asked last heard from it
-  log       entries that the keystore file does not have; both are on its disk
-  reads/s   keys read and writes made by the clients of that server
+  behind    entries of the leader's log that the server is not known to have
+  heard     time since the queried load balancer or server last heard from the server
+  log       size of the log entries that are newer than the snapshot (keystore)
+  reads/s   keys read per second by the server's clients; writes/s counts their writes
 
 Examples:
   store status --watch

@@ -1,13 +1,9 @@
 /**
- * `store status`: shows the state of a cluster, once or (with `--watch`) again and again.
+ * `store status`: shows the state of a cluster, once or repeatedly.
  *
- * It prints a screen or, with `--json`, an object. With `--wait` it first waits until a server may
- * be stopped. With `--check` the exit status says whether there are problems.
- *
- * On a terminal `--watch` redraws one screen, on the terminal's alternate screen, until a signal
- * ends it. The terminal is then as before, with the last screen printed below the command. To a
- * file or a pipe it writes the screens or JSON lines one after the other. It goes on while the
- * cluster does not answer, because that is a state people want to see.
+ * On a terminal, `--watch` redraws the alternate screen until a signal arrives, then restores the
+ * terminal and prints the last screen. To a file or pipe it appends each screen or JSON line. It
+ * keeps running while the cluster is unreachable, because operators want to see that state too.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { styleText } from 'node:util'
@@ -42,7 +38,7 @@ export async function showStatus(cluster: Cluster, flags: StatusFlags): Promise<
   if (flags.check && overviewOf(observation).problems.length > 0) process.exitCode = 1
 }
 
-/** @throws Error with what is missing, if no server may be stopped before the time is over. */
+/** @throws Error with the reason if it is still unsafe to stop a server at the timeout. */
 async function waitForVoters(cluster: Cluster, timeoutMs: number): Promise<Observation> {
   let observation: Observation | null = null
   const look = async () => {
@@ -59,10 +55,7 @@ function describe(observation: Observation, { json }: StatusFlags): string {
   return json ? `${printableJson(overview)}\n` : drawScreen(overview, lookOf())
 }
 
-/**
- * The width and the colours. Node decides on colours: on a terminal unless NO_COLOR is set,
- * elsewhere only with FORCE_COLOR.
- */
+/** Node enables colours on a terminal unless NO_COLOR is set, and elsewhere with FORCE_COLOR. */
 function lookOf(): Look {
   return {
     columns: process.stdout.isTTY ? process.stdout.columns || COLUMNS : COLUMNS,
@@ -72,9 +65,7 @@ function lookOf(): Look {
 
 // ---------------------------------------------------------------- watching
 
-/**
- * Switches to the alternate screen, hides the cursor, and cuts long lines instead of wrapping them.
- */
+/** Switches to the alternate screen, hides the cursor, and disables line wrapping. */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const LEAVE = '\x1b[?1049l\x1b[?7h\x1b[?25h'
 const HOME = '\x1b[H'
@@ -94,8 +85,7 @@ async function watchStatus(cluster: Cluster, flags: StatusFlags): Promise<void> 
       })
     }
   })
-  // A failure of the first request ends the command, as the address may be mistyped. Later ones do
-  // not.
+  // Only a failure of the first request is fatal, because the address may be mistyped.
   const first = await Promise.race([observe(cluster), stopped])
   if (!first) process.exit(0)
   let observation: Observation = first
@@ -132,9 +122,8 @@ function unanswered(why: string, { json }: StatusFlags): string {
 }
 
 /**
- * The characters that draw a screen over the last one. They do not clear it first, so nothing
- * flickers. If the terminal has too few rows, empty lines are left out first, and then the last
- * lines, because problems are at the top.
+ * Draws a screen over the previous one without clearing it, to avoid flicker. On a short terminal
+ * blank lines are dropped first, and then the last lines, because problems are at the top.
  * @param rows The terminal's number of rows; 0 if unknown.
  */
 export function inPlace(screen: string, rows: number): string {

@@ -1,12 +1,11 @@
 /**
  * `store up`: runs a local cluster in the foreground, with a process for each member.
  *
- * Members have an IPC channel to this process. When it closes, however this process ended, they
- * stop. They are in process groups of their own, so that Ctrl-C reaches only this process, which
- * then stops them in order.
+ * Members stop when their IPC channel to this process closes, however this process exits. Each has
+ * its own process group, so that Ctrl-C reaches only this process, which stops them gracefully.
  *
- * On a terminal their logs go to files, and the screen shows what matters. Otherwise they log to
- * the standard error of this process.
+ * On a terminal their logs go to files, and the screen shows important events. Otherwise they log
+ * to this process's standard error.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -39,29 +38,29 @@ import {
 } from './text.ts'
 import { unusedDataPorts } from './unused-data.ts'
 
-/** Members say themselves what they find in their files. */
+/** The members log their own warnings about their files. */
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const READY_MS = 30_000
-/** While the cluster starts, its progress is shown this often. */
+/** The interval between progress lines during startup. */
 const PROGRESS_MS = 5_000
-/** The time between two checks of a cluster that is ready. */
-const LOOK_MS = 1_000
+/** The interval between status checks once the cluster is ready. */
+const POLL_MS = 1_000
 /**
- * Flags for Node, because the members share the processors of one machine.
- *
- * With parallel garbage collection V8's threads would wait for a processor that another member has,
- * and the member for them. A smaller space for new objects uses the same memory again sooner. Both
- * show in the slowest requests (docs/internals/decisions.md).
+ * Node flags that reduce tail latency when members share CPUs (docs/internals/decisions.md).
+ * Parallel GC threads would wait for a CPU that another member is using, and a smaller young
+ * generation reuses its memory sooner.
  */
 export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
 
 export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
-  divisionOf(options) // says it before anything is made
+  divisionOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
   const pagePort = await pagePortOf(options)
-  const output = new LossyOutput(1, (lost) => print(`lines that nobody took are lost: ${lost}`))
+  const output = new LossyOutput(1, (lost) =>
+    print(`lines dropped because the output was blocked: ${lost}`),
+  )
   const print = (text: string) => output.write(`${text}\n`)
   const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
   if (!view) for (const line of describeDivision(options)) print(line)
@@ -105,10 +104,7 @@ async function createView(
   return new TerminalView(clock, options.data, print)
 }
 
-/**
- * @param isRead Whether this process reads the member's log. If not, it goes to this one's standard
- * error.
- */
+/** @param isRead Whether the member's log is piped here, instead of sharing standard error. */
 function forkMember(command: string, args: readonly string[], isRead: boolean): ChildProcess {
   return fork(command, args, {
     execArgv: [...MEMBER_NODE_FLAGS, ...process.execArgv], // flags that were typed override these
@@ -119,7 +115,7 @@ function forkMember(command: string, args: readonly string[], isRead: boolean): 
   })
 }
 
-/** Waits until the cluster is complete and shows it; after `READY_MS` shows what there is. */
+/** Waits until the cluster is complete, or for `READY_MS`, and then prints its state. */
 async function awaitReady(
   io: Io,
   supervisor: Supervisor,
@@ -134,7 +130,7 @@ async function awaitReady(
   )
   const describe = view ? describeMembers : describeStatus
   const startedMs = io.clock.monotonicMs()
-  let saidMs = startedMs
+  let printedMs = startedMs
   let failure = ''
   const onFailure = (error: Error) => {
     failure = error.message
@@ -156,15 +152,15 @@ async function awaitReady(
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
       return print(isStarted ? failure : 'not all have started yet')
     }
-    if (view && nowMs - saidMs > PROGRESS_MS) {
-      saidMs = nowMs
+    if (view && nowMs - printedMs > PROGRESS_MS) {
+      printedMs = nowMs
       view.say((!status && failure) || describeProgress(isStarted, status, options))
     }
     await delay(100)
   }
 }
 
-/** Checks the cluster again and again, and tells the view, until it stops. */
+/** Polls the cluster's status and passes it to the view, until shutdown. */
 async function watch(
   io: Io,
   supervisor: Supervisor,
@@ -173,17 +169,17 @@ async function watch(
 ): Promise<void> {
   while (!supervisor.isStopping) {
     const status = await askBalancer(io, options)
-    const isWell = news.isTroubled && status !== null && (await isWhole(io, status, options))
+    const isWell = news.isTroubled && status !== null && (await isHealthy(io, status, options))
     if (!supervisor.isStopping) news.see(status, isWell)
-    await delay(LOOK_MS)
+    await delay(POLL_MS)
   }
 }
 
 /** Whether the cluster is complete, and `store status` would show no problem. */
-async function isWhole(io: Io, status: ClusterStatus, options: UpOptions): Promise<boolean> {
+async function isHealthy(io: Io, status: ClusterStatus, options: UpOptions): Promise<boolean> {
   if (!isComplete(status, options)) return false
   const flags = loginFlags(options)
-  // With only hashes in the file it can't log in, and does without the servers' own figures.
+  // If the auth file has only hashes, this process can't log in to fetch the servers' statistics.
   const wayIn = await readWayIn(io.disk, flags).catch(() => null)
   const cluster = clusterWith(io, flags, wayIn ?? { login: null, tls: null })
   const observation = await observe(cluster).catch(() => null)
@@ -247,12 +243,12 @@ function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOp
       socketMode: socket && options.socketMode.toString(8),
     }),
   )
-  // A load balancer waits before it forms a cluster. Started first, it spends that time while the
-  // servers start, and not while their first requests wait.
+  // A load balancer waits before it bootstraps a cluster. Starting it first overlaps that delay
+  // with the servers' startup, and not with their first requests.
   return [balancer, ...rest.map((server) => ({ ...server, after: balancer.name }))]
 }
 
-/** @returns whether all servers are there, and in each shard as many vote as shall. */
+/** @returns whether all servers are alive, and each shard has its intended number of voters. */
 export function isComplete(
   status: ClusterStatus,
   options: Pick<UpOptions, 'servers' | 'copies' | 'cport'>,
@@ -263,7 +259,7 @@ export function isComplete(
   )
   if (status.whyNoLeader !== null || ours.length < servers) return false
   const votersMax = status.isSingle ? 1 : (votersMaxOf(options) ?? DEFAULT_RULES.votersMax)
-  // The data may be of a cluster with another number of shards than was asked for.
+  // Existing data may have a different shard count than was requested.
   const shards = status.shards?.map(({ members }) => members) ?? [ours.map(({ id }) => id)]
   return shards.every((ids) => {
     const members = ours.filter(({ id }) => ids.includes(id))

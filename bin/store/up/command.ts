@@ -21,58 +21,63 @@ import type { UpOptions } from './options.ts'
 export function register(program: Command): void {
   addClientsFlags(
     addGuardFlags(program.command('up')),
-    "the first server's Unix socket for clients; <path>.2 is the second's, and so on",
+    "Unix socket for the first server's clients; the second server uses <path>.2, and so on",
   )
     .description('run a local cluster in the foreground: a load balancer and servers')
-    .option('-n, --servers <count>', 'how many servers, from 2 on', parseServers, 3)
-    .option('--shards <count>', 'divide the keys into so many shards (default: 1)', parseShards)
+    .option('-n, --servers <count>', 'number of servers, at least 2', parseServers, 3)
+    .option('--shards <count>', 'number of shards (default: 1)', parseShards)
     .option(
-      '-k, --copies <count>',
-      'how many servers have each key; makes as many shards as that gives',
+      '-k, --replicas <count>',
+      'replication factor; without --shards, creates as many shards as the servers allow',
       parseCount,
     )
-    .option('--data <dir>', 'directory for all data', './data')
+    .option('--copies <count>', 'alias for --replicas', parseCount)
+    .hook('preAction', (command) => {
+      const { replicas, copies } = command.opts()
+      command.setOptionValue('copies', replicas ?? copies)
+    })
+    .option('--data <dir>', "parent directory of the members' data and logs", './data')
     .option(
       '--cip <host>',
-      'address for clients; 0.0.0.0 lets other machines in',
+      'address for clients; 0.0.0.0 accepts connections from other machines',
       parseHost,
       '127.0.0.1',
     )
     .option(
       '--advertise-cip <host>',
-      'what clients are told, where it differs from --cip',
+      'address advertised to clients, if different from --cip',
       parseHost,
     )
-    .option('--cport <port>', 'first server port for clients', parsePort, 7001)
-    .option('--sport <port>', 'first server port for peers', parsePort, 6001)
+    .option('--cport <port>', "first server's port for clients", parsePort, 7001)
+    .option('--sport <port>', "first server's port for peers", parsePort, 6001)
     .option('--lbcport <port>', "load balancer's port for clients", parsePort, 5002)
     .option('--lbsport <port>', "load balancer's port for servers", parsePort, 5001)
     .option(
       '--hport <port>',
-      'first server port for HTTP; 0 for no HTTP at all (default: --cport plus 1000)',
+      "first server's port for HTTP; 0 disables HTTP for all members (default: --cport plus 1000)",
       parseHttpPort,
     )
     .option('--lbhport <port>', "load balancer's port for HTTP (default: 8000)", parseHttpPort)
     .option(
       '--memory-limit <size>',
-      "each server's (default: a share of half of the memory)",
+      'memory limit for items, per server (default: an equal share of half of the memory)',
       parseCapacity,
     )
     .option(
       '--disk-reserve <size>',
-      "each server's (default: 256m, on a small disk less)",
+      'disk space that each server keeps free (default: 256m, less on a small disk)',
       parseCapacity,
     )
-    .option('--no-restart', 'leave a member that died dead')
+    .option('--no-restart', 'do not restart members that crash')
     .addHelpText(
       'after',
       `
-Each shard has a part of the keys, a leader and servers of its own; every server takes every
-request. \`store shards N\` changes their number later.
+Each shard owns part of the keys, and has its own leader and servers. Any server accepts any
+request. \`store shards N\` changes the number of shards later.
 
-With -k each key is on so many servers. Requests go on when fewer than half of them die at the
-same time, and when they die one after the other, 30 s apart, until two are left. When more are
-dead, requests for their keys are refused until enough are back, and nothing is lost.
+With -k, each key is stored on that many servers. A shard stays available if fewer than half of
+them fail at once, or if they fail one by one, 30 s apart, until two are left. After more
+failures it rejects requests until enough servers return; no data is lost.
 
 Examples:
   store up --servers 5 --data /var/lib/raftcached

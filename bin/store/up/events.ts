@@ -1,22 +1,16 @@
 /**
- * Selects the events that `store up` prints about its cluster. Pure.
- *
- * In: the lines that members log, and the cluster's status from time to time. Out: calls of `say`
- * with one line for each event that matters: a new leader, and how long there was none; a member's
- * warning; a server that does not answer; and that everything is well again.
+ * Selects the events that `store up` prints, from its members' logs and the cluster status: leader
+ * changes, warnings, unresponsive servers, and the return to health. Pure.
  */
 
 import { isMember } from '../../../src/admin/observed-shard.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 
-/** The level of warnings in the log's lines. */
+/** pino's level for warnings. */
 const WARN = 40
 const CHARACTERS_MAX = 240
-/**
- * A server is reported as silent after this many checks in a row. One that is started again is
- * silent for a moment, and was already reported when it ended.
- */
-const SILENT_LOOKS = 5
+/** Failed checks in a row before a server is reported. A restart, reported already, fails fewer. */
+const FAILED_CHECKS_MAX = 5
 
 export interface ClusterNewsOptions {
   readonly say: (text: string) => void
@@ -28,17 +22,21 @@ interface LogLine {
   readonly msg: string
   readonly term?: number
   readonly role?: string
-  /** Of the member; absent if there is one. */
+  /** The leader's ID, in lines that have `role`; null if the member knows none. */
+  readonly leader?: string | null
+  /** Absent in an unsharded cluster. */
   readonly shard?: number
+  /** Set in progress reports during startup. */
+  readonly isStarting?: boolean
 }
 
-/** Who leads a shard, as far as the members log it. */
+/** A shard's leader, according to the members' logs. */
 interface Leadership {
-  /** Absent if there is one. */
+  /** Undefined in an unsharded cluster. */
   readonly shard: number | undefined
   leader: string | null
   term: number
-  /** Since when there is no leader. */
+  /** When the shard lost its leader. */
   leaderlessMs: number | null
 }
 
@@ -47,25 +45,25 @@ export class ClusterNews {
   #isReady = false
   #isTroubled = false
   readonly #leaderships = new Map<number | undefined, Leadership>()
-  /** Members whose process has ended. Other servers may take them for alive for a moment. */
+  /** Members whose process has exited. Other servers may briefly still consider them alive. */
   readonly #ended = new Set<string>()
   /** Members that follow a leader. */
   readonly #followers = new Set<string>()
   /** The last line that was reported for each member, so that it is not repeated. */
   readonly #warnings = new Map<string, string>()
-  /** In how many checks in a row each server did not answer. */
-  readonly #silentLooks = new Map<string, number>()
+  /** The number of consecutive checks that each server has failed. */
+  readonly #failedChecks = new Map<string, number>()
 
   constructor(options: ClusterNewsOptions) {
     this.#options = options
   }
 
-  /** Whether a problem was reported and the end of all problems was not. */
+  /** Whether a problem has been reported, and the return to health has not. */
   get isTroubled(): boolean {
     return this.#isTroubled
   }
 
-  /** Called when the members were shown. From now on a new leader is reported. */
+  /** Call it after the members are printed. Leader changes are reported from then on. */
   becomeReady(isComplete = true): void {
     this.#isReady = true
     this.#isTroubled = !isComplete
@@ -77,15 +75,12 @@ export class ClusterNews {
     this.#options.say(text)
   }
 
-  /**
-   * Takes a line that a member printed.
-   * @param text A line of its log, or plain text if it could not start.
-   */
+  /** @param text A line of the member's log, or plain text if it could not start. */
   hear(member: string, text: string): void {
     const line = readLogLine(text)
-    if (!line) return this.#hearText(member, text)
-    if (line.role !== undefined) this.#hearRole(member, line)
-    const isProgress = !this.#isReady && line.msg.startsWith('starting: ')
+    if (!line) return this.#handleText(member, text)
+    if (line.role !== undefined) this.#handleRole(member, line)
+    const isProgress = !this.#isReady && line.isStarting
     if (line.level < WARN && !isProgress) return
     if (this.#warnings.get(member) === line.msg) return
     this.#warnings.set(member, line.msg)
@@ -93,7 +88,7 @@ export class ClusterNews {
     this.#options.say(shortened(`${member}: ${line.msg}`))
   }
 
-  /** The member has a process, which has read its data. */
+  /** The member's process has started and loaded its data. */
   handleStart(member: string): void {
     this.#ended.delete(member)
   }
@@ -105,16 +100,15 @@ export class ClusterNews {
   }
 
   /**
-   * Takes the result of a check.
-   * @param status The load balancer's answer; null if there was none.
-   * @param isWell Whether a check has found that no problem is left.
+   * @param status The load balancer's reply to a check; null if there was none.
+   * @param isWell Whether the check found no problems.
    */
   see(status: ClusterStatus | null, isWell: boolean): void {
     const { say } = this.#options
     for (const { id, alive, cport } of status?.members.filter(isMember) ?? []) {
-      const looks = alive === false ? (this.#silentLooks.get(id) ?? 0) + 1 : 0
-      this.#silentLooks.set(id, looks)
-      if (looks !== SILENT_LOOKS) continue
+      const failures = alive === false ? (this.#failedChecks.get(id) ?? 0) + 1 : 0
+      this.#failedChecks.set(id, failures)
+      if (failures !== FAILED_CHECKS_MAX) continue
       this.#isTroubled = true
       say(`srv-${cport} does not answer`)
     }
@@ -127,18 +121,18 @@ export class ClusterNews {
     say(`all is well again: ${who}, and all others follow`)
   }
 
-  #hearText(member: string, text: string): void {
+  #handleText(member: string, text: string): void {
     // The indented lines of a stack trace are only in the log file.
     if (/^\s*$|^\s/.test(text)) return
     this.#isTroubled = true
     this.#options.say(shortened(`${member}: ${text.replace(/^store \w+: /, '')}`))
   }
 
-  #hearRole(member: string, { role, shard, term = 0, msg }: LogLine): void {
+  #handleRole(member: string, { role, shard, term = 0, leader }: LogLine): void {
     const leadership = this.#leadershipOf(shard)
     if (role === 'leader') return this.#handleLeader(leadership, member, term)
     this.#loseLeader(leadership, member)
-    if (msg !== 'follows nobody') {
+    if (leader) {
       this.#followers.add(member)
       // The member follows the same leader again: only this member had lost it.
       if (term === leadership.term && leadership.leader !== null) leadership.leaderlessMs = null
@@ -158,10 +152,10 @@ export class ClusterNews {
   #handleLeader(leadership: Leadership, member: string, term: number): void {
     if (term <= leadership.term) return
     const { shard, leader, leaderlessMs: sinceMs } = leadership
-    const isNews = this.#isReady && member !== leader
+    const isChange = this.#isReady && member !== leader
     Object.assign(leadership, { leader: member, term, leaderlessMs: null })
     this.#followers.delete(member)
-    if (!isNews) return
+    if (!isChange) return
     this.#isTroubled = true
     const ms = sinceMs === null ? null : Math.round(this.#options.monotonicMs() - sinceMs)
     const what = shard === undefined ? 'leads' : `leads shard ${shard}`
@@ -170,7 +164,7 @@ export class ClusterNews {
     )
   }
 
-  /** @param member Who leads no more, if it did. */
+  /** Records that the shard has no leader, if `member` was its leader. */
   #loseLeader(leadership: Leadership, member: string): void {
     if (member !== leadership.leader) return
     leadership.leader = null

@@ -1,9 +1,4 @@
-/**
- * A log file that is appended to. When it is too large it is renamed to `PATH.1`, replacing the
- * older one.
- *
- * Text that can't be written is lost; the next line is tried again.
- */
+/** An append-only log file that is rotated to `PATH.1` when it is too large. */
 import fs from 'node:fs'
 
 const BYTES_MAX = 10 * 1024 * 1024
@@ -25,7 +20,7 @@ export class LogFile {
       if (this.#file.bytes >= this.#bytesMax) this.#file = this.#begin(this.#file.fd)
       this.#file.bytes += fs.writeSync(this.#file.fd, text)
     } catch {
-      // The process goes on: a log that can't be written is no reason to stop.
+      // A failure to log is no reason to stop. This text is dropped, and the next write retries.
     }
   }
 

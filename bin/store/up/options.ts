@@ -5,17 +5,17 @@ import type { ClientsFlags } from '../../lib/service-flags.ts'
 export interface UpOptions extends GuardFlags, ClientsFlags {
   readonly servers: number
   readonly shards?: number
+  /** The replication factor, from `--replicas` or `--copies`. */
   readonly copies?: number
   readonly data: string
-  /** The address at which members listen to clients. They reach each other only on this machine. */
+  /** The listen address for clients. Peer traffic stays on this machine. */
   readonly cip: string
-  /** The address that clients are told, if it differs from `cip`. */
   readonly advertiseCip?: string
   readonly cport: number
   readonly sport: number
   readonly lbcport: number
   readonly lbsport: number
-  /** Absent: the members' own defaults, which give way where a port is taken. */
+  /** If absent, each member uses its default port, or runs without HTTP if that is in use. */
   readonly hport?: number
   readonly lbhport?: number
   readonly memoryLimit?: number

@@ -1,13 +1,13 @@
-/** Finds out where the page of `store up` will be. */
+/** Determines the port of the web page of `store up`. */
 
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
 import type { UpOptions } from './options.ts'
 
 /**
- * To be called before the members start. One whose usual port is taken goes without HTTP, and the page
- * at that port may be of another cluster.
- * @returns the load balancer's port, or else the first server's; null if neither will have one.
+ * Call it before the members start. A member whose default port is in use runs without HTTP, and
+ * the page on that port may belong to another cluster.
+ * @returns the load balancer's port, or else the first server's; null if neither is available.
  */
 export async function pagePortOf(
   options: Pick<UpOptions, 'cip' | 'cport' | 'hport' | 'lbhport'>,

@@ -3,7 +3,7 @@ import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-map.ts'
 
 export interface Division {
   readonly shards: number
-  /** How many servers have each key; shards with more have others that stand by. */
+  /** The replication factor. Additional servers in a shard are standbys. */
   readonly copies: number
 }
 
@@ -14,16 +14,15 @@ interface Wanted {
 }
 
 /**
- * How many servers of a shard vote; others stand by. An even number of voters would not survive more
- * than one less.
- * @returns null for as many as a server's own default.
+ * The number of voters per shard. It is odd, because one more would tolerate no more failures.
+ * @returns null for the server's default.
  */
 export function votersMaxOf({ copies }: Wanted): number | null {
   if (copies === undefined || copies === 1) return null
   return Math.max(3, copies - 1 + (copies % 2))
 }
 
-/** @throws Error if there are too few servers for what is wanted. */
+/** @throws Error if there are too few servers for the requested layout. */
 export function divisionOf({ servers, shards, copies }: Wanted): Division {
   const count = shards ?? (copies === undefined ? 1 : Math.floor(servers / copies))
   const each = copies ?? Math.floor(servers / count)
@@ -33,7 +32,7 @@ export function divisionOf({ servers, shards, copies }: Wanted): Division {
   }
   if (each === 1 && copies !== 1) {
     throw new Error(
-      `${shards} shards need ${2 * count} servers, two each; with --copies 1 each key is on one server, and there is no failover`,
+      `${shards} shards need ${2 * count} servers, two each; with --replicas 1 each key is on one server, and there is no failover`,
     )
   }
   if (count > SHARDS_MAX) {
@@ -42,15 +41,15 @@ export function divisionOf({ servers, shards, copies }: Wanted): Division {
   return { shards: count, copies: each }
 }
 
-/** What a shard survives, for people. */
+/** Describes a shard's fault tolerance. */
 export function describeSafety({ copies }: Division): string {
   if (copies === 1) {
     return 'each key is on one server, and there is no failover: when it fails, its keys can be used again only once it is back'
   }
   const spare = Math.ceil(copies / 2) - 1
   if (spare === 0)
-    return 'each key is on two servers: none is lost with one, but no write succeeds until it is back or replaced'
-  const failing = spare === 1 ? 'one of them fails' : `${spare} of them fail`
-  const odd = copies % 2 === 0 ? `, no more than with ${copies - 1}` : ''
-  return `each key is on ${copies} servers: all goes on while ${failing}${odd}`
+    return 'each key is on two servers: if one fails, no data is lost, but writes fail until it is back or replaced'
+  const failing = spare === 1 ? 'one failure' : `${spare} failures`
+  const odd = copies % 2 === 0 ? `, the same as with ${copies - 1}` : ''
+  return `each key is on ${copies} servers: this tolerates ${failing}${odd}`
 }

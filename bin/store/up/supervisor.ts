@@ -1,26 +1,20 @@
-/**
- * Runs the processes of a local cluster: starts them, restarts those that died, and stops them.
- *
- * In: each member's name and arguments, and a function that starts a process. Out: `say`, with
- * lines for a person, and `onFailure`. That is called once, if a process ended before it had
- * started or before the cluster was ready.
- */
+/** Starts the processes of a local cluster, restarts those that crash, and stops them. */
 import type { ChildProcess } from 'node:child_process'
 import type { Io } from '../../../src/io/io.ts'
 
-/** The message that a member sends to its parent process once it has its ports and its data. */
+/** A member sends this to its parent once it has bound its ports and loaded its data. */
 export const STARTED = 'started'
 
 const RESTART_MS = 1_000
 const RESTART_MS_MAX = 30_000
-/** A member that ran for this long is restarted after the shortest pause again. */
+/** After a member has run for this long, its restart backoff is reset. */
 const STEADY_MS = 60_000
 const STOP_MS = 10_000
 
 export interface MemberOptions {
   readonly name: string
   readonly args: readonly string[]
-  /** The name of a member that has to have started before this one is started for the first time. */
+  /** The member that must have started before this member's first start. */
   readonly after?: string
 }
 
@@ -29,15 +23,13 @@ export interface SupervisorOptions {
   readonly fork: (args: readonly string[], name: string) => ChildProcess
   readonly say: (text: string) => void
   readonly restart: boolean
+  /** Called once, if a process exits before it has started or before the cluster is ready. */
   readonly onFailure: () => void
 }
 
 interface Member extends MemberOptions {
   process: ChildProcess | null
-  /**
-   * Whether it has started at least once. Then its flags are valid, and its ports and data were
-   * free.
-   */
+  /** Whether it has ever started, which proves its flags valid and its ports and data free. */
   hasStarted: boolean
   restartMs: number
 }
@@ -62,10 +54,7 @@ export class Supervisor {
     return this.#stopping !== null
   }
 
-  /**
-   * Whether all members have started. Before that, another cluster's process may answer at their
-   * addresses.
-   */
+  /** Whether all members have started. Until then, another cluster may answer on their ports. */
   get isStarted(): boolean {
     return this.#members.every(({ hasStarted }) => hasStarted)
   }
@@ -78,12 +67,12 @@ export class Supervisor {
     for (const member of this.#members) if (member.after === name) this.#run(member)
   }
 
-  /** From now on a member that dies is started again. */
+  /** Enables restarts of members that crash. */
   becomeReady(): void {
     this.#isReady = true
   }
 
-  /** Stops all members, and resolves when they have ended. It may be called several times. */
+  /** Stops all members, and resolves when they have exited. Idempotent. */
   stop(): Promise<void> {
     this.#stopping ??= this.#endAll()
     return this.#stopping
@@ -98,11 +87,11 @@ export class Supervisor {
     if (this.isStopping) return
     const { io, fork, say } = this.#options
     const startedMs = io.clock.monotonicMs()
-    const onEnd = (how: string, isInOrder = false) => {
-      this.#handleEnd(member, how, startedMs, isInOrder)
+    const onEnd = (how: string, isGraceful = false) => {
+      this.#handleEnd(member, how, startedMs, isGraceful)
     }
-    // If the system refuses a process, Node throws some errors and reports others by an event.
-    const onRefused = ({ message }: Error) => onEnd(`got no process (${message})`)
+    // If spawning fails, Node throws some errors and emits others as an event.
+    const onRefused = ({ message }: Error) => onEnd(`could not be spawned (${message})`)
     try {
       const child = fork(member.args, member.name)
       member.process = child
@@ -123,11 +112,8 @@ export class Supervisor {
     }
   }
 
-  /**
-   * @param isInOrder Whether it ended by itself and without an error: it was removed, or a client
-   * shut it down.
-   */
-  #handleEnd(member: Member, how: string, startedMs: number, isInOrder: boolean): void {
+  /** @param isGraceful Whether it exited with status 0: it was removed or shut down. */
+  #handleEnd(member: Member, how: string, startedMs: number, isGraceful: boolean): void {
     const { io, say, restart, onFailure } = this.#options
     member.process = null
     if (this.isStopping) return
@@ -135,7 +121,7 @@ export class Supervisor {
       const what = member.hasStarted ? 'the cluster was ready' : 'it had started'
       say(`${member.name} ${how} before ${what}`)
       onFailure()
-    } else if (!restart || isInOrder) {
+    } else if (!restart || isGraceful) {
       say(`${member.name} ${how}`)
     } else {
       const isSteady = io.clock.monotonicMs() - startedMs > STEADY_MS

@@ -1,9 +1,4 @@
-/**
- * The output of `store up` on a terminal: important events on the screen, and each member's log in
- * a file.
- *
- * The files are beside the members' data. Each event is one line with its time.
- */
+/** `store up` on a terminal: prints important events, and writes each member's log to a file. */
 import type { ChildProcess } from 'node:child_process'
 import split2 from 'split2'
 import type { Clock } from '../../../src/io/io.ts'
@@ -45,10 +40,7 @@ export class TerminalView {
     this.#print(`${time}  ${printableMessage(text)}`)
   }
 
-  /**
-   * Writes a member's log to its file, and reports the important lines.
-   * @param child Its standard error is a pipe.
-   */
+  /** Writes a member's piped standard error to its log file, and reports the important lines. */
   follow(name: string, child: ChildProcess): ChildProcess {
     if (!child.pid || !child.stderr) return child
     const log = this.#logs.get(name) ?? new LogFile(`${this.#directory}/${name}.log`)
@@ -66,10 +58,7 @@ export class TerminalView {
     return child
   }
 
-  /**
-   * Resolves when everything that the members logged is in their files. To be called when all have
-   * ended.
-   */
+  /** Resolves when all logs have been written. Call it after all members have exited. */
   async end(): Promise<void> {
     await Promise.all(this.#reading)
   }

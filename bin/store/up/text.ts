@@ -1,4 +1,4 @@
-/** The texts of `store up`: about the cluster that it runs, and what to type next. */
+/** The messages of `store up`: a description of the cluster, and commands to try. */
 
 import { resolve } from 'node:path'
 import { addressText, isEveryAddress } from '../../../src/io/io.ts'
@@ -9,14 +9,11 @@ import { describeSafety, divisionOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {
   const { servers, data } = options
-  const start = `A cluster starts here: ${servers} servers and a load balancer, data and logs in ${resolve(data)}`
+  const start = `Starting a cluster: ${servers} servers and a load balancer, data and logs in ${resolve(data)}`
   return [start, ...describeDivision(options)].join('\n')
 }
 
-/**
- * How a new cluster is divided and what it survives, if somebody chose that.
- * @returns no line, or one.
- */
+/** One line on the shard layout and its fault tolerance; none unless flags chose the layout. */
 export function describeDivision(options: UpOptions): string[] {
   if (options.shards === undefined && options.copies === undefined) return []
   const division = divisionOf(options)
@@ -59,7 +56,7 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
   return lines.join('')
 }
 
-/** The flags with which a command of this machine speaks TLS to the cluster. */
+/** The TLS flags that a local command needs to connect to the cluster. */
 function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
   if (tlsCert === undefined) return ''
   const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) => quoted(resolve(path)))
@@ -67,8 +64,8 @@ function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
 }
 
 /**
- * @param mayLogIn Whether the auth file has the password of its first user, if there is one.
- * @param pagePort Where the web page is; null if there is none.
+ * @param mayLogIn False if the auth file has only a hash of its first user's password.
+ * @param pagePort The web page's port; null if there is none.
  */
 export function examples(
   options: UpOptions,
@@ -89,11 +86,11 @@ export function examples(
   const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
   const scheme = options.tlsCert === undefined ? 'http' : 'https'
-  const logs = `The log of each is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
+  const logs = `Each member's log is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
   return [
     ...(pagePort === null
       ? []
-      : [`Its web page: ${scheme}://${addressText({ host, port: pagePort })}/`, '']),
+      : [`Web page: ${scheme}://${addressText({ host, port: pagePort })}/`, '']),
     isOnTerminal ? 'Try, in another terminal:' : 'Try:',
     `  ${client} set greeting hello${flags}`,
     `  ${client} get greeting${flags}`,
@@ -107,18 +104,20 @@ export function examples(
   ].join('\n')
 }
 
-/** What people need to know to reach the cluster from other machines. */
+/** How to reach the cluster from other machines. */
 function elsewhere(options: UpOptions): string[] {
   const { cip, advertiseCip, servers, cport, lbcport, authFile } = options
   if (!isEveryAddress(cip)) return []
   const where = advertiseCip ?? 'any address of this one'
   const ports = `ports ${cport} to ${cport + servers - 1}, and ${lbcport}`
   const who =
-    authFile === undefined ? ['Who does may do everything: --auth-file asks for a login.'] : []
+    authFile === undefined
+      ? ['Every client has full access: use --auth-file to require a login.']
+      : []
   return [`Other machines reach it at ${where}, ${ports}.`, ...who]
 }
 
-/** The host at which this machine itself reaches a server that listens at `cip`. */
+/** The host at which this machine reaches a server that listens on `cip`. */
 export function hereOf(cip: string): string {
   return isEveryAddress(cip) ? '127.0.0.1' : cip
 }

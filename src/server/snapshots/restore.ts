@@ -300,7 +300,7 @@ class Progress {
     const nowMs = this.#options.io.clock.monotonicMs()
     if (nowMs - this.#loggedMs < PROGRESS_MS) return
     this.#loggedMs = nowMs
-    this.#options.logger.info({}, `starting: ${what()}`)
+    this.#options.logger.info({ isStarting: true }, `starting: ${what()}`)
   }
 }
 

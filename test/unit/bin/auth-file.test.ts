@@ -38,14 +38,14 @@ test.each([
   ['anna:secret\nanna:other', 'users: line 2 names user anna again'],
   ['users 2\n', 'users has no user'],
   ['users 3\nanna admin * secret', 'begins with a line "users 2"'],
-  ['users 2\nanna:secret', 'line 2 is not: a user'],
-  ['users 2\nanna admin secret', 'line 2 is not: a user'],
-  ['users 2\nanna secret * admin', 'the right is one of read, write, admin'],
+  ['users 2\nanna:secret', 'line 2 must have four fields'],
+  ['users 2\nanna admin secret', 'line 2 must have four fields'],
+  ['users 2\nanna secret * admin', 'the role must be one of read, write, admin'],
   ['users 2\nanna write my secret', 'a prefix with one * at its end'],
   ['users 2\nanna write a*b* secret', 'a prefix with one * at its end'],
   ['users 2\nanna admin a* secret', 'it has no prefix'],
-  ['users 2\nanna read * $scrypt$secret', 'has no whole $scrypt$ hash'],
-  ['users 2\nanna read * $2y$10$secret', 'has no whole $scrypt$ hash'],
+  ['users 2\nanna read * $scrypt$secret', 'has no valid $scrypt$ hash'],
+  ['users 2\nanna read * $2y$10$secret', 'has no valid $scrypt$ hash'],
 ])('%j is refused, without the password in the message', (text, why) => {
   expect(() => parse(text)).toThrow(why)
   expect(() => parse(text)).not.toThrow(/secret/)

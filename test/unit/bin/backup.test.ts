@@ -66,7 +66,7 @@ describe('corrupt data from a server', () => {
     server(1, await rotted())
     server(2, Buffer.from('none'))
     await expect(take()).rejects.toThrow(
-      /^server 10.0.0.1:7002: what came is damaged: .* byte 4; server 10.0.0.1:7001: what came is damaged: .* byte \d+$/,
+      /^server 10.0.0.1:7002: the received snapshot is corrupt: .* byte 4; server 10.0.0.1:7001: the received snapshot is corrupt: .* byte \d+$/,
     )
     expect(await disk.list('backups')).toEqual([])
   })
@@ -106,7 +106,7 @@ describe('a backup comes from the cluster of the load balancer', () => {
     const { server, take, disk } = await play(status({ members: [member(1)] }))
     server(1, await fileOf('c2'))
     await expect(take()).rejects.toThrow(
-      'server 10.0.0.1:7001: what came is of cluster c2, not of c1',
+      'server 10.0.0.1:7001: the received snapshot is from cluster c2, not c1',
     )
     expect(await disk.list('backups')).toEqual([])
   })
@@ -145,7 +145,7 @@ describe('with several shards', () => {
     server(3, Buffer.from('none'))
     server(4, await first())
     await expect(take()).rejects.toThrow(
-      /^shard 1: server 10.0.0.1:7004: what came is of cluster c1, not of c1-1; server 10.0.0.1:7003: what came is damaged: /,
+      /^shard 1: server 10.0.0.1:7004: the received snapshot is from cluster c1, not c1-1; server 10.0.0.1:7003: the received snapshot is corrupt: /,
     )
     expect(await disk.list('backups')).toEqual([])
   })

@@ -22,13 +22,14 @@ class Story {
   }
 
   role(name: string, role: 'leader' | 'follower', term: number, isLost = false): void {
-    const followed = isLost ? 'follows nobody' : 'follows aaaa'
-    this.log(name, role === 'leader' ? 'this server leads' : followed, { role, term })
+    const leader = isLost ? null : 'aaaa'
+    this.log(name, 'any wording', { role, term, leader })
   }
 
   /** @param silent Their ports. */
   look(...silent: number[]): void {
     const members = [1, 2, 3].map((cport) => ({
+      note: null,
       id: `${cport}`,
       cport,
       alive: !silent.includes(cport),
@@ -104,7 +105,12 @@ test('each shard has a leader of its own', () => {
   const story = new Story()
   const news = story.news
   const role = (name: string, shard: number, msg: string, term: number) => {
-    story.log(name, msg, { role: msg.endsWith('leads') ? 'leader' : 'follower', term, shard })
+    story.log(name, msg, {
+      role: msg.endsWith('leads') ? 'leader' : 'follower',
+      leader: 'aaaa',
+      term,
+      shard,
+    })
   }
   news.becomeReady(false)
   for (const shard of [0, 1]) {
@@ -116,4 +122,16 @@ test('each shard has a leader of its own', () => {
   story.nowMs += 20
   role('srv-7', 1, 'this server leads', 4)
   expect(story.said).toEqual(['srv-7 leads shard 1 now, after 20 ms without a leader'])
+})
+
+test('prints startup progress only until the cluster is ready', () => {
+  const printed: string[] = []
+  const events = new ClusterNews({ say: (text) => printed.push(text), monotonicMs: () => 0 })
+  const log = (msg: string, isStarting?: boolean) =>
+    events.hear('srv-1', JSON.stringify({ level: 30, msg, isStarting }))
+  log('other')
+  log('10 %', true)
+  events.becomeReady()
+  log('20 %', true)
+  expect(printed).toEqual(['srv-1: 10 %'])
 })

@@ -11,7 +11,7 @@ const parse = (text: string) => parseKeyFile(Buffer.from(text), 'keys')
 test('a key is the same however its file was saved', () => {
   expect(parse(`\ufeff ${KEY}\t\r\n\r\n# the next one\r\n${KEY}2`)).toEqual([KEY, `${KEY}2`])
   expect(() => parse('# none\n')).toThrow('keys has no key')
-  expect(() => parse(`${KEY}\nsecret`)).toThrow(/^keys: line 2 is no key(?!.*secret)/)
+  expect(() => parse(`${KEY}\nsecret`)).toThrow(/^keys: line 2 is not a key(?!.*secret)/)
 })
 
 test.each([
@@ -24,7 +24,7 @@ test.each([
   ['x'.repeat(64), 'not random'],
   ['01'.repeat(32), 'not random'],
 ])('%s is not a key', (line, why) => {
-  expect(() => parse(`${line}\n${KEY}`)).toThrow(new RegExp(`^keys: line 1 is no key: .*${why}`))
+  expect(() => parse(`${line}\n${KEY}`)).toThrow(new RegExp(`^keys: line 1 is not a key: .*${why}`))
 })
 
 test.each([
@@ -49,7 +49,7 @@ test('keygen appends to a key file, also through a link, and leaves other files 
   expect(await readKeyFile(io.disk, path)).toEqual([first, expect.not.stringContaining(first)])
   expect(statSync(path).mode & 0o777).toBe(0o640)
   writeFileSync(path, 'a letter')
-  await expect(addKey(io, path)).rejects.toThrow('line 1 is no key')
+  await expect(addKey(io, path)).rejects.toThrow('line 1 is not a key')
   expect(readFileSync(path, 'utf8')).toBe('a letter')
 })
 

@@ -184,7 +184,7 @@ describe.each(['emitted', 'thrown'] as const)(
         story.timers.fire()
         await settle()
         expect(story.said.at(-1)).toBe(
-          `srv got no process (spawn node EAGAIN): starting it again in ${seconds} s`,
+          `srv could not be spawned (spawn node EAGAIN): starting it again in ${seconds} s`,
         )
       }
       story.refusal = null
@@ -210,7 +210,9 @@ describe.each(['emitted', 'thrown'] as const)(
     test('ends the whole where it is the first', async () => {
       const story = new Story({ refusal })
       await settle()
-      expect(story.said).toContain('lb got no process (spawn node EAGAIN) before it had started')
+      expect(story.said).toContain(
+        'lb could not be spawned (spawn node EAGAIN) before it had started',
+      )
       expect(story.failureCount).toBeGreaterThan(0)
     })
   },

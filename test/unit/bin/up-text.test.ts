@@ -26,13 +26,13 @@ const divided = status({ members, shards: [shard(0, 1, 3), shard(1, 2, 4)] })
 test('the address of the web page, where there is one', () => {
   const first = (differs: Partial<UpOptions>, port: number | null) =>
     examples(options(differs), false, true, port).split('\n')[0]
-  expect(first({ cip: '0.0.0.0' }, 8000)).toBe('Its web page: http://127.0.0.1:8000/')
-  expect(first({ tlsCert: 'cert' }, 8001)).toBe('Its web page: https://127.0.0.1:8001/')
+  expect(first({ cip: '0.0.0.0' }, 8000)).toBe('Web page: http://127.0.0.1:8000/')
+  expect(first({ tlsCert: 'cert' }, 8001)).toBe('Web page: https://127.0.0.1:8001/')
   expect(first({}, null)).toBe('Try:')
 })
 
 describe('the greeting', () => {
-  const first = 'A cluster starts here: 4 servers and a load balancer, data and logs in /data'
+  const first = 'Starting a cluster: 4 servers and a load balancer, data and logs in /data'
 
   test('says how the keys are divided, and what that survives, where somebody chose it', () => {
     expect(greeting(options())).toBe(first)
@@ -42,7 +42,7 @@ describe('the greeting', () => {
     )
     expect(second({ copies: 1 })).toMatch(/^4 shards, .* there is no failover: /)
     expect(second({ copies: 4 })).toMatch(
-      /^Each key is on 4 servers: all goes on while one of them fails, no more than with 3\.$/,
+      /^Each key is on 4 servers: this tolerates one failure, the same as with 3\.$/,
     )
   })
 })

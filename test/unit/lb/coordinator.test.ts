@@ -331,7 +331,7 @@ describe('forming a cluster', () => {
     story.set('a', 'down').run(TIMING.forgetMs + 10_000)
     expect(story.log('save', 'form')).toEqual(['1200 save new by a'])
     expect(story.why()).toBe(
-      "waiting for server a, which shall form the cluster or has formed it: start what has that data, or wait while it is read; only if it is lost, remove the load balancer's data directory, /lb, and start it again: a new cluster forms",
+      "waiting for server a, which was chosen to bootstrap the cluster: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer's data directory, /lb, and start it again: a new cluster forms",
     )
     story.set('a', 'up').run(0)
     expect(story.log('save', 'form')).toEqual([`${story.nowMs} a form new`])
@@ -804,7 +804,9 @@ describe('why there is no leader', () => {
 
   test('the one that is to form has not', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'a' } }).add('b').add('c')
-    expect(story.why()).toMatch(/^waiting for server a, which shall form the cluster or has /)
+    expect(story.why()).toMatch(
+      /^waiting for server a, which was chosen to bootstrap the cluster: /,
+    )
     story.add('a', { cluster: 'c1' })
     expect(story.why()).toBe('waiting for server a to form the cluster')
   })
@@ -815,7 +817,7 @@ describe('why there is no leader', () => {
     story.add('l', member({ voter: false })).add('x', { cluster: 'other' })
     story.run(TIMING.suspectMs)
     expect(story.why()).toBe(
-      'none for 400 ms, 2 voters answer, asking the servers how far their logs go',
+      'none for 400 ms, 2 voters answer, polling the servers for their log positions',
     )
     story.run(TIMING.askMs)
     expect(story.why()).toBe('none for 500 ms, 2 voters answer, server b was asked to campaign')

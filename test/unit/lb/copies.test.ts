@@ -20,7 +20,7 @@ test('the later of two ends soon, and says where the other one is and what to do
   const copy = network.server('elsewhere', { ...second.data })
   network.run(SOON_MS)
   expect(copy.ended).toBe(
-    `server ${second.data.id} runs already, at b:2, /data/b: what is in /data/elsewhere is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`,
+    `server ${second.data.id} is already running at b:2, /data/b: what is in /data/elsewhere is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`,
   )
   expect(network.servers.filter(({ ended }) => ended)).toEqual([copy])
   network.run(10_000)

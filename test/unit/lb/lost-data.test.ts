@@ -16,7 +16,7 @@ describe('all servers are new, and the load balancer is not', () => {
     network.run(LONG_MS)
     expect(network.clusters()).toEqual(['none'])
     expect(lb.why()).toMatch(
-      /: start what has that data, or wait while it is read; only if it is lost, remove the load balancer's data directory, \/data\/lb, and start it again: a new cluster forms$/,
+      /: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer's data directory, \/data\/lb, and start it again: a new cluster forms$/,
     )
     for (const { said } of servers) expect(said).toEqual([`load balancer lb:1 says: ${lb.why()}`])
     const next = network.balancer('lb')
