@@ -1,5 +1,5 @@
 /**
- * The pictures of docs/guides/web-page.md, taken by Chromium from a real cluster under load, on loopback.
+ * Takes the screenshots of docs/guides/web-page.md with Chromium, from a real cluster under load.
  *
  *     npm run docs:page
  */
@@ -15,7 +15,7 @@ import { atEnd, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 
 const FOLDER = 'docs/images'
-/** So many that their move takes some seconds. */
+/** Enough keys for the migration to take several seconds. */
 const KEYS = 200_000
 const VALUE = JSON.stringify({ name: 'Ada', plan: 'pro', note: 'x'.repeat(200) })
 const WAIT_MS = 120_000
@@ -30,11 +30,11 @@ const end = atEnd(async () => {
   await Promise.all([cluster.stop(), browser.close()])
 })
 
-/** Writes so many keys from the first on, and reads others. */
+/** Writes and reads consecutive keys, starting at `first`. */
 function use({ cport: port }: ServerProcess, first: number, writes: number, reads: number) {
   const keys = (count: number) => Array.from({ length: count }, (_, at) => `user:${first + at}`)
   const sets = keys(writes).map((key) => `set ${key} 0 0 ${VALUE.length} noreply\r\n${VALUE}\r\n`)
-  // The last question ends the answer also where the get fails.
+  // The final `get-servers` terminates the reply even if the get fails.
   const requests = `${sets.join('')}get ${keys(reads).join(' ')}\r\nget-servers`
   return ask(cluster.serversIo, { host: '127.0.0.1', port }, requests, 'server', WAIT_MS)
 }

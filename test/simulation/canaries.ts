@@ -1,25 +1,22 @@
 /**
- * Planted bugs, to prove that the simulator finds what it should.
- *
- * A canary is an edit of the compiled sources, made in a copy of them, so that
- * nothing of it is in a normal build. An edit that no longer fits says so: each
- * text must stand in its file exactly once.
+ * Planted bugs (canaries), which prove that the simulator finds what it should. Each patches a copy
+ * of the compiled sources. Its search text must occur exactly once in its file, or planting fails.
  */
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Canary {
   readonly name: string
-  /** What the bug is, for people. */
+  /** Describes the bug in the results table. */
   readonly what: string
-  /** Each of a file under dist-test/src. */
+  /** File paths are relative to dist-test/src. */
   readonly edits: readonly (readonly [file: string, find: string, replace: string])[]
 }
 
 export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-unconfirmed',
-    what: 'a server reads for another shard without asking whether what it has is the newest',
+    what: 'a server reads for another shard without confirming that its data is current',
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
@@ -44,7 +41,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-half-flushed',
-    what: 'a flush_all clears the shard of the server that takes it, and no other',
+    what: 'a flush_all clears only the shard of the server that receives it',
     edits: [
       ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
       ['server/shards/routing/flush-all.js', 'shard < known.length', 'false'],
@@ -63,7 +60,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-forgotten',
-    what: 'a server that starts again takes all keys for its own',
+    what: 'a restarted server assumes that it owns all keys',
     edits: [
       ['server/member.js', 'replica.machine.config.shard ?? this.#known?.place', 'undefined'],
     ],
@@ -81,7 +78,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-false-miss',
-    what: 'keys of a shard that does not answer count as missing',
+    what: 'keys of an unresponsive shard are reported as missing',
     edits: [
       [
         'server/shards/routing/remote-reads.js',
@@ -92,7 +89,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-lifetime',
-    what: "another shard's items are told to expire by that shard's log time",
+    what: "another shard's items report their expiry in that shard's log time",
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
@@ -104,7 +101,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'shard-mixed-up',
-    what: 'reads that share a question to another shard all get the first items of its answer',
+    what: 'reads batched into one request to another shard all get the first items of the reply',
     edits: [
       [
         'server/shards/routing/remote-reads.js',
@@ -115,7 +112,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-late-answer',
-    what: 'what another shard says of an earlier piece counts for the one on its way',
+    what: 'a reply about an earlier migration batch is applied to the current one',
     edits: [
       [
         'server/shards/migration/planner.js',
@@ -126,12 +123,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-part-missing',
-    what: 'the last items of a piece are not logged where it arrives',
+    what: 'the target shard does not log the last items of a batch',
     edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
   },
   {
     name: 'move-gone-too-soon',
-    what: 'a shard removes the items that it gives away before the other one has them',
+    what: 'the source shard deletes items before the target has them',
     edits: [
       [
         'server/shards/migration/planner.js',
@@ -142,7 +139,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-unordered',
-    what: 'writes that wait for their keys to arrive go on in the opposite order',
+    what: 'writes that wait for a migration resume in reverse order',
     edits: [
       [
         'server/shards/routing/held-writes.js',
@@ -153,7 +150,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-new-unique',
-    what: 'an item gets another CAS unique when it moves',
+    what: "an item's CAS unique changes when it migrates",
     edits: [
       [
         'server/shards/migration/migrator.js',
@@ -164,7 +161,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-taken-twice',
-    what: 'a piece that has arrived is taken once more',
+    what: 'a batch is imported twice',
     edits: [
       [
         'server/shards/migration/planner.js',
@@ -175,7 +172,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-late-taken',
-    what: 'news that a piece was taken comes late, and deletes the items that have come back',
+    what: 'a late import acknowledgement deletes items that have migrated back',
     edits: [
       [
         'server/shards/migration/planner.js',
@@ -191,7 +188,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-asks-once',
-    what: 'a shard that gets no answer does not ask for the items again',
+    what: 'the target shard does not retry an unanswered request for items',
     edits: [
       [
         'server/shards/migration/migrator.js',
@@ -202,24 +199,24 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-recovered-unique',
-    what: 'a recovered shard goes on from its own CAS uniques, whatever the others have given',
+    what: 'a recovered shard ignores the CAS uniques that other shards have issued',
     edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - place)', '0']],
   },
   {
     name: 'move-still-written',
-    what: 'a shard takes writes for keys that have left it',
+    what: 'a shard accepts writes for keys that have migrated away',
     edits: [['server/replica/proposer.js', '!takesHash(shard, hash, epoch)', 'false']],
   },
   {
     name: 'move-still-read',
-    what: 'a shard reads keys that have left it',
+    what: 'a shard serves reads for keys that have migrated away',
     edits: [
       ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
     ],
   },
   {
     name: 'move-counts-as-stored',
-    what: 'a write whose key has left counts as stored',
+    what: 'a write to a key that has migrated away is reported as stored',
     edits: [
       [
         'server/requests/outbox.js',
@@ -230,22 +227,22 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-unique-again',
-    what: 'a shard gives CAS uniques that items had which came to it',
+    what: 'a shard reuses the CAS uniques of imported items',
     edits: [['server/keystore/state-machine.js', 'this.#firstPlace = firstPlace;', '']],
   },
   {
     name: 'move-leftovers',
-    what: 'a recovered shard keeps the items of keys that have left it',
+    what: 'a recovered shard keeps items that have migrated away',
     edits: [['server/shards/migration/planner.js', 'foreignRanges(recovered)', '[]']],
   },
   {
     name: 'move-past-flush',
-    what: 'a piece that moves during a flush_all keeps its items',
+    what: 'a batch that migrates during a flush_all keeps its items',
     edits: [['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)']],
   },
   {
     name: 'move-old-lifetime',
-    what: 'items that move are told to expire by the log time of the shard that they come from',
+    what: "migrated items keep their expiry in the source shard's log time",
     edits: [
       [
         'server/shards/migration/migrator.js',
@@ -257,7 +254,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'move-recovered-owner',
-    what: 'a shard that was recovered from old data takes the keys for its own that it had then',
+    what: 'a shard recovered from old data claims the ranges that it owned then',
     edits: [
       ['protocol/cluster/shard-map.js', 'if (moves?.isUnsure)\n        return [];', ''],
       ['protocol/cluster/shard-map.js', 'if (moves.isUnsure)\n        return false;', ''],
@@ -265,7 +262,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'log-time-by-wall-clock',
-    what: 'a new leader takes the wall clocks of the voters for log time',
+    what: "a new leader uses the voters' wall clocks as log time",
     edits: [
       ['server/raft/raft.js', 'wallMs: this.logTimeMs, clockMs', 'wallMs: this.#wallMs, clockMs'],
       [
@@ -277,7 +274,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'hasty-candidate',
-    what: 'a candidate waits no longer for votes where disks are slow',
+    what: 'a candidate does not extend its timeout when disks are slow',
     edits: [
       ['server/raft/raft.js', 'DISK_DELAY_FACTOR * (this.#nowMs - this.#savingSinceMs)', '0'],
       ['server/raft/raft.js', 'Math.min(VOTE_BACKOFF_MAX, 2 * this.#voteBackoff)', '1'],
@@ -285,32 +282,32 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'slow-is-silent',
-    what: 'followers that are writing, or have a long value coming in, count as silent',
+    what: 'followers that are syncing or receiving a large value count as unresponsive',
     edits: [['server/raft/raft.js', 'if (message.busy !== undefined) {', 'if (false) {']],
   },
   {
     name: 'forgotten-vote',
-    what: 'the term is written to disk before a vote is given, the vote is not',
+    what: 'the term is persisted before a vote is granted, but the vote is not',
     edits: [['server/log/vote-file.js', "vote || '-'", "'-'"]],
   },
   {
     name: 'outcome-forgotten',
-    what: 'the outcomes of runs are forgotten before their sender has heard them',
+    what: 'the results of forwarded batches are dropped before their sender has them',
     edits: [['server/keystore/sessions.js', 'Math.min(run.heard, session.run)', 'session.run']],
   },
   {
     name: 'session-left-out',
-    what: 'sessions are in no keystore file and no snapshot',
+    what: 'snapshots omit the sessions',
     edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
   },
   {
     name: 'run-twice',
-    what: 'a run that was sent again is applied again',
+    what: 'a retransmitted batch of writes is applied twice',
     edits: [['server/keystore/sessions.js', 'if (run.run <= session.run) {', 'if (false) {']],
   },
   {
     name: 'number-twice',
-    what: "a client's write that was sent again is applied again",
+    what: "a client's retried write is applied twice",
     edits: [
       [
         'server/keystore/sessions.js',
@@ -321,17 +318,17 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'number-after-end',
-    what: "a late copy of a client's write is applied though its outcome was heard",
+    what: "a late duplicate of a client's completed write is applied",
     edits: [['server/keystore/sessions.js', 'if (number <= session.heard)', 'if (false)']],
   },
   {
     name: 'run-overtakes',
-    what: 'a run is applied though one before it is missing',
+    what: 'a forwarded batch is applied although its predecessor is missing',
     edits: [['server/keystore/sessions.js', 'if (run.run > session.run + 1)', 'if (false)']],
   },
   {
     name: 'old-leader-believed',
-    what: 'an old leader that has no room is believed though another one may have the run',
+    what: "an old leader's out-of-space error is trusted although a newer leader may have the batch",
     edits: [['server/requests/outbox.js', 'if (write.openCount === 1)', 'if (true)']],
   },
   {
@@ -347,12 +344,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'earlier-term-commit',
-    what: "an earlier term's entry is committed by counting",
+    what: "an earlier term's entry is committed by counting replicas",
     edits: [['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')']],
   },
   {
     name: 'blind-truncation',
-    what: 'an append cuts the log behind it even where it agrees',
+    what: 'an append truncates the log even without a conflict',
     edits: [
       [
         'server/raft/raft.js',
@@ -363,7 +360,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'stale-read',
-    what: 'a leader serves reads without asking whether it still leads',
+    what: 'a leader serves reads without confirming its leadership',
     edits: [
       [
         'server/raft/read-rounds.js',
@@ -374,13 +371,13 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'read-before-noop',
-    what: 'a read index from before an entry of the own term is committed',
+    what: 'a leader issues a read index before committing an entry of its term',
     edits: [['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {']],
   },
   {
-    // Seeds hardly ever find it, as it takes more than three voters: the script read_follower_five holds the rule.
+    // Seeds rarely find this: it needs over three voters. The script read_follower_five covers it.
     name: 'asker-is-enough',
-    what: "a follower's question for a read index confirms its leader without a quorum",
+    what: "a follower's ReadIndex request confirms the leader without a quorum",
     edits: [
       [
         'server/raft/raft.js',
@@ -391,19 +388,19 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'asker-before-noop',
-    what: "a follower's question is answered before an entry of the leader's own term is committed",
+    what: "a leader answers a follower's ReadIndex request before committing an entry of its term",
     edits: [
       ['server/raft/raft.js', 'if (isConfirmed && this.#hasCommittedOwn)', 'if (isConfirmed)'],
     ],
   },
   {
     name: 'chunk-kept',
-    what: 'a write that waits for a leader keeps the memory it was read into',
+    what: 'a write that waits for a leader still points into a reused read buffer',
     edits: [['server/requests/forwarder.js', 'command: Buffer.from(command),', 'command,']],
   },
   {
     name: 'config-on-uncommitted',
-    what: 'a membership change while the one before it is not committed',
+    what: 'a membership change starts before the previous one is committed',
     edits: [
       [
         'server/raft/raft.js',
@@ -425,7 +422,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'sets-before-apply',
-    what: 'sets that came together are answered when they are proposed',
+    what: 'batched sets are answered when they are proposed',
     edits: [
       [
         'server/replica/replica.js',
@@ -436,12 +433,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'sets-miscounted',
-    what: 'sets that came together count as one where the replies of an entry are given out',
+    what: "batched sets count as one when an entry's replies are distributed",
     edits: [['server/requests/proposals.js', '++commandCount < write.count', 'false']],
   },
   {
     name: 'sets-uncounted',
-    what: 'sets that came together count as one where an entry may take no more',
+    what: "batched sets count as one toward an entry's command limit",
     edits: [
       [
         'server/replica/parts.js',
@@ -452,7 +449,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'joins-late',
-    what: 'a command joins an entry that is on its way to disks already',
+    what: 'a command is added to an entry that is already being written',
     edits: [
       [
         'server/raft/raft.js',
@@ -491,12 +488,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'seal-left-loose',
-    what: 'a batch is written behind a seal that nothing has made durable',
+    what: 'a batch is written after a seal that is not durable',
     edits: [['server/log/log-store.js', 'const loose = this.#looseSeal;', 'const loose = null;']],
   },
   {
     name: 'room-over-entries',
-    what: 'a batch is written where room is still being made, and is lost under it',
+    what: 'a batch is written into space that is still being preallocated, and is overwritten',
     edits: [
       [
         'server/log/preallocation.js',
@@ -507,12 +504,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'memory-too-soon',
-    what: "the log's memory is used again while entries that stand in it are still needed",
+    what: 'a log buffer is reused while its entries are still needed',
     edits: [['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false']],
   },
   {
     name: 'torn-record',
-    what: 'a torn record is taken as whole',
+    what: 'a torn record is accepted as complete',
     edits: [
       [
         'server/log/record.js',
@@ -523,7 +520,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'old-log-elected',
-    what: 'votes are given to logs that are behind',
+    what: 'votes are granted to candidates with outdated logs',
     edits: [
       [
         'server/raft/raft-log.js',
@@ -534,7 +531,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'gap-accepted',
-    what: 'an append is taken though the entry before it does not match',
+    what: 'an append is accepted although the preceding entry does not match',
     edits: [
       [
         'server/raft/raft.js',
@@ -550,12 +547,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'page-cache-trusted',
-    what: 'what is readable at a start is taken for durable',
+    what: 'data that is readable at startup is assumed to be durable',
     edits: [['server/log/log-store.js', 'this.#resume(unsealedFirst)', 'this.#resume(null)']],
   },
   {
     name: 'time-goes-back',
-    what: 'log time starts from what the voters take for it, whatever the log says',
+    what: "log time starts from the voters' estimate, even if the log is ahead of it",
     edits: [
       ['server/raft/raft.js', 'Math.max(this.log.lastTimeMs, medianMs)', 'medianMs'],
       [
@@ -566,15 +563,15 @@ export const CANARIES: readonly Canary[] = [
     ],
   },
   {
-    // Since members know sessions seeds hardly ever find it: node.test.ts holds the rule.
+    // Sessions mask this, so seeds rarely find it. The replica's unit tests cover it.
     name: 'overtaking',
-    what: 'a write overtakes one of its connection that waits to be sent again',
+    what: 'a write overtakes an earlier one of its connection that awaits a retry',
     edits: [['server/requests/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
   },
   {
-    // Seeds hardly ever find it: log-store.test.ts holds the rule, in many tests.
+    // Seeds rarely find this; log-store.test.ts covers it.
     name: 'forgotten-debt',
-    what: 'a log that damage cut short forgets that it had more',
+    what: 'a log truncated by corruption forgets its repair target',
     edits: [
       [
         'server/log/log-store.js',
@@ -585,20 +582,20 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'not-alone',
-    what: 'a segment is begun while a batch is on its way to the one before',
+    what: 'a segment is created while a write to the previous one is in flight',
     edits: [['server/log/log-store.js', 'while (this.#isWriting)', 'while (false)']],
   },
   {
-    // Seeds hardly ever find it: the script snapshot holds the rule.
+    // Seeds rarely find this; the Raft script `snapshot` covers it.
     name: 'unheard-snapshot',
-    what: 'a snapshot that is no news is not acknowledged',
+    what: 'a redundant snapshot is not acknowledged',
     edits: [
       ['server/raft/raft.js', 'this.#isAckDue = true;\n        const isHere', 'const isHere'],
     ],
   },
   {
     name: 'cut-too-far',
-    what: 'the log is cut to what the next keystore file will hold',
+    what: 'the log is compacted up to a snapshot that is not written yet',
     edits: [
       [
         'server/snapshots/keystore-files.js',
@@ -609,14 +606,14 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'forgotten-flush',
-    what: 'a keystore file does not bring back a flush_all that is pending',
+    what: 'a snapshot does not restore a pending flush_all',
     edits: [
       ['server/keystore/state-machine.js', 'this.#flushAtMs = flushAtMs;', 'this.#flushAtMs = 0;'],
     ],
   },
   {
     name: 'incr-where-asked',
-    what: 'the server that is asked to increment adds, and sets what came of it',
+    what: 'the receiving server executes an increment as a read and a set',
     edits: [
       [
         'server/memcached/connection.js',
@@ -637,7 +634,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'unlogged-touch',
-    what: 'a get and touch touches nothing but the reply',
+    what: 'a get-and-touch changes only its reply, not the item',
     edits: [
       [
         'server/memcached/touching-reads.js',
@@ -648,7 +645,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'win-twice',
-    what: 'who wins is told from what the item was when it was asked for',
+    what: 'the recache winner is chosen from the item as it was when the request arrived',
     edits: [
       [
         'server/memcached/read-queue.js',
@@ -659,7 +656,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'append-keeps-unique',
-    what: 'what was appended to keeps its cas unique',
+    what: "an append keeps the item's CAS unique",
     edits: [
       [
         'server/keystore/state-machine.js',
@@ -670,7 +667,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'neighbours-unique',
-    what: 'in the binary protocol a set of a group is answered with the cas unique of the one before it',
+    what: "a batched binary set is answered with the previous set's CAS unique",
     edits: [
       [
         'protocol/memcached/binary-replies.js',
@@ -681,7 +678,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'failed-get-missed',
-    what: 'in the binary protocol a get that failed is answered as one that found nothing',
+    what: 'a failed binary get is reported as a miss',
     edits: [
       [
         'protocol/memcached/binary-replies.js',
@@ -693,7 +690,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'quiet-failure',
-    what: 'in the binary protocol a quiet write that failed is not answered, as if it had succeeded',
+    what: 'a failed quiet binary write gets no reply, which implies success',
     edits: [
       [
         'protocol/memcached/binary-replies.js',
@@ -702,22 +699,21 @@ export const CANARIES: readonly Canary[] = [
       ],
     ],
   },
-  // Of leases some rules are held by scripts in test/testdata/raft alone, as hundreds of seeds did not
-  // show where they were broken: lease_counts, lease_conflict, lease_config, lease_uncommitted,
-  // lease_same_term and lease_owing.
+  // Hundreds of seeds did not expose violations of some lease rules, so only the lease_* scripts in
+  // test/testdata/raft cover those.
   {
     name: 'lease-too-long',
-    what: 'a lease is longer than voters withhold their votes',
+    what: 'a lease outlasts the time for which voters withhold their votes',
     edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1.5']],
   },
   {
     name: 'lease-without-margin',
-    what: 'a lease is as long as voters withhold their votes, whose clocks may run faster',
+    what: 'a lease has no margin for voters with faster clocks',
     edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1']],
   },
   {
     name: 'lease-from-answer',
-    what: 'a lease runs from the answer of a quorum, not from the sending',
+    what: "a lease starts at the quorum's reply instead of at the request",
     edits: [
       ['server/raft/lease.js', 'confirmed(round) {', 'confirmed(round, monotonicMs, wallMs) {'],
       [
@@ -734,12 +730,12 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'lease-by-one-clock',
-    what: 'a lease goes by the monotonic clock alone, which stands still in a machine that is suspended',
+    what: 'a lease uses only the monotonic clock, which stops during a suspend',
     edits: [['server/raft/lease.js', ' && this.#covers(wallMs - since.wallMs)', '']],
   },
   {
     name: 'lease-through-handover',
-    what: 'a leader that hands over keeps its lease',
+    what: 'a leader keeps its lease during a leadership transfer',
     edits: [
       [
         'server/raft/raft.js',
@@ -750,7 +746,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'lease-before-noop',
-    what: 'a new leader has a lease before an entry of its own term is committed',
+    what: 'a new leader holds a lease before committing an entry of its term',
     edits: [
       [
         'server/raft/raft.js',
@@ -762,7 +758,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'promise-lost-at-start',
-    what: 'a voter that was started again does not withhold its vote',
+    what: 'a restarted voter does not withhold its vote',
     edits: [['server/raft/raft.js', 'if (this.#keepsPromises)\n', 'if (false)\n']],
   },
   {
@@ -778,7 +774,7 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'promise-lost-on-standing',
-    what: 'a voter that withholds its vote from others stands itself',
+    what: 'a voter campaigns while it must withhold its vote',
     edits: [
       ['server/raft/raft.js', 'if (this.#keepsPromises && this.#isWithholding) {', 'if (false) {'],
     ],
@@ -787,8 +783,8 @@ export const CANARIES: readonly Canary[] = [
 
 /**
  * @param compiled The compiled tree.
- * @returns the files under its src that the bug changes, with the bug in them.
- * @throws Error where it does not fit the code any more.
+ * @returns the patched source files.
+ * @throws Error if an edit no longer matches the code.
  */
 export function withBug({ name, edits }: Canary, compiled: string): Map<string, string> {
   const files = new Map<string, string>()
