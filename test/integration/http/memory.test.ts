@@ -131,7 +131,7 @@ async function heldFor(wireCount: number, text: string): Promise<number> {
 
 test.each([
   ['of a value', `PUT ${KEY}`, 200_000, 4],
-  ['that nobody reads', `POST ${KEY}?incr=1`, 15_000, 20],
+  ['that is never read', `POST ${KEY}?incr=1`, 15_000, 20],
 ])('a body %s that arrives one byte at a time uses no extra memory', async (_, ...sent) => {
   const [line, byteCount, wireCount] = sent
   const head = `${line} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`

@@ -336,7 +336,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     ['in add', 'add a 0 0 2\r\nabcdversion\r\n', CHUNK, 'version'],
     ['in cas', 'cas a 0 0 2 1\r\nabcdversion\r\n', CHUNK, 'version'],
     [
-      'shorter, goes on into the next line',
+      'shorter, continues into the next line',
       'set a 0 0 5\r\nab\r\nc\r\n',
       'write set a 0 0 5\\r\\nab\\r\\nc\\r\\n',
     ],
@@ -475,7 +475,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     ['without its block', 'ms a 1\r\nx\r'],
   ]),
   group('not this protocol', [
-    ['binary magic first: the other decoder goes on', '\x80\x00\x00\x00', 'binary'],
+    ['binary magic first: the binary decoder takes over', '\x80\x00\x00\x00', 'binary'],
     ['binary magic first, what follows is no text', '\x80\r\nversion\r\n', 'binary'],
     [
       'binary magic later is an unknown command',

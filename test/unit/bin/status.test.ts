@@ -45,8 +45,8 @@ test.each([
   ['a text', '"status"'],
   ['a list', '[]'],
   ['an object of another kind', '{}'],
-  ['members that are none', '{"members":[{}]}'],
-  ['a leader that is none', JSON.stringify({ ...status(), leader: 7 })],
+  ['invalid members', '{"members":[{}]}'],
+  ['an invalid leader', JSON.stringify({ ...status(), leader: 7 })],
   ['a text for a number', withMember({ lastIndex: '7' })],
   ['a member that lacks something', withMember({ note: undefined })],
 ])('a peer that answers %s does not speak this protocol', async (_, line) => {

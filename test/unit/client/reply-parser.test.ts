@@ -85,10 +85,10 @@ test.each([
   ['a line end without its first half', 'STORED\n'],
   ['an endless line', 'x'.repeat(4_097)],
   ['a value without a length', 'VALUE k 0\r\n'],
-  ['a length that is none', 'VALUE k 0 x\r\n'],
-  ['flags that are none', 'VALUE k -1 1\r\n'],
+  ['an invalid length', 'VALUE k 0 x\r\n'],
+  ['invalid flags', 'VALUE k -1 1\r\n'],
   ['a value longer than any', 'VALUE k 0 16777217\r\n'],
-  ['a CAS unique that is none', 'VALUE k 0 1 x\r\n'],
+  ['an invalid CAS unique', 'VALUE k 0 1 x\r\n'],
   ['a value that does not end where it should', 'VALUE k 0 1\r\nxyz\r\n'],
 ])('an invalid reply: %s', (_, text) => {
   expect(() => parse([Buffer.from(text)])).toThrow(ProtocolError)

@@ -108,7 +108,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
       ['touch', requestPacket(0x1c, { key: 'a', extras: word(9) }) + NOOP, 'touch a 9', '0'],
       ['noop', NOOP + NOOP, '0', '0'],
       ['version', requestPacket(0x0b) + NOOP, '0 1.6.45', '0'],
-      ['quit: nothing behind it counts', requestPacket(0x07) + NOOP, '0', 'quit'],
+      ['quit: later requests are ignored', requestPacket(0x07) + NOOP, '0', 'quit'],
       ['quiet quit has no reply', requestPacket(0x17) + NOOP, 'silence', 'quit'],
       ['stats', requestPacket(0x10) + NOOP, 'stats', '0'],
       ['stats of a kind', requestPacket(0x10, { key: 'settings' }), 'stats settings'],
@@ -119,9 +119,9 @@ const GROUPS: readonly [string, readonly Case[]][] = [
         UNKNOWN,
         '0',
       ],
-      ['logins where nobody has to log in', requestPacket(0x20) + NOOP, UNKNOWN, '0'],
+      ['login mechanisms without authentication', requestPacket(0x20) + NOOP, UNKNOWN, '0'],
       [
-        'a login where nobody has to log in',
+        'a login without authentication',
         requestPacket(0x21, { key: 'PLAIN', value: '\0a\0b' }) + NOOP,
         UNKNOWN,
         '0',
@@ -372,7 +372,7 @@ describe('logins', () => {
   test.each([
     ['a login', plain, ['auth anna secret']],
     [
-      'for somebody else',
+      'on behalf of another user',
       requestPacket(0x21, { key: 'PLAIN', value: 'x\0anna\0secret' }),
       ['auth anna secret'],
     ],

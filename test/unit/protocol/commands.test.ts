@@ -225,7 +225,7 @@ describe('canonical commands', () => {
     ['two blanks', 'get k  exptime=1\r\n'],
     ['a blank at the end', 'get k \r\n'],
     ['base64 of a key that needs none', 'delete YWI= base64\r\n'],
-    ['base64 that is none', 'delete !!! base64\r\n'],
+    ['invalid base64', 'delete !!! base64\r\n'],
     ['base64 spelled with other bits at its end', 'delete YSBj/R== base64\r\n'],
     ['base64 that is not last', 'delete YSBi base64 stale\r\n'],
     ['a newline in a key', 'delete a\nb\r\n'],

@@ -199,7 +199,7 @@ describe.each<[string, (readonly [line: string, request: string])[]]>([
     ],
   ],
   [
-    'what nobody knows',
+    'unknown commands',
     [
       ['bogus', 'refuse ERROR'],
       ['bogus noreply', ''],

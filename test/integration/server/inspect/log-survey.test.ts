@@ -274,9 +274,9 @@ describe('a server that writes concurrently', () => {
 
   const CASES = [
     ['a seal', true, false],
-    ['a seal and room', true, true],
+    ['a seal and preallocated space', true, true],
     ['no seal', false, false],
-    ['no seal but room', false, true],
+    ['preallocated space but no seal', false, true],
   ] as const
 
   test.each(CASES)('once, over %s: nothing is reported', async (_, isSealed, hasRoom) => {

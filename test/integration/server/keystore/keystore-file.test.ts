@@ -262,7 +262,7 @@ describe('formats', () => {
     ['marks', OLD_HEADER, [['k', item('', { marks: STALE })]]],
     ['a CAS unique past 2^53', OLD_HEADER, [['k', item('', { casUnique: 2n ** 53n })]]],
   ] as [string, KeystoreHeader, Items][])(
-    '1 is not written with %s',
+    'format 1 is not written with %s',
     async (what, header, items) => {
       const disk = await written(SMALL)
       await expect(write(disk, header, items)).rejects.toThrow(`cannot store ${what}`)
@@ -275,12 +275,8 @@ describe('formats', () => {
     ['a number too few', `keystore 2 cluster-1 0 42 3 5 0 ${configJson}`, ''],
     ['a number too many', `keystore 1 cluster-1 0 42 3 5 0 0 ${configJson}`, ''],
     ['a first line of other words', 'keystore 2 cluster-1', ''],
-    ['marks that are none', `keystore 2 c 0 42 3 5 0 1 ${configJson}`, 'k 0 0 1 256 0\r\n\r\n'],
-    [
-      'a key in base64 that is none',
-      `keystore 2 c 0 42 3 5 0 1 ${configJson}`,
-      'k 0 0 1 128 0\r\n\r\n',
-    ],
+    ['invalid state bits', `keystore 2 c 0 42 3 5 0 1 ${configJson}`, 'k 0 0 1 256 0\r\n\r\n'],
+    ['an invalid base64 key', `keystore 2 c 0 42 3 5 0 1 ${configJson}`, 'k 0 0 1 128 0\r\n\r\n'],
     [
       'a key in base64 that needs none',
       `keystore 2 c 0 42 3 5 0 1 ${configJson}`,
@@ -332,7 +328,7 @@ describe('corruption', () => {
     [1, SMALLEST, { ...HEADER, format: 1, flushAtMs: 0 }],
     [2, SMALL, HEADER],
   ] as [number, Items, KeystoreHeader][])(
-    'of any bit of format %d is noticed',
+    'of any bit of format %d is detected',
     async (_, items, header) => {
       const disk = await written(items, header)
       const { length } = disk.bytes(PATH)

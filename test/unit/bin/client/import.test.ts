@@ -320,7 +320,7 @@ test('a failed line is named, and no line after a gap counts as stored', async (
   expect(client.items.size).toBe(1_000)
 })
 
-test('a line that can not be read is named, and all before it are stored', async () => {
+test('an unparsable line is named, and all earlier lines are stored', async () => {
   writeItems(...numbered(20))
   const whole = readFileSync(path, 'utf8')
   writeFileSync(path, whole.replace('"value":"v15"', '"value":15'))

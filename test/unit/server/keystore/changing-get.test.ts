@@ -96,7 +96,7 @@ describe('recache', () => {
     ['less is left', {}, 'recache=31', '30/30 W, 30 s, marks 2, cas 5'],
     ['as much is left', {}, 'recache=30', '30/30, unchanged'],
     ['it never expires', { expiresAtMs: 0 }, 'recache=99', '-1/-1, unchanged'],
-    ['somebody has won', { marks: WON }, 'recache=99', '30/30 Z, unchanged'],
+    ['another reader has won', { marks: WON }, 'recache=99', '30/30 Z, unchanged'],
     ['it was touched before', {}, 'exptime=90 recache=60', '30/90, 90 s, marks 0, cas 5'],
     ['it is touched after', {}, 'recache=60 exptime=90', '30/90 W, 90 s, marks 2, cas 5'],
   ])('where %s', (_, fields, asked, result) => {

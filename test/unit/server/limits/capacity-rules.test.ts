@@ -107,14 +107,14 @@ describe('disk space', () => {
 
   const voter = (room: Room | null, isLive = true): VoterRoom => ({ room, isLive })
   test.each<[string, VoterRoom[], boolean]>([
-    ['all have room', [voter('enough'), voter('enough'), voter('enough')], false],
+    ['all have space', [voter('enough'), voter('enough'), voter('enough')], false],
     ['one of three has none', [voter('enough'), voter('enough'), voter('low')], false],
     ['two of three have none', [voter('enough'), voter('scarce'), voter('low')], true],
     ['one has none and one is dead', [voter('enough'), voter('low'), voter(null, false)], true],
     ['two are dead: that is another story', [voter('enough'), voter(null, false)], false],
     ['one has none and one did not say', [voter('enough'), voter('low'), voter(null)], false],
     ['one of two has none', [voter('low'), voter('enough')], true],
-    ['nobody is there', [], false],
+    ['there are no voters', [], false],
   ])('a quorum lacks space: %s', (_, voters, isShort) => {
     expect(lacksQuorum(voters, ['low', 'scarce', 'none'])).toBe(isShort)
   })

@@ -35,7 +35,7 @@ const SIXTEEN = 'a b c d -e -f -g -h -i -j -k -l -m -n -o -p'
 
 const ROWS: readonly Row[] = [
   {
-    title: 'one server, nobody else',
+    title: 'a single server',
     config: 'a floor 2',
     registered: 'a',
     caughtUp: 'a',
@@ -75,7 +75,7 @@ const ROWS: readonly Row[] = [
     why: 'server b becomes a voter: has caught up',
   },
   {
-    title: 'the third voter raises the floor to 3',
+    title: 'the third voter raises the minimum voter count to 3',
     config: 'a b -c floor 2',
     registered: 'a b c',
     caughtUp: 'a b c',
@@ -83,7 +83,7 @@ const ROWS: readonly Row[] = [
     why: 'server c becomes a voter: has caught up',
   },
   {
-    title: 'the fourth voter leaves the floor at 3',
+    title: 'the fourth voter leaves the minimum at 3',
     config: 'a b c -d floor 3',
     registered: 'a b c d',
     caughtUp: 'd',
@@ -91,7 +91,7 @@ const ROWS: readonly Row[] = [
     why: 'server d becomes a voter: has caught up',
   },
   {
-    title: 'the fifth voter leaves the floor at 3',
+    title: 'the fifth voter leaves the minimum at 3',
     config: 'a b c d -e floor 3',
     registered: 'a b c d e',
     caughtUp: 'e',
@@ -118,7 +118,7 @@ const ROWS: readonly Row[] = [
     why: 'server e becomes a voter: has caught up',
   },
   {
-    title: 'a floor that was reached never sinks',
+    title: 'the minimum voter count never decreases',
     config: 'a -b floor 3',
     registered: 'a b',
     caughtUp: 'b',
@@ -126,7 +126,7 @@ const ROWS: readonly Row[] = [
     why: 'server b becomes a voter: has caught up',
   },
   {
-    title: 'a sixth server stands by',
+    title: 'a sixth server is a standby',
     config: 'a b c d e -f floor 3',
     registered: 'a b c d e f',
     caughtUp: 'a b c d e f',
@@ -134,7 +134,7 @@ const ROWS: readonly Row[] = [
     why: '5 voters are enough, 1 more stand by',
   },
   {
-    title: 'a server that will stand by still joins',
+    title: 'a future standby still joins',
     config: 'a b c d e floor 3',
     registered: 'a b c d e f',
     caughtUp: '',
@@ -150,7 +150,7 @@ const ROWS: readonly Row[] = [
     why: 'server c becomes a voter: has caught up',
   },
   {
-    title: 'a learner that the leader hears gets its vote, whoever else knows of it',
+    title: 'a learner that responds to the leader is promoted, whatever others report',
     config: 'a -b floor 2',
     registered: 'a',
     caughtUp: 'a b',
@@ -207,7 +207,7 @@ const ROWS: readonly Row[] = [
     why: ALL_VOTE,
   },
   {
-    title: 'nobody registered, nothing changes',
+    title: 'without registrations nothing changes',
     config: 'a b c floor 3',
     registered: '',
     caughtUp: '',
@@ -239,7 +239,7 @@ const ROWS: readonly Row[] = [
     why: 'server e becomes a voter: has caught up',
   },
   {
-    title: 'a dead voter is removed while the rest stays at the floor',
+    title: 'a dead voter is removed if the minimum voter count remains',
     config: 'a b c d floor 3',
     registered: 'a b c d',
     caughtUp: 'b c',
@@ -258,7 +258,7 @@ const ROWS: readonly Row[] = [
     notes: { d: 'silent 29 s, dead after 30 s' },
   },
   {
-    title: 'at the floor a dead voter is kept where nobody stands by',
+    title: 'at the minimum, a dead voter is kept if there is no standby',
     config: 'a b c floor 3',
     registered: 'a b c',
     caughtUp: '',
@@ -268,7 +268,7 @@ const ROWS: readonly Row[] = [
     notes: { c: 'dead 42 s, kept: removing it would leave 2 voters' },
   },
   {
-    title: 'at the floor of two as well',
+    title: 'at a minimum of two, a dead voter is kept as well',
     config: 'a b floor 2',
     registered: 'a b',
     caughtUp: '',
@@ -278,7 +278,7 @@ const ROWS: readonly Row[] = [
     notes: { b: 'dead 42 s, kept: removing it would leave 1 voter' },
   },
   {
-    title: 'at the floor a learner that stands by gets its vote first',
+    title: 'at the minimum, a standby is promoted first',
     config: 'a b c -d floor 3',
     registered: 'a b d',
     caughtUp: 'd',
@@ -296,7 +296,7 @@ const ROWS: readonly Row[] = [
     why: 'server c is removed: dead 31 s',
   },
   {
-    title: 'of five the one silent longest goes first',
+    title: 'of five voters, the one unreachable longest is removed first',
     config: 'a b c d e floor 3',
     registered: 'a b c d e',
     caughtUp: '',
@@ -319,7 +319,7 @@ const ROWS: readonly Row[] = [
     },
   },
   {
-    title: 'a learner that only load balancers hear stays, or it would join again at once',
+    title: 'a learner that only load balancers reach stays, or it would rejoin at once',
     config: 'a b c -d floor 3',
     registered: 'a b c d@1!',
     caughtUp: '',
@@ -329,7 +329,7 @@ const ROWS: readonly Row[] = [
     notes: { d: 'learner, silent 60 s' },
   },
   {
-    title: 'a dead learner goes, whatever the floor',
+    title: 'a dead learner is removed, whatever the minimum',
     config: 'a b c -d floor 3',
     registered: 'a b c',
     caughtUp: '',
@@ -338,7 +338,7 @@ const ROWS: readonly Row[] = [
     why: 'server d, a learner, is removed: dead 30 s',
   },
   {
-    title: 'a silent learner gets no vote',
+    title: 'an unreachable learner is not promoted',
     config: 'a b -c floor 2',
     registered: 'a b c',
     caughtUp: 'c',
@@ -357,7 +357,7 @@ const ROWS: readonly Row[] = [
     why: 'server c becomes a voter: has caught up',
   },
   {
-    title: 'who was evicted and is silent does not join again',
+    title: 'an evicted, unreachable server does not rejoin',
     config: 'a b c floor 3',
     registered: 'a b c d',
     caughtUp: '',
@@ -366,7 +366,7 @@ const ROWS: readonly Row[] = [
     why: ALL_VOTE,
   },
   {
-    title: 'who was evicted and registers again joins as a learner',
+    title: 'an evicted server that registers again joins as a learner',
     config: 'a b c floor 3',
     registered: 'a b c d',
     caughtUp: '',
@@ -383,7 +383,7 @@ const ROWS: readonly Row[] = [
     why: 'server d is removed: shall leave',
   },
   {
-    title: 'not below the floor',
+    title: 'a removal below the minimum is refused',
     config: 'a b c floor 3',
     registered: 'a b c',
     caughtUp: '',
@@ -393,7 +393,7 @@ const ROWS: readonly Row[] = [
     notes: { b: 'shall leave, kept: removing it would leave 2 voters' },
   },
   {
-    title: 'below the floor if somebody insists',
+    title: 'a forced removal may go below the minimum',
     config: 'a b c floor 3',
     registered: 'a b c',
     caughtUp: '',
@@ -403,7 +403,7 @@ const ROWS: readonly Row[] = [
     why: 'server b is removed: shall leave',
   },
   {
-    title: 'a learner gets its vote first, also if somebody insists',
+    title: 'a learner is promoted first, even for a forced removal',
     config: 'a b c -d floor 3',
     registered: 'a b c d',
     caughtUp: 'd',
@@ -424,7 +424,7 @@ const ROWS: readonly Row[] = [
     notes: { b: 'shall leave, kept: removing it would leave 1 voter' },
   },
   {
-    title: 'a leader that shall leave hands over first',
+    title: 'a leader to be removed transfers leadership first',
     config: 'a b c d floor 3',
     registered: 'a b c d',
     caughtUp: '',
@@ -433,7 +433,7 @@ const ROWS: readonly Row[] = [
     why: 'server a shall leave: handing over',
   },
   {
-    title: 'six voters, all well: one stands by',
+    title: 'of six healthy voters, one becomes a standby',
     config: 'a b c d e f floor 3',
     registered: 'a b c d e f',
     caughtUp: '',
@@ -543,7 +543,7 @@ describe('the common protocol version', () => {
       'a b floor 2 protocol 3',
     ],
     [
-      'nobody tells what one that registers speaks',
+      'the version of a registering server is unknown',
       'a:3',
       'b:?',
       3,

@@ -476,7 +476,7 @@ describe('mutating reads', () => {
   test.each<[string, (WriteOutcome | undefined)[], string]>([
     ['none', [NO, NO], 'not stored: no'],
     ['some', [undefined, NO], 'outcome unknown: not all keys were touched: no'],
-    ['nobody knows which', [NO, LOST], 'outcome unknown: lost'],
+    ['an unknown number', [NO, LOST], 'outcome unknown: lost'],
     ['some, and others perhaps', [undefined, LOST], 'outcome unknown: lost'],
   ])('a gat of several keys that touched %s of them', (_, outcomes, line) => {
     const client = clientWith(K, 'set a 0 0 1\r\nx\r\n')
@@ -707,7 +707,7 @@ describe('authentication', () => {
 
   test.each([
     ['another password', auth('me password'), REFUSED],
-    ['nobody known', auth('you x'), REFUSED],
+    ['an unknown user', auth('you x'), REFUSED],
     ['no password', auth('me'), 'CLIENT_ERROR bad authentication token format\r\n'],
     [
       'a block of another length',

@@ -288,10 +288,10 @@ describe.each([
       ['without a cas unique', { ...good, casUnique: undefined }],
       ['with a cas unique that is a number', { ...good, casUnique: 7 }],
       ['with a cas unique of 65 bits', { ...good, casUnique: '18446744073709551616' }],
-      ['with flags that are none', { ...good, flags: -1 }],
+      ['with invalid flags', { ...good, flags: -1 }],
       ['with less than no time', { ...good, ttlS: -2 }],
       ['without marks', { ...good, marks: undefined }],
-      ['that is none', 7],
+      ['that is not an object', 7],
       ['that is null', null],
     ])('an item %s', (_, item) => {
       expect(decode(frame([good]))).not.toBeNull()

@@ -247,7 +247,7 @@ test('data queued in a stream counts as unsent, even after the stream is replace
 
 test.each([
   ['a machine that is gone does not keep what was sent to it for ever', false],
-  ['a peer that is slow, and heard, keeps its stream', true],
+  ['a slow but responsive peer keeps its stream', true],
 ])('%s', async (_, isHeard) => {
   const { network, a, b, run } = await start()
   b.send(beat('b', 'a'))
