@@ -82,7 +82,7 @@ function ready(options = {}): Story {
   return story
 }
 
-test('a member that dies is started again, each time later, until it runs for long', () => {
+test('a member that dies is restarted with growing backoff, until it stays up', () => {
   const story = ready()
   for (const seconds of [1, 2, 4, 8, 16, 30, 30]) {
     story.child('srv').end(null, 'SIGKILL')
@@ -95,7 +95,7 @@ test('a member that dies is started again, each time later, until it runs for lo
   expect([story.count('lb'), story.count('srv')]).toEqual([1, 8])
 })
 
-test('one that ended in order, or that is not to be started again, stays down', () => {
+test('a member that exited gracefully, or must not be restarted, stays down', () => {
   const story = ready()
   story.child('srv').end(0)
   const other = ready({ restart: false })
@@ -118,7 +118,7 @@ test('a member that follows another one is started once, when that one has start
   expect([story.count('lb'), story.count('srv')]).toEqual([2, 1])
 })
 
-test('all have started once each of them has said so', () => {
+test('startup completes once every member has reported that it started', () => {
   const story = new Story()
   story.child('lb').emit('message', STARTED)
   story.child('srv').emit('message', 'something else')
@@ -127,7 +127,7 @@ test('all have started once each of them has said so', () => {
   expect(story.supervisor.isStarted).toBe(true)
 })
 
-test('one that ends before it has started ends all of it, however long the others wait', () => {
+test('a member that exits before it has started stops the cluster, however long the others wait', () => {
   const story = new Story()
   story.child('lb').emit('message', STARTED)
   story.supervisor.becomeReady()
@@ -136,7 +136,7 @@ test('one that ends before it has started ends all of it, however long the other
   expect([story.failureCount, story.timers.waitingCount]).toEqual([1, 0])
 })
 
-test('so does one that has started, before the cluster is ready', () => {
+test('a member that exits before the cluster is ready stops the cluster', () => {
   const story = new Story()
   story.child('lb').emit('message', STARTED)
   story.child('lb').end(1)
@@ -144,7 +144,7 @@ test('so does one that has started, before the cluster is ready', () => {
   expect([story.failureCount, story.timers.waitingCount]).toEqual([1, 0])
 })
 
-test('a stop asks all members to end, and those that do not end are killed', async () => {
+test('a stop asks all members to exit, and kills those that do not', async () => {
   const story = ready()
   const stopped = story.supervisor.stop()
   expect(story.said).toEqual(['stopping'])
@@ -160,7 +160,7 @@ test('a stop asks all members to end, and those that do not end are killed', asy
   expect(story.said).toEqual(['stopping'])
 })
 
-test('whoever asks for a stop that is under way waits for it too', async () => {
+test('a second stop request waits for the stop in progress', async () => {
   const story = ready()
   let overCount = 0
   for (let count = 0; count < 2; count++) void story.supervisor.stop().then(() => overCount++)
@@ -173,47 +173,44 @@ test('whoever asks for a stop that is under way waits for it too', async () => {
   expect(overCount).toBe(2)
 })
 
-describe.each(['emitted', 'thrown'] as const)(
-  'a process that the system refuses, %s',
-  (refusal) => {
-    test('is asked for again later', async () => {
-      const story = ready()
-      story.refusal = refusal
-      story.child('srv').end(1)
-      for (const seconds of [2, 4]) {
-        story.timers.fire()
-        await settle()
-        expect(story.said.at(-1)).toBe(
-          `srv could not be spawned (spawn node EAGAIN): starting it again in ${seconds} s`,
-        )
-      }
-      story.refusal = null
-      story.timers.fire()
-      story.child('srv').end(1)
-      expect(story.said.at(-1)).toBe('srv ended with exit status 1: starting it again in 8 s')
-    })
-
-    test('is waited for by nobody who stops', async () => {
-      const story = ready()
-      story.refusal = refusal
-      story.child('srv').end(1)
+describe.each(['emitted', 'thrown'] as const)('a process that fails to spawn, %s', (refusal) => {
+  test('is retried later', async () => {
+    const story = ready()
+    story.refusal = refusal
+    story.child('srv').end(1)
+    for (const seconds of [2, 4]) {
       story.timers.fire()
       await settle()
-      const stopped = story.supervisor.stop()
-      story.child('lb').end(0)
-      await stopped
-      const { length } = story.said
-      story.timers.fire()
-      expect(story.said).toHaveLength(length)
-    })
-
-    test('ends the whole where it is the first', async () => {
-      const story = new Story({ refusal })
-      await settle()
-      expect(story.said).toContain(
-        'lb could not be spawned (spawn node EAGAIN) before it had started',
+      expect(story.said.at(-1)).toBe(
+        `srv could not be spawned (spawn node EAGAIN): starting it again in ${seconds} s`,
       )
-      expect(story.failureCount).toBeGreaterThan(0)
-    })
-  },
-)
+    }
+    story.refusal = null
+    story.timers.fire()
+    story.child('srv').end(1)
+    expect(story.said.at(-1)).toBe('srv ended with exit status 1: starting it again in 8 s')
+  })
+
+  test('does not delay a stop', async () => {
+    const story = ready()
+    story.refusal = refusal
+    story.child('srv').end(1)
+    story.timers.fire()
+    await settle()
+    const stopped = story.supervisor.stop()
+    story.child('lb').end(0)
+    await stopped
+    const { length } = story.said
+    story.timers.fire()
+    expect(story.said).toHaveLength(length)
+  })
+
+  test('stops the cluster if it is the first', async () => {
+    const story = new Story({ refusal })
+    await settle()
+    expect(story.said).toContain(
+      'lb could not be spawned (spawn node EAGAIN) before it had started',
+    )
+    expect(story.failureCount).toBeGreaterThan(0)
+  })
+})

@@ -23,7 +23,7 @@ const shard = (at: number, ...members: number[]): ShardStatus => ({
 const members = [1, 2, 3, 4].map((at) => member(at))
 const divided = status({ members, shards: [shard(0, 1, 3), shard(1, 2, 4)] })
 
-test('the address of the web page, where there is one', () => {
+test('the address of the web page is shown if there is one', () => {
   const first = (differs: Partial<UpOptions>, port: number | null) =>
     examples(options(differs), false, true, port).split('\n')[0]
   expect(first({ cip: '0.0.0.0' }, 8000)).toBe('Web page: http://127.0.0.1:8000/')
@@ -34,7 +34,7 @@ test('the address of the web page, where there is one', () => {
 describe('the greeting', () => {
   const first = 'Starting a cluster: 4 servers and a load balancer, data and logs in /data'
 
-  test('says how the keys are divided, and what that survives, where somebody chose it', () => {
+  test('shows the sharding and its fault tolerance if the user chose them', () => {
     expect(greeting(options())).toBe(first)
     const second = (differs: Partial<UpOptions>) => greeting(options(differs)).split('\n')[1]
     expect(second({ shards: 2 })).toMatch(
@@ -47,7 +47,7 @@ describe('the greeting', () => {
   })
 })
 
-test('members are shown with their shard, and as before if there is one', () => {
+test('shows the shard of each member only in a sharded cluster', () => {
   expect(describeMembers(divided)).toBe(`\
   srv-7001  10.0.0.1:7001  leads shard 0
   srv-7002  10.0.0.1:7002  leads shard 1
@@ -75,7 +75,7 @@ describe('a cluster is complete', () => {
     expect(isComplete({ ...divided, whyNoLeader: 'why' }, options())).toBe(false)
   })
 
-  test('of four copies three vote, and of one copy one does', () => {
+  test('with three voters for four replicas, and one voter for one replica', () => {
     const four = status({ members: withLearner.members })
     expect(isComplete(four, options({ copies: 4 }))).toBe(true)
     expect(isComplete(four, options())).toBe(false)

@@ -1,6 +1,7 @@
-// Goal: the load balancer's rules, told as stories in virtual milliseconds.
-// Method: a balancer and servers that answer at once; what the balancer sends and saves is
-// written down as `<ms> <text>`.
+/**
+ * The load balancer's rules, as scenarios in virtual milliseconds with servers that answer at once.
+ * Everything that the load balancer sends and saves is recorded as `<ms> <text>`.
+ */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Address } from '../../../src/io/io.ts'
@@ -154,8 +155,8 @@ class Story {
 
 // ---------------------------------------------------------------- forming
 
-describe('forming a cluster', () => {
-  test('two registered servers: saved after the grace time, then the first one is asked', () => {
+describe('bootstrapping a cluster', () => {
+  test('two registered servers: saved after the grace period, then the first is asked', () => {
     const story = new Story().add('b').add('a').run(3_000)
     expect(story.log('save', 'form')).toEqual([
       '1200 save new by b',
@@ -164,7 +165,7 @@ describe('forming a cluster', () => {
     ])
   })
 
-  test('not before the grace time is over', () => {
+  test('not before the grace period ends', () => {
     const story = new Story()
       .add('a')
       .add('b')
@@ -175,7 +176,7 @@ describe('forming a cluster', () => {
     expect(story.coordinator.cluster).toBe('new')
   })
 
-  test('only the first load balancer of their list forms, another one adopts', () => {
+  test('only the first load balancer in the list bootstraps, and the others adopt', () => {
     const { coordinator } = new Story()
     const say = (nowMs: number, id: string, fields: Partial<Report> = {}) => {
       const message = { type: 'register', server: reportOf(id, fields), place: 1 } as const
@@ -197,7 +198,7 @@ describe('forming a cluster', () => {
     ['c1', 'c1.1-a'],
     ['c1.1-b', 'c1.2-a'],
   ])(
-    'a cluster that has a leader is left for none that was recovered from it: %s, %s',
+    'a cluster with a leader is not abandoned for one recovered from it: %s, %s',
     (cluster, other) => {
       const story = new Story({ record: { cluster, formedBy: null } })
       story.add('b', member({ cluster, role: 'leader', leader: 'b' }))
@@ -238,7 +239,7 @@ describe('forming a cluster', () => {
     expect(story.coordinator.cluster).toBe('c1.1-a')
   })
 
-  test('one server alone never forms', () => {
+  test('a single server never bootstraps', () => {
     expect(new Story().add('a').run(60_000).log('save', 'form')).toEqual([])
   })
 
@@ -247,7 +248,7 @@ describe('forming a cluster', () => {
     expect(story.log('save', 'form')).toEqual([])
   })
 
-  test('a second server that comes late forms at once, and the first one is asked', () => {
+  test('a late second server triggers the bootstrap at once, and the first is asked', () => {
     const story = new Story().add('b').run(30_000).add('a').run(1_000)
     expect(story.log('save', 'form')).toEqual(['30000 save new by b', '31000 b form new'])
   })
@@ -263,7 +264,7 @@ describe('forming a cluster', () => {
     expect(story.log('save', 'form')).toEqual(['10010 save new by a', '11010 a form new'])
   })
 
-  test('of three the one that died is not asked', () => {
+  test('of three servers, the dead one is not asked', () => {
     const story = new Story().add('a').set('a', 'down').run(1_100)
     story.nowMs = 4_000
     story.add('c').add('b').run(2_000)
@@ -274,7 +275,7 @@ describe('forming a cluster', () => {
     ])
   })
 
-  test('nobody hears of the cluster before it is on disk', () => {
+  test('the cluster is not announced before it is on disk', () => {
     const story = new Story({ saves: false }).add('a').add('b').run(10_000)
     expect(story.log('save', 'form', 'registered').slice(-4)).toEqual([
       '9000 a registered none: a b',
@@ -290,7 +291,7 @@ describe('forming a cluster', () => {
     ])
   })
 
-  test('one that is durable vouches for none that came after it', () => {
+  test('a durable record does not make a later one count as durable', () => {
     const story = new Story({ saves: false })
     const first = { cluster: 'c1', formedBy: null }
     story.say('a', 'register', { cluster: 'c1' }).add('b', { cluster: 'c1.1-b' })
@@ -305,12 +306,12 @@ describe('forming a cluster', () => {
     ])
   })
 
-  test('is saved once, however long the disk takes', () => {
+  test('the cluster is saved once, however long the disk takes', () => {
     const story = new Story({ saves: false }).add('a').add('b').run(10_000)
     expect(story.log('save', 'form')).toHaveLength(1)
   })
 
-  test('the server that formed it is told of it like the others', () => {
+  test('the bootstrap server is told of the cluster like the others', () => {
     const story = new Story().add('a').add('b').run(2_000)
     story.change('a', { cluster: 'new', lastIndex: 1, lastTerm: 1 }).run(1_000)
     expect(story.log('form', 'registered').slice(-2)).toEqual([
@@ -319,14 +320,14 @@ describe('forming a cluster', () => {
     ])
   })
 
-  test('one that stopped after it had joined but before it had formed is asked again', () => {
+  test('a bootstrap server that stopped between joining and bootstrapping is asked again', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'a' } })
     expect(story.say('a', 'register', { cluster: 'c1' }).log('save', 'form')).toEqual([
       '0 a form c1',
     ])
   })
 
-  test('the choice is never made again: the others wait for it', () => {
+  test('the bootstrap server is never chosen again: the others wait for it', () => {
     const story = new Story().add('a').add('b').add('c').run(1_500)
     story.set('a', 'down').run(TIMING.forgetMs + 10_000)
     expect(story.log('save', 'form')).toEqual(['1200 save new by a'])
@@ -343,18 +344,18 @@ describe('forming a cluster', () => {
     expect(story.log('save', 'form')).toEqual(['5000 c form c1'])
   })
 
-  test('a balancer with the record of a cluster that others formed asks nobody', () => {
+  test('a balancer with the record of an adopted cluster asks no server to bootstrap', () => {
     const story = new Story({ record: OWN }).add('a').add('b').run(10_000)
     expect(story.log('save', 'form')).toEqual([])
   })
 
-  test('only a register is answered', () => {
+  test('only a register message is answered', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'a' } })
     story.say('a', 'statusResp').say('a', 'lbHeartbeatResp').say('b', 'statusResp')
     expect(story.log('save', 'form', 'registered')).toEqual([])
   })
 
-  test('whatever comes in whatever order, one save, and only its server forms, and only then', () => {
+  test('for any messages in any order: one save, after which only its server bootstraps', () => {
     const register = fc.record({
       kind: fc.constantFrom('register', 'register', 'statusResp', 'lbHeartbeatResp'),
       id: fc.constantFrom('a', 'b', 'c', 'd'),
@@ -406,18 +407,18 @@ describe('forming a cluster', () => {
 })
 
 describe('a server of an older cluster', () => {
-  test('tells which one it is: saved, and no other is formed', () => {
+  test('reports its cluster, which is saved, and no other is bootstrapped', () => {
     const story = new Story().add('a').add('b').run(1_000).add('c', { cluster: 'old' }).run(10_000)
     expect(story.log('save', 'form')).toEqual(['1000 save old by nobody'])
     expect(story.coordinator.cluster).toBe('old')
   })
 
-  test('is adopted even where it comes alone and first', () => {
+  test('is adopted even if it arrives first and alone', () => {
     const story = new Story().add('a', { cluster: 'old' }).add('b').add('c').run(10_000)
     expect(story.log('save', 'form')).toEqual(['0 save old by nobody'])
   })
 
-  test('the new ones hear of it, once it is on disk', () => {
+  test('has its cluster announced to new servers once that is on disk', () => {
     const story = new Story({ saves: false }).add('a', { cluster: 'old' }).add('b')
     expect(story.log('registered')).toEqual(['0 a registered none: a', '0 b registered none: a b'])
     story.saved()
@@ -427,7 +428,7 @@ describe('a server of an older cluster', () => {
     ])
   })
 
-  test('that has answered but not yet registered keeps a new one from being formed', () => {
+  test('that has answered but not yet registered prevents a bootstrap', () => {
     const story = new Story().say('a', 'lbHeartbeatResp', { cluster: 'old', lastIndex: 9 }).add('b')
     story.run(TIMING.formAfterMs)
     expect(story.log('save', 'form')).not.toContain('1200 save new by a')
@@ -456,7 +457,7 @@ describe('a server of another cluster', () => {
     ])
   })
 
-  test('does not form, even where the record names it', () => {
+  test('does not bootstrap, even if the record names it', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'x' } })
     story.add('x', { cluster: 'other' }).run(5_000)
     expect(story.log('form', 'save')).toEqual([])
@@ -481,7 +482,7 @@ describe('a server of another cluster', () => {
 // ---------------------------------------------------------------- the leader
 
 describe('heartbeats', () => {
-  test('go to the leader, where its datagrams come from, ten a second', () => {
+  test('go to the source address of the leader, ten per second', () => {
     const story = new Story({ record: OWN })
       .add('a', member({ role: 'leader', leader: 'a' }))
       .add('b', member({ leader: 'a' }))
@@ -499,12 +500,12 @@ describe('heartbeats', () => {
     expect(sent).toEqual([1, 0, 1, 0, 1])
   })
 
-  test('go to nobody where nobody leads', () => {
+  test('are not sent without a leader', () => {
     const story = new Story({ record: OWN }).add('a', member()).add('b', member()).run(2_000)
     expect(story.log('lbHeartbeat')).toEqual([])
   })
 
-  test('go to nobody where there is no cluster', () => {
+  test('are not sent without a cluster', () => {
     const story = new Story().add('a', { role: 'leader', leader: 'a' }).run(2_000)
     expect(story.log('lbHeartbeat')).toEqual([])
   })
@@ -525,8 +526,8 @@ describe('heartbeats', () => {
   })
 })
 
-describe('a silent leader', () => {
-  test('the rest are asked, then the best is asked to campaign', () => {
+describe('an unresponsive leader', () => {
+  test('the other servers are polled, then the best is asked to campaign', () => {
     const story = cluster({ b: { lastIndex: 9 }, c: { lastIndex: 12 } }).run(1_000)
     story.set('a', 'down')
     const lines = untilCampaign(story)
@@ -534,32 +535,32 @@ describe('a silent leader', () => {
     expect(msOf(lines[2]) - msOf(lines[0])).toBe(TIMING.askMs)
   })
 
-  test('it is not suspected sooner than it may be', () => {
+  test('is not suspected too early', () => {
     const story = cluster().run(1_000).set('a', 'down').run(TIMING.suspectMs)
     expect(story.log()).toEqual([])
   })
 
   // The time is counted twice: from its last word, and again from when that became too old.
-  test('it is suspected as soon as it has been silent for suspectMs', () => {
+  test('is suspected once it has been unresponsive for suspectMs', () => {
     const story = cluster().run(1_000).set('a', 'down')
     const silentMs = msOf(untilCampaign(story)[0]) - 1_000
     expect(silentMs).toBeLessThanOrEqual(TIMING.suspectMs + 2 * STEP_MS)
   })
 
-  test('it is suspected in any case within twice that', () => {
+  test('is always suspected within twice suspectMs', () => {
     const story = cluster().run(1_000).set('a', 'down')
     const silentMs = msOf(untilCampaign(story)[0]) - 1_000
     expect(silentMs).toBeLessThanOrEqual(2 * TIMING.suspectMs + 2 * STEP_MS)
   })
 
-  test('one that speaks again before the answers are in stays', () => {
+  test('stays leader if it responds before the poll completes', () => {
     const story = cluster().run(1_000).set('a', 'mute')
     while (story.log('status').length === 0) story.run(STEP_MS)
     story.set('a', 'up').say('a', 'lbHeartbeatResp', story.actor('a').report).run(10_000)
     expect(story.log()).toEqual([])
   })
 
-  test('a cluster that never had one gets the same', () => {
+  test('a cluster that never had a leader is handled the same way', () => {
     const story = new Story({ record: OWN })
     story.add('a', member({ lastIndex: 3 })).add('b', member({ lastIndex: 4 }))
     expect(untilCampaign(story).map(text)).toEqual(['a status', 'b status', 'b campaign'])
@@ -575,7 +576,7 @@ describe('a silent leader', () => {
   })
 })
 
-describe('the best to campaign', () => {
+describe('choosing the candidate', () => {
   type Logs = Readonly<Record<string, Partial<Report>>>
   const rows: readonly (readonly [string, Logs, string])[] = [
     [
@@ -614,7 +615,7 @@ describe('the best to campaign', () => {
     [0.66, 'c'],
     [0.67, 'd'],
     [0.999_999, 'd'],
-  ])('equals: a dice of %d falls on %s', (dice, best) => {
+  ])('a tie: a random value of %d selects %s', (dice, best) => {
     const story = new Story({ record: OWN, random: () => dice })
     for (const id of ['e', 'b', 'c', 'd']) {
       story.add(id, member({ lastTerm: 3, lastIndex: id === 'e' ? 7 : 8 }))
@@ -622,19 +623,19 @@ describe('the best to campaign', () => {
     expect(untilCampaign(story).at(-1)).toContain(` ${best} campaign`)
   })
 
-  test('one that has not answered since is passed over, however long its log', () => {
+  test('a server that did not answer the poll is skipped, however long its log', () => {
     const story = cluster({ b: { lastIndex: 5 }, c: { lastIndex: 99 } }).run(1_050)
     story.set('a', 'down').set('c', 'mute')
     expect(untilCampaign(story).map(text)).toEqual(['b status', 'c status', 'b campaign'])
   })
 
-  test('what it answers now counts, not what it said before', () => {
+  test('the current answer of a server counts, not an earlier one', () => {
     const story = cluster({ b: { lastIndex: 5 }, c: { lastIndex: 4 } }).run(1_050)
     story.set('a', 'down').change('c', { lastIndex: 6 })
     expect(untilCampaign(story).at(-1)).toContain(' c campaign')
   })
 
-  test('where no voter answers they are asked again, and nobody campaigns', () => {
+  test('if no voter answers, the poll repeats and no server campaigns', () => {
     const story = cluster({ b: { voter: false }, c: { voter: false } }).run(1_000)
     story.set('a', 'down').run(3_000)
     expect(story.log('campaign')).toEqual([])
@@ -667,7 +668,7 @@ describe('a campaign', () => {
     expect(untilCampaign(story).at(-1)).toContain(' b campaign')
   })
 
-  test('against a leader that only this load balancer does not hear is the last; its followers are offered', () => {
+  test('is not repeated if only this load balancer cannot reach the leader; followers are offered', () => {
     const story = cluster().run(1_000).set('a', 'down')
     untilCampaign(story)
     expect(story.run(60_000).log('campaign')).toEqual([])
@@ -693,7 +694,7 @@ describe('a campaign', () => {
     expect(story.run(20_000).log()).toEqual([])
   })
 
-  test('a second leader that goes silent is suspected as the first was', () => {
+  test('a second unresponsive leader is suspected like the first', () => {
     const story = cluster().run(1_000).set('a', 'down')
     untilCampaign(story)
     story.change('c', { term: 4, leader: 'c', role: 'leader' })
@@ -704,26 +705,26 @@ describe('a campaign', () => {
   })
 })
 
-describe('who leads', () => {
-  test('nobody, where nobody has registered', () => {
+describe('the current leader', () => {
+  test('is none if no server has registered', () => {
     expect(new Story({ record: OWN }).leader()).toBeNull()
   })
 
-  test('the leader of the newest term, whichever spoke last', () => {
+  test('is that of the newest term, whichever reported last', () => {
     const story = new Story({ record: OWN })
       .say('b', 'register', member({ role: 'leader', term: 5 }))
       .say('a', 'register', member({ role: 'leader', term: 4 }))
     expect(story.leader()).toBe('b')
   })
 
-  test('nobody, where a newer term has none yet', () => {
+  test('is none if a newer term has no leader yet', () => {
     const story = new Story({ record: OWN })
       .say('a', 'register', member({ role: 'leader', leader: 'a', term: 4 }))
       .say('b', 'register', member({ role: 'candidate', term: 5 }))
     expect(story.leader()).toBeNull()
   })
 
-  test('whom the followers of the newest term name, before its own word comes', () => {
+  test('is the one named by followers of the newest term, before it reports itself', () => {
     const story = new Story({ record: OWN })
       .say('a', 'register', member({ role: 'leader', leader: 'a', term: 4 }))
       .say('b', 'register', member({ role: 'candidate', term: 4 }))
@@ -732,19 +733,19 @@ describe('who leads', () => {
     expect(story.run(0).log('lbHeartbeat')).toEqual(['0 b lbHeartbeat'])
   })
 
-  test('the word of a follower in an older term does not count', () => {
+  test('is not taken from a follower in an older term', () => {
     const story = new Story({ record: OWN })
       .say('a', 'register', member({ term: 5 }))
       .say('b', 'register', member({ leader: 'a', term: 4 }))
     expect(story.leader()).toBeNull()
   })
 
-  test('a leader that is named but unknown is none', () => {
+  test('is none if the named server is unknown', () => {
     const story = new Story({ record: OWN }).say('b', 'register', member({ leader: 'z', term: 4 }))
     expect(story.leader()).toBeNull()
   })
 
-  test('a leader that is named but of another cluster, or dead, is none', () => {
+  test('is none if the named server is dead or in another cluster', () => {
     const story = new Story({ record: OWN })
       .say('a', 'register', { cluster: 'other' })
       .say('b', 'register', member({ leader: 'a', term: 4 }))
@@ -754,7 +755,7 @@ describe('who leads', () => {
     expect(late.say('b', 'register', member({ leader: 'a', term: 4 })).leader()).toBeNull()
   })
 
-  test('one that is silent is not offered, until it speaks again', () => {
+  test('is not offered while it is unresponsive', () => {
     const story = new Story({ record: OWN }).say('a', 'register', member({ role: 'leader' }))
     story.nowMs = TIMING.offerMs
     expect(story.leader()).toBe('a')
@@ -763,7 +764,7 @@ describe('who leads', () => {
     expect(story.say('a', 'lbHeartbeatResp', member({ role: 'leader' })).leader()).toBe('a')
   })
 
-  test('one that is silent is still sent heartbeats, until it counts as dead', () => {
+  test('is sent heartbeats while unresponsive, until it counts as dead', () => {
     const story = cluster()
       .run(1_000)
       .set('a', 'down')
@@ -779,7 +780,7 @@ describe('who leads', () => {
     ).toEqual([])
   })
 
-  test('a server that says it steps down leads no more', () => {
+  test('is dropped when it reports that it steps down', () => {
     const story = cluster().run(1_000)
     story.say('a', 'register', member({ term: 3, lastTerm: 3 }))
     story.change('b', { leader: null }).change('c', { leader: null }).run(1_000)
@@ -789,7 +790,7 @@ describe('who leads', () => {
 })
 
 describe('why there is no leader', () => {
-  test('nobody has registered', () => {
+  test('no server has registered', () => {
     expect(new Story().why()).toBe('no server has registered')
     expect(new Story({ record: OWN }).why()).toBe('no server has registered')
   })
@@ -798,11 +799,11 @@ describe('why there is no leader', () => {
     expect(new Story().add('a').why()).toBe('one server has registered, a new cluster needs two')
   })
 
-  test('two servers, grace time', () => {
+  test('two servers, within the grace period', () => {
     expect(new Story().add('a').add('b').why()).toBe('forming a cluster')
   })
 
-  test('the one that is to form has not', () => {
+  test('the bootstrap server has not bootstrapped yet', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'a' } }).add('b').add('c')
     expect(story.why()).toMatch(
       /^waiting for server a, which was chosen to bootstrap the cluster: /,
@@ -811,7 +812,7 @@ describe('why there is no leader', () => {
     expect(story.why()).toBe('waiting for server a to form the cluster')
   })
 
-  test('the servers are being asked, then one is to campaign', () => {
+  test('the servers are being polled, then one is asked to campaign', () => {
     const story = new Story({ record: OWN })
     story.add('a', member({ lastIndex: 3 })).add('b', member({ lastIndex: 4 }))
     story.add('l', member({ voter: false })).add('x', { cluster: 'other' })
@@ -829,7 +830,7 @@ describe('why there is no leader', () => {
     expect(story.run(TIMING.deadMs + STEP_MS).why()).toBe('no server has registered')
   })
 
-  test('too few voters, as the last leader named them: who was removed, or is of another cluster, is none', () => {
+  test('too few of the last known voters, excluding removed servers and those of other clusters', () => {
     const at = (id: string) => ({ id, cip: `${id}.example`, cport: 1, sip: id, sport: 2 })
     const members = ['a', 'b', 'c', 'd'].map((id) => ({
       ...at(id),
@@ -860,7 +861,7 @@ describe('why there is no leader', () => {
     )
   })
 
-  test('a cluster with data waits for nobody to form it', () => {
+  test('a cluster with data does not wait for a bootstrap', () => {
     const story = new Story({ record: { cluster: 'c1', formedBy: 'a' } })
     story.add('b', member({ lastIndex: 4 })).run(TIMING.suspectMs + TIMING.askMs)
     expect(story.why()).toBe('none for 500 ms, 1 voters answer, server b was asked to campaign')
@@ -870,7 +871,7 @@ describe('why there is no leader', () => {
 // ---------------------------------------------------------------- bounds
 
 describe('bounds', () => {
-  test('no more servers than that are known, and the rest get no answer', () => {
+  test('the number of known servers is bounded, and further ones get no answer', () => {
     const story = new Story({ record: OWN })
     for (let at = 0; at < SERVERS_MAX + 50; at++) story.say(`s${at}`, 'register', member())
     expect(story.coordinator.status(0)).toHaveLength(SERVERS_MAX)
@@ -879,7 +880,7 @@ describe('bounds', () => {
     expect(story.coordinator.status(0)).toHaveLength(SERVERS_MAX)
   })
 
-  test('those that are known are still heard', () => {
+  test('known servers are still served at the limit', () => {
     const story = new Story({ record: OWN })
     for (let at = 0; at < SERVERS_MAX + 50; at++) story.say(`s${at}`, 'register', member())
     story.log('registered')
@@ -888,7 +889,7 @@ describe('bounds', () => {
     expect(story.leader()).toBe('s0')
   })
 
-  test('a server that overflows can not bring another cluster', () => {
+  test('a server over the limit cannot introduce another cluster', () => {
     const story = new Story()
     for (let at = 0; at < SERVERS_MAX; at++) story.say(`s${at}`, 'register')
     story.say('more', 'register', { cluster: 'old' })
@@ -896,7 +897,7 @@ describe('bounds', () => {
     expect(story.coordinator.cluster).toBeNull()
   })
 
-  test('a server silent for long is forgotten, and makes room', () => {
+  test('a long-unresponsive server is forgotten, which frees a slot', () => {
     const story = new Story({ record: OWN })
     for (let at = 0; at < SERVERS_MAX; at++) story.say(`s${at}`, 'register', member())
     story.nowMs = TIMING.forgetMs
@@ -911,7 +912,7 @@ describe('bounds', () => {
     expect(story.log('registered')).toEqual([`${story.nowMs} late registered c1: s0 late`])
   })
 
-  test('what is sent in a tick is bounded by the servers known', () => {
+  test('messages per tick are bounded by the number of known servers', () => {
     const story = new Story({ record: OWN })
     for (let at = 0; at < 2 * SERVERS_MAX; at++) story.say(`s${at}`, 'register', member())
     story.log('registered')
@@ -921,7 +922,7 @@ describe('bounds', () => {
 })
 
 describe('status', () => {
-  test('says who is alive and how long ago it spoke, by address', () => {
+  test('shows liveness and time since the last report, sorted by address', () => {
     const { coordinator } = new Story({ record: OWN })
     const say = (nowMs: number, id: string, cip: string, cport: number) => {
       const server = reportOf(id, member({ cip, cport }))
@@ -940,7 +941,7 @@ describe('status', () => {
     ])
   })
 
-  test('who is a member, and what is up with it, the leader says', () => {
+  test('takes membership and member state from the leader', () => {
     const at = (id: string) => ({ id, cip: `${id}.example`, cport: 1, sip: id, sport: 2 })
     const members = [
       { ...at('a'), voter: true, note: null },
@@ -959,7 +960,7 @@ describe('status', () => {
     ])
   })
 
-  test('holds what the server said last', () => {
+  test('holds the latest report of each server', () => {
     const story = new Story({ record: OWN })
       .say('a', 'register', member({ term: 1 }))
       .say('a', 'statusResp', member({ term: 2, role: 'candidate' }))
@@ -974,17 +975,17 @@ describe('servers to use', () => {
       .map(({ id }) => id)
       .join(' ')
 
-  test('leader: that one alone', () => {
+  test('leader: only the leader', () => {
     expect(names(cluster().run(0), 'leader')).toBe('a')
   })
 
-  test('round-robin: all that can serve, another one first each time', () => {
+  test('round-robin: all usable servers, rotated each time', () => {
     const story = cluster().run(0)
     const turns = [1, 2, 3, 4].map(() => names(story, 'round-robin'))
     expect(turns).toEqual(['a b c', 'b c a', 'c a b', 'a b c'])
   })
 
-  test('least-requests: who answered fewest lately comes first', () => {
+  test('least-requests: the server with the fewest recent requests comes first', () => {
     const story = cluster().run(1_000)
     story.change('a', { requestCount: 900 }).change('b', { requestCount: 20 })
     expect(names(story.run(1_000), 'least-requests')).toBe('c b a')
@@ -992,7 +993,7 @@ describe('servers to use', () => {
     expect(names(story.run(1_000), 'least-requests')).toBe('a b c')
   })
 
-  test('one that is dead, follows nobody or lags is left out', () => {
+  test('a server that is dead, has no leader or lags is omitted', () => {
     const far = { lastIndex: 5_000, commitIndex: 5_000 }
     const story = cluster({ a: { ...far, appliedIndex: 5_000 }, b: { ...far, appliedIndex: 10 } })
     expect(names(story.run(0), 'round-robin')).toBe('a')
@@ -1001,7 +1002,7 @@ describe('servers to use', () => {
     expect(names(other, 'round-robin')).toBe('a')
   })
 
-  test('nobody without a leader', () => {
+  test('none without a leader', () => {
     const story = new Story({ record: OWN }).add('a', member()).run(0)
     expect(names(story, 'round-robin')).toBe('')
   })

@@ -1,5 +1,7 @@
-// Goal: of two processes on copies of one data directory the later one ends, and no other process
-// ever does, however datagrams come and whatever else happens to machines.
+/**
+ * Of two processes on copies of one data directory, the later one exits. No other process is ever
+ * stopped, however datagrams arrive and whatever happens to the machines.
+ */
 import { describe, expect, test } from 'vitest'
 import { BalancerNetwork } from '../../support/lb/balancer-network.ts'
 
@@ -15,7 +17,7 @@ function start(...balancers: readonly string[]) {
   return { network, first, second, third }
 }
 
-test('the later of two ends soon, and says where the other one is and what to do', () => {
+test('the later duplicate exits soon, and reports where the other is and what to do', () => {
   const { network, second } = start('lb')
   const copy = network.server('elsewhere', { ...second.data })
   network.run(SOON_MS)
@@ -27,7 +29,7 @@ test('the later of two ends soon, and says where the other one is and what to do
   expect(network.servers.filter(({ ended }) => ended)).toEqual([copy])
 })
 
-test('status shows that there are two for as long as it is so', () => {
+test('the status shows the duplicate for as long as it exists', () => {
   const { network, second } = start('lb')
   const lb = network.balancers.get('lb')
   const copy = network.server('elsewhere', { ...second.data })
@@ -40,7 +42,7 @@ test('status shows that there are two for as long as it is so', () => {
   expect(lb?.notes().filter(Boolean)).toEqual([])
 })
 
-test('many that start at once from a template: one stays', () => {
+test('of many servers started at once from a template, one remains', () => {
   const network = new BalancerNetwork()
   for (const name of ['first', 'second']) network.balancer(name)
   const data = { id: 'template', cluster: null, lastIndex: 0 }
@@ -49,7 +51,7 @@ test('many that start at once from a template: one stays', () => {
   expect(network.servers.filter(({ isRunning }) => isRunning)).toHaveLength(1)
 })
 
-test('two load balancers that heard them in another order end one of them', () => {
+test('two load balancers that saw the duplicates in different orders stop one of them', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const network = new BalancerNetwork(noisy(seed))
     for (const name of ['first', 'second']) network.balancer(name, RECORD)
@@ -60,7 +62,7 @@ test('two load balancers that heard them in another order end one of them', () =
   }
 })
 
-test('a load balancer that starts later, and hears the copy first, tells them apart', () => {
+test('a load balancer that starts later and sees the copy first tells them apart', () => {
   const { network, second } = start('lb')
   network.balancers.get('lb')?.stop()
   const copy = network.server('elsewhere', { ...second.data })
@@ -70,7 +72,7 @@ test('a load balancer that starts later, and hears the copy first, tells them ap
   expect(network.servers.filter(({ ended }) => ended)).toEqual([copy])
 })
 
-test('a machine that wakes beside the one that took its place ends, not that one', () => {
+test('a resumed machine exits, and its replacement stays', () => {
   const { network, second } = start('lb')
   second.freeze()
   network.run(60_000)
@@ -82,8 +84,8 @@ test('a machine that wakes beside the one that took its place ends, not that one
   expect(network.servers.filter(({ ended }) => ended)).toEqual([second])
 })
 
-describe('no process is taken for a copy', () => {
-  test('that started again, however datagrams come', () => {
+describe('a process is not mistaken for a duplicate', () => {
+  test('after a restart, however datagrams arrive', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const net = noisy(seed)
       const network = new BalancerNetwork(net)
@@ -104,7 +106,7 @@ describe('no process is taken for a copy', () => {
     }
   })
 
-  test('that was suspended and wakes', () => {
+  test('after suspend and resume', () => {
     const { network, first, second } = start('lb')
     for (const server of [first, second]) server.freeze()
     network.run(60_000)

@@ -1,5 +1,7 @@
-// Goal: whichever disks are new, no cluster is formed beside data that may come back; a text names
-// the data that would have to go; and once that is gone a cluster forms by itself.
+/**
+ * Whichever disks are new, no cluster is bootstrapped while old data may still return. A message
+ * names the data to remove, and once it is gone a cluster bootstraps by itself.
+ */
 import { describe, expect, test } from 'vitest'
 import { BalancerNetwork } from '../../support/lb/balancer-network.ts'
 
@@ -54,7 +56,7 @@ describe('all servers are new, and the load balancer is not', () => {
   })
 })
 
-test('servers that an earlier version let join without data: theirs has to go as well', () => {
+test('servers that an earlier version let join without data must be wiped too', () => {
   const network = new BalancerNetwork()
   const lb = network.balancer('lb', OLD)
   for (const host of ['a', 'b']) network.server(host, { id: host, cluster: 'old', lastIndex: 0 })
@@ -64,7 +66,7 @@ test('servers that an earlier version let join without data: theirs has to go as
   )
 })
 
-test('only the load balancer is new: it takes up what there is, and forms nothing', () => {
+test('only the load balancer is new: it adopts the existing cluster and bootstraps nothing', () => {
   const network = new BalancerNetwork()
   const lb = network.balancer('lb')
   const [first] = network.members('old', ...HOSTS)
@@ -109,7 +111,7 @@ describe('two load balancers', () => {
     }
   })
 
-  test('one has already chosen who forms a cluster when the other one says that there is one', () => {
+  test('one has already chosen a bootstrap server when the other reports an existing cluster', () => {
     const network = new BalancerNetwork()
     network.balancer('first', { cluster: 'new', formedBy: 'a' })
     network.balancer('second', OLD)
@@ -123,7 +125,7 @@ describe('two load balancers', () => {
   })
 })
 
-test('other servers than the load balancer knows, with data: it says what to do, and then serves them', () => {
+test('unknown servers with data: the load balancer says what to do, and then serves them', () => {
   const network = new BalancerNetwork()
   const lb = network.balancer('lb', OLD)
   const [first] = network.members('other', ...HOSTS)
@@ -137,9 +139,9 @@ test('other servers than the load balancer knows, with data: it says what to do,
   expect(next.leader()).toBe(first?.data.id)
 })
 
-describe('a cluster and what somebody recovered of it', () => {
+describe('a cluster and a recovered copy of it', () => {
   test.each([null, { cluster: 'old', formedBy: null }])(
-    'the recovered one speaks first to a load balancer that starts with %o: no member ends',
+    'the recovered one reports first to a load balancer that starts with %o: no member exits',
     (record) => {
       const network = new BalancerNetwork()
       const lb = network.balancer('lb', record)
@@ -154,7 +156,7 @@ describe('a cluster and what somebody recovered of it', () => {
     },
   )
 
-  test('nothing is formed while it is unclear', () => {
+  test('nothing is bootstrapped while the state is unclear', () => {
     const network = new BalancerNetwork()
     const lb = network.balancer('lb')
     const [recovered] = network.data('old.1-x', 1)
@@ -167,7 +169,7 @@ describe('a cluster and what somebody recovered of it', () => {
   })
 })
 
-test('who formed the cluster is not asked to again when it comes back without data', () => {
+test('the bootstrap server is not asked again when it returns without data', () => {
   const network = new BalancerNetwork()
   const lb = network.balancer('lb')
   const [first] = HOSTS.map((host) => network.server(host))
