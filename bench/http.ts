@@ -4,7 +4,7 @@
  *     npm run bench:http
  *
  * Fifty connections read a 100-byte value, alternating between the leader of a three-server cluster
- * and the bare server, so that background load affects both equally. Prints medians over the rounds.
+ * and the bare server, so that background load affects both equally. Prints median results.
  */
 import { fork } from 'node:child_process'
 import http from 'node:http'

@@ -1,5 +1,5 @@
 /**
- * The baseline for reads: a plain Node socket server that answers every line with a fixed get reply.
+ * The baseline for reads: a plain Node socket server that answers every line as a get hit.
  *
  *     node bare-server.js PORT VALUE_BYTES
  */

@@ -67,7 +67,7 @@ export class Programs {
     return this.#children.get(name)?.pid ?? 0
   }
 
-  /** Polls until `test` returns a value. Throws with the logs on a timeout or if a process exits. */
+  /** Polls until `test` returns a value. Throws with the logs on a timeout or an early exit. */
   async ready<T>(what: string, test: () => Promise<T | null | false>): Promise<T> {
     const look = async () => this.#ended() ?? test()
     const found = await eventually<T | Error>(what, look, READY_MS).catch(asError)

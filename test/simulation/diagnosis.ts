@@ -1,4 +1,4 @@
-/** Checks that the diagnosis names a problem while requests keep failing, and none after healing. */
+/** Checks that the diagnosis names a problem while requests fail, and none after healing. */
 import { diagnose } from '../../src/admin/diagnosis.ts'
 import { diagnoseSelf } from '../../src/admin/monitor.ts'
 import { observe } from '../../src/admin/observe.ts'
@@ -10,11 +10,11 @@ import { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'
 
-/** Requests keep failing if clients are refused, and store nothing, in this many seconds in a row. */
+/** Consecutive seconds of refused requests without a stored write that count as an outage. */
 const FAILING_S = 3
 /** Long enough to evict a member whose disk was replaced, and for a shard to retire. */
 const HEAL_MS = 60_000
-/** They stay true after the faults: a server counts repairs until it restarts, and disks stay small. */
+/** These outlast the faults: a server counts repairs until it restarts, and disks stay small. */
 const LASTING = ['diskCorrupt', 'diskLow']
 
 /** Runs `store status` over the simulated network. */

@@ -1,4 +1,4 @@
-/** Injects faults drawn from the seed. Lasting faults end by themselves, or all at once on `stop`. */
+/** Injects faults drawn from the seed. Lasting faults end after a while, or on `stop`. */
 import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
 import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'

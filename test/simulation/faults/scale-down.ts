@@ -1,4 +1,4 @@
-/** Servers beyond the third stop gracefully, together or one after the other, and return much later. */
+/** Servers beyond the third stop gracefully, together or in turn, and return much later. */
 import type { Fault } from './setting.ts'
 
 const STAYING = 3

@@ -53,7 +53,7 @@ export function restartBesideEmptyServers(setting: Omit<Setting, 'later'>): void
     if (founder) {
       fail('no second cluster forms', `${founder.host.name} in ${founder.group} beside ${cluster}`)
     }
-    // If other faults hide all servers with data from a load balancer, it may rightly form a cluster.
+    // If other faults hide all servers with data from a load balancer, it may form a cluster.
     const now = describePaths(setting)
     const isInterrupted = now !== paths && empty.length > 0
     if (isInterrupted || isStopped() || world.nowMs >= endMs) {

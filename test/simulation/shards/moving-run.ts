@@ -316,7 +316,7 @@ export class MovingRun {
     this.#world.after(10, () => this.#reshard())
   }
 
-  /** A shard is cut off before the others learn that it has imported keys, and a client sends `flush_all`. */
+  /** Cuts a shard off before the others learn of its import, then sends `flush_all`. */
   #flushWithout(target: string): void {
     const own = this.#serversOf(target)
     const others = this.#servers.filter((each) => !own.includes(each))
