@@ -8,7 +8,7 @@ import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
 import { tryCli } from '../support/run-cli.ts'
 
-test('it serves nobody, shows in the status, and serves with --allow-anonymous', async () => {
+test('a server without users rejects clients, shows in the status, and serves with --allow-anonymous', async () => {
   const cluster = await TestCluster.prepare(2)
   onTestFinished(() => cluster.stop())
   const users = ['--auth-file', writeSecret(cluster, 'users', 'anna:secret')]

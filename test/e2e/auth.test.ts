@@ -49,7 +49,7 @@ function logIn(client: TextClient, user: string, password: string): Promise<stri
 }
 
 describe('a memcached client', () => {
-  test('is refused before it has logged in, whatever it asks', async () => {
+  test('is refused before it has logged in, whatever the command', async () => {
     for (const server of await leaderAndFollower()) {
       const client = await open(server)
       const requests = ['get k', 'mg k v', 'delete k', 'flush_all', 'stats', 'version', 'shutdown']
@@ -61,7 +61,7 @@ describe('a memcached client', () => {
     }
   })
 
-  test('with a wrong password stays out, with the right one gets in', async () => {
+  test('is rejected with a wrong password and accepted with the right one', async () => {
     for (const server of await leaderAndFollower()) {
       const client = await open(server)
       const failure = 'CLIENT_ERROR authentication failure'
@@ -92,7 +92,7 @@ describe('the library', () => {
     await client.close()
   })
 
-  test('without a login stores nothing, even where a value looks like one', async () => {
+  test('stores nothing without a login, even if a value looks like a login', async () => {
     const client = await connect(balancer())
     const token = `${LOGIN.user} ${LOGIN.password}`
     await expect(client.set('k', token)).rejects.toMatchObject({ code: 'login', definite: true })
@@ -102,7 +102,7 @@ describe('the library', () => {
 })
 
 /** What each command of this project says, as it is given a file or not. */
-describe('our commands', () => {
+describe('the command-line tools', () => {
   const store = (...args: string[]) => runCli('store', args)
   const client = (...args: string[]) =>
     runCli('client', [...args, '--lbport', `${cluster.lbcport}`])
@@ -124,7 +124,7 @@ describe('our commands', () => {
     })
   }
 
-  test('client set and get', async () => {
+  test('client set and get log in', async () => {
     await expectRefusals((...flags) => client('set', 'mine', 'value', ...flags), EXIT.unreachable)
     await expectRefusals((...flags) => client('get', 'mine', ...flags), EXIT.unreachable)
     const login = ['--auth-file', authFile]
@@ -135,14 +135,14 @@ describe('our commands', () => {
     expect((await client('get', 'mine', ...login)).stdout).toBe('mine value\n')
   }, 30_000)
 
-  test('a file that is not there', async () => {
+  test('a missing credentials file is reported', async () => {
     await expect(client('get', 'mine', '--auth-file', `${authFile}.none`)).rejects.toMatchObject({
       code: EXIT.file,
       stderr: `client: ${authFile}.none is not there: check --auth-file\n`,
     })
   })
 
-  test('store status: of a server; a load balancer asks nobody who they are', async () => {
+  test('store status needs a login at a server, but not at a load balancer', async () => {
     const [leader, follower] = await leaderAndFollower()
     await expectRefusals((...flags) => store('status', ...atServer(follower), ...flags))
     const told = await store('status', ...atServer(follower), '--auth-file', authFile)
@@ -151,14 +151,14 @@ describe('our commands', () => {
     expect(stdout).toContain(`leads, 127.0.0.1:${leader.cport}`)
   }, 30_000)
 
-  test('store config', async () => {
+  test('store config logs in', async () => {
     const config = (...args: string[]) => store('config', ...args, '--lbport', `${cluster.lbcport}`)
     await expectRefusals((...flags) => config('item-size', '2m', ...flags))
     const { stdout } = await config('item-size', '--auth-file', authFile)
     expect(stdout).toBe('item-size: values may have up to 1048576 bytes\n')
   }, 30_000)
 
-  test('store backup', async () => {
+  test('store backup logs in', async () => {
     const file = join(cluster.directory, 'backup')
     const balancer = ['--lbport', `${cluster.lbcport}`]
     await expectRefusals((...flags) => store('backup', file, ...balancer, ...flags))
@@ -169,7 +169,7 @@ describe('our commands', () => {
     await store('verify', file)
   }, 30_000)
 
-  test('store remove', async () => {
+  test('store remove logs in', async () => {
     const [, follower] = await leaderAndFollower()
     const { members } = await cluster.status()
     const id = members.find(({ cport }) => cport === follower.cport)?.id ?? ''
@@ -183,7 +183,7 @@ describe('our commands', () => {
   }, 30_000)
 })
 
-test('--auth-file to servers that want no login: they are used all the same, and told no password', async () => {
+test('--auth-file works with servers that require no login, and sends them no password', async () => {
   const open = await TestCluster.start(2)
   try {
     const client = await connect({ host: '127.0.0.1', port: open.lbcport }, { login: LOGIN })

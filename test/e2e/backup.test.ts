@@ -42,7 +42,7 @@ async function clusterOf(serverCount: number): Promise<TestCluster> {
 
 const sorted = (text: string) => text.trimEnd().split('\n').sort()
 
-test('a backup under load has all that was acknowledged before it, and a new cluster begins with it', async () => {
+test('a backup under load has every write acknowledged before it, and restores to a new cluster', async () => {
   const cluster = await clusterOf(3)
   const client = await TextClient.connect(cluster.servers[0]?.cport ?? 0)
   for (let at = 0; at < 20; at++) await client?.set(`large-${at}`, 'x'.repeat(500_000))
@@ -132,7 +132,7 @@ test('a backup under load has all that was acknowledged before it, and a new clu
   expect(lines).toHaveLength(items.size + 1)
 })
 
-test('flags, expiry and cas unique are kept, and what expires meanwhile does', async () => {
+test('a restore keeps flags, expiry and CAS unique, and items expire on time', async () => {
   const cluster = await clusterOf(2)
   const { cport } = await cluster.leader()
   const socket = net.connect(cport, '127.0.0.1')
@@ -166,10 +166,10 @@ test('flags, expiry and cas unique are kept, and what expires meanwhile does', a
   client?.close()
 })
 
-describe('what goes wrong is one clear line, and leaves nothing half', () => {
+describe('a failure prints one clear line and leaves no partial result', () => {
   const files = () => readdirSync(directory).sort()
 
-  test('no server, a file that is there, a restore over data', async () => {
+  test('no reachable server, an existing file, and a restore over existing data', async () => {
     const cluster = await clusterOf(2)
     writeFileSync(join(directory, 'b'), 'mine')
     const args = ['backup', 'b', '--lbport', cluster.lbcport]
@@ -230,7 +230,7 @@ describe('what goes wrong is one clear line, and leaves nothing half', () => {
   })
 })
 
-test('a client that reads slowly, or goes away, holds up nobody', async () => {
+test('a client that reads slowly or disconnects blocks no other client', async () => {
   const cluster = await clusterOf(2)
   const { cport } = await cluster.leader()
   const client = await TextClient.connect(cport)

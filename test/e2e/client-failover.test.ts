@@ -84,7 +84,7 @@ function overtaken(inOrder: readonly Done[]): string[] {
   })
 }
 
-test(`${KILLS} leaders killed: calls happen once or not at all, and say which`, {
+test(`with ${KILLS} leaders killed, each call is applied at most once and reports its outcome`, {
   timeout: 120_000,
 }, async ({ onTestFailed }) => {
   onTestFailed(() => console.error(cluster.log.slice(-8_000)))

@@ -46,7 +46,7 @@ async function setCountOf({ cport }: ServerProcess): Promise<number> {
   return Number(lines.find((line) => line.startsWith('STAT cmd_set '))?.split(' ')[2])
 }
 
-test('writes go to the leader of their shard; what is about many keys is about all shards', async () => {
+test('writes go to the leader of their shard, and multi-key calls span all shards', async () => {
   const leaders = [await leaderOf(0), await leaderOf(1)]
   await Promise.all(KEYS.map((key) => client.set(key, key.toUpperCase())))
   const counts = await Promise.all(leaders.map(setCountOf))
@@ -70,7 +70,7 @@ async function talkTo(shard: number): Promise<(request: string) => Promise<strin
   return (request) => client.request(`${request}\r\n`)
 }
 
-test('a session belongs to a shard, and so do the numbers of its writes', async () => {
+test('a session and its sequence numbers belong to one shard', async () => {
   const [ask, askOther] = [await talkTo(0), await talkTo(1)]
   expect(await ask('session')).toMatch(/^SERVER_ERROR not stored: the cluster has 2 shards/)
   expect(await ask('session 0 3')).toMatch(/^SERVER_ERROR not stored: the cluster has 2 shards/)
@@ -94,7 +94,7 @@ test('a session belongs to a shard, and so do the numbers of its writes', async 
   expect((await client.get([own, other])).size).toBe(0)
 })
 
-test('a local read of a server has keys of other shards too', async () => {
+test('a local read also returns keys of other shards', async () => {
   await client.set(keyOf(1), 'x')
   const talk = await talkTo(0)
   expect(await talk(`get-local ${keyOf(1)}`)).toMatch(`VALUE ${keyOf(1)} 0 1 `)
@@ -112,7 +112,7 @@ test('a local read of a server has keys of other shards too', async () => {
   ).toEqual(keys)
 })
 
-test('each call counts once while a leader dies', async () => {
+test('each call is applied once while a leader dies', async () => {
   let isOver = false
   const count = async (shard: number) => {
     const key = keyOf(shard)
@@ -138,7 +138,7 @@ test('each call counts once while a leader dies', async () => {
   await cluster.ready()
 })
 
-test('while a shard has no majority, calls for the other one go on', async () => {
+test('while one shard has no majority, calls to the other succeed', async () => {
   const { shards = [], members } = await cluster.status()
   const ports = members
     .filter(({ id }) => shards[1]?.members.includes(id))

@@ -92,7 +92,7 @@ describe('at a terminal', () => {
     return terminal.until(PROMPT)
   }
 
-  test('lines are answered, errors too, and Ctrl-D ends it with 0', async () => {
+  test('commands get replies or errors, and Ctrl-D exits with 0', async () => {
     await open()
     expect(await enter('write greeting "hello world"')).toContain('STORED\r\n')
     expect(await enter('read greeting')).toContain('hello world\r\n')
@@ -106,7 +106,7 @@ describe('at a terminal', () => {
     expect(await terminal.ended()).toBe(0)
   })
 
-  test('quit ends it too', async () => {
+  test('quit exits', async () => {
     await open()
     terminal.type('quit', KEYS.enter)
     expect(await terminal.ended()).toBe(0)
@@ -131,7 +131,7 @@ describe('at a terminal', () => {
     await terminal.until(/user:1 +user:2/)
   })
 
-  test('the arrow brings lines back, in the next session as well', async () => {
+  test('the up arrow recalls history, also in the next session', async () => {
     await open()
     await enter('write counter 41')
     await enter('incr counter')
@@ -151,7 +151,7 @@ describe('at a terminal', () => {
     await terminal.until('STORED')
   })
 
-  test('Ctrl-C clears the line; on an empty one, twice, it ends', async () => {
+  test('Ctrl-C clears the line, and exits if pressed twice on an empty line', async () => {
     await open()
     await enter('write k v')
     terminal.type('write k wrong')
@@ -172,7 +172,7 @@ describe('at a terminal', () => {
     expect(await terminal.ended()).toBe(0)
   })
 
-  test('Ctrl-C ends what is on its way, and the prompt goes on', async () => {
+  test('Ctrl-C cancels the request in flight and returns to the prompt', async () => {
     await open('--timeout', '3600000')
     await enter('write k v')
     for (const server of cluster.servers) server.process?.kill('SIGSTOP')
@@ -190,7 +190,7 @@ describe('at a terminal', () => {
     expect(await enter('read k')).toMatch(/[vw]\r\n/)
   })
 
-  test('a value can do no harm to the screen', async () => {
+  test('control characters in a value do not reach the screen', async () => {
     await client(['set', 'harm', '-'], 'a\x1b]0;title\x07b\n')
     const command = [process.execPath, commandPath('client'), 'get', 'harm', ...toCluster()]
     terminal = new Terminal(command)
@@ -218,7 +218,7 @@ describe('through a pipe', () => {
     expect(Buffer.from(JSON.parse(stdout).base64, 'base64').equals(value)).toBe(true)
   })
 
-  test('lines are a script: a reply each, and one status for all', async () => {
+  test('input lines run as a script, with one reply each and one exit status', async () => {
     const good = await client([], 'write s "a b"\n# a comment\nread s\ncas s "a b" c\n')
     expect(good).toMatchObject({
       code: 0,
@@ -233,7 +233,7 @@ describe('through a pipe', () => {
     })
   })
 
-  test('a cas leaves the expiry and the flags that the item has', async () => {
+  test('a cas keeps the expiry and flags of the item', async () => {
     const script = 'set lock me --expires 1000 --flags 7\ncas lock me still-me\n'
     expect(await client([], script)).toMatchObject({ code: 0, stderr: '' })
     const server = await TextClient.connect((await cluster.leader()).cport)
@@ -241,14 +241,14 @@ describe('through a pipe', () => {
     server?.close()
   })
 
-  test('whoever reads only the beginning has enough', async () => {
+  test('a reader may close the pipe early', async () => {
     const script = `write big ${'x'.repeat(100_000)}\n${'read big\n'.repeat(200)}`
     const { child, ended } = start(toCluster(), script)
     child.stdout.once('data', () => child.stdout.destroy())
     expect(await ended).toMatchObject({ code: 0, stderr: '' })
   })
 
-  test('images, from the command line', async () => {
+  test('iset and iget store and find text by image', async () => {
     const image = join(IMAGES, 'photo.jpg')
     const words = ['a', 'cat', 'asleep  on the', 'keyboard']
     expect(await client(['iset', image, ...words])).toMatchObject({
@@ -264,7 +264,7 @@ describe('through a pipe', () => {
 })
 
 describe('the exit status', () => {
-  test('0 and 1: what the store answered', async () => {
+  test('is 0 or 1 according to the reply', async () => {
     const steps: [args: string[], code: number, stdout: string][] = [
       [['set', 'e', '1', '--flags', '7', '--expires', '1000'], 0, 'STORED\n'],
       [['add', 'e', '2'], 1, ''],
@@ -287,7 +287,7 @@ describe('the exit status', () => {
     }
   })
 
-  test('set --cas takes what gets shows', async () => {
+  test('set --cas accepts the CAS unique that gets prints', async () => {
     await client(['set', 'u', '1'])
     const shown = JSON.parse((await client(['gets', 'u', '--json'])).stdout)
     expect((await client(['set', 'u', '2', '--cas', shown.casUnique])).code).toBe(0)
@@ -295,7 +295,7 @@ describe('the exit status', () => {
     expect((await client(['read', 'u'])).stdout).toBe('2\n')
   })
 
-  test('2: what can not be done as it is typed', async () => {
+  test('is 2 for a usage error', async () => {
     for (const args of [
       ['get'],
       ['frobnicate'],
@@ -310,7 +310,7 @@ describe('the exit status', () => {
     }
   })
 
-  test('3: certainly not done', async () => {
+  test('is 3 if the request definitely failed', async () => {
     await client(['set', 'word', 'hello'])
     expect((await client(['incr', 'word'])).code).toBe(3)
     const { code, stdout, stderr } = await client(['incr', 'word', '--json'])
@@ -318,7 +318,7 @@ describe('the exit status', () => {
     expect(JSON.parse(stdout)).toMatchObject({ error: 'notNumber', definite: true })
   })
 
-  test('4: nobody knows', async () => {
+  test('is 4 if the outcome is unknown', async () => {
     const { member, server } = await silentServer()
     const args = ['set', 'k', 'v', '--timeout', '500', '--server', `127.0.0.1:${member}`]
     const { code, stderr } = await start(args).ended
@@ -326,39 +326,42 @@ describe('the exit status', () => {
     expect([code, stderr]).toEqual([4, expect.stringMatching(/^client: \S.*\n$/)])
   })
 
-  test('5: nobody is there', async () => {
+  test('is 5 if the cluster is unreachable', async () => {
     const { code, stderr } = await start(['get', 'k', '--lbport', '1']).ended
     expect([code, stderr]).toEqual([5, expect.stringMatching(/^client: .*can't be reached.*\n$/)])
     expect((await start(['--lbport', '1'], 'read k\n').ended).code).toBe(5)
   })
 
-  test('6: a file', async () => {
+  test('is 6 for a file error', async () => {
     expect(await client(['import', 'none.jsonl'])).toMatchObject({
       code: 6,
       stderr: 'client: none.jsonl does not exist\n',
     })
   })
 
-  test.runIf(process.platform === 'linux')('6: standard output, on a full disk', async () => {
-    const shell = (text: string, args: string[], input = '') =>
-      start([...args, ...toCluster()], input, ['sh', '-c', text])
-    const intoFull = (args: string[], input?: string) =>
-      shell('exec "$0" "$@" >/dev/full', args, input).ended
-    const told = {
-      code: 6,
-      stderr: "client: standard output can't be written (ENOSPC)\n",
-    }
-    await client(['set', 'told', '1'])
-    expect(await intoFull(['get', 'told'])).toMatchObject(told)
-    expect(await intoFull(['incr', 'told'])).toMatchObject(told)
-    expect(await intoFull([], 'incr told\nincr told\n')).toMatchObject(told)
-    expect((await client(['read', 'told'])).stdout).toBe('3\n') // the second line was not run
-    // What is graver stays.
-    await client(['set', 'word', 'hello'])
-    expect(await intoFull(['incr', 'word', '--json'])).toMatchObject({ ...told, code: 3 })
-    const deaf = shell('exec "$0" "$@" 2>/dev/full', ['get', 'none'])
-    expect(await deaf.ended).toMatchObject({ code: 1 })
-  })
+  test.runIf(process.platform === 'linux')(
+    'is 6 if standard output is on a full disk',
+    async () => {
+      const shell = (text: string, args: string[], input = '') =>
+        start([...args, ...toCluster()], input, ['sh', '-c', text])
+      const intoFull = (args: string[], input?: string) =>
+        shell('exec "$0" "$@" >/dev/full', args, input).ended
+      const told = {
+        code: 6,
+        stderr: "client: standard output can't be written (ENOSPC)\n",
+      }
+      await client(['set', 'told', '1'])
+      expect(await intoFull(['get', 'told'])).toMatchObject(told)
+      expect(await intoFull(['incr', 'told'])).toMatchObject(told)
+      expect(await intoFull([], 'incr told\nincr told\n')).toMatchObject(told)
+      expect((await client(['read', 'told'])).stdout).toBe('3\n') // the second line was not run
+      // What is graver stays.
+      await client(['set', 'word', 'hello'])
+      expect(await intoFull(['incr', 'word', '--json'])).toMatchObject({ ...told, code: 3 })
+      const deaf = shell('exec "$0" "$@" 2>/dev/full', ['get', 'none'])
+      expect(await deaf.ended).toMatchObject({ code: 1 })
+    },
+  )
 })
 
 /** One that takes a write and never answers it. */
@@ -389,7 +392,7 @@ describe('import and export', () => {
   const sortedLines = (name: string) =>
     readFileSync(join(directory, name), 'utf8').trimEnd().split('\n').sort()
 
-  test('an import that is interrupted, killed, and loses its leader goes on until all is there', async () => {
+  test('an import completes after an interrupt, a kill and a leader failure', async () => {
     await client(['flush'])
     const lines = Array.from(
       { length: COUNT },
@@ -460,7 +463,7 @@ describe('import and export', () => {
     expect([...bytes]).toEqual([0, 255, 10, 13])
   })
 
-  test('an export goes on with the backup that an interrupted one left', async () => {
+  test('an export resumes from the backup that an interrupted export left', async () => {
     await client(['flush'])
     await client(['set', 'then', '1'])
     const { code } = await start(['export', 'out.jsonl', ...toCluster()]).ended

@@ -52,7 +52,7 @@ describe('plain sockets', () => {
     },
   )
 
-  test('a client that ended its half gets every reply, from every server', async () => {
+  test('a client that half-closes gets every reply, from every server', async () => {
     for (const [name, { cport }] of servers()) {
       const text = await sendAndEnd(
         cport,
@@ -80,7 +80,7 @@ describe('plain sockets', () => {
     }
   })
 
-  test('many clients with many requests in flight, at a follower', async () => {
+  test('a follower serves many clients with many requests in flight', async () => {
     const leader = await cluster.leader()
     const follower = cluster.servers.find((server) => server !== leader)
     const count = 2_000
@@ -100,7 +100,7 @@ describe('plain sockets', () => {
     }
   })
 
-  test('noreply, add, cas and errors, as memcached answers them', async () => {
+  test('noreply, add, cas and errors behave as in memcached', async () => {
     const [, second] = cluster.servers
     const text = await sendAndEnd(
       second?.cport ?? 0,
@@ -144,7 +144,7 @@ describe('plain sockets', () => {
       expect(await sendAndEnd(cport, 'get e\r\n')).toBe('END\r\n')
   })
 
-  test('a registration that makes no sense harms nothing', async () => {
+  test('an invalid registration does no harm', async () => {
     const socket = dgram.createSocket('udp4')
     const server = { id: 'junk', cip: 'x', cport: 1, sip: '127.0.0.1', sport: 0, cluster: null }
     const state = { role: 'follower', voter: false, term: 0, leader: null, lastTerm: 0 }
@@ -176,7 +176,7 @@ describe('plain sockets', () => {
     socket.destroy()
   })
 
-  test('connections that never say who they are do not keep servers apart', async () => {
+  test('connections that never identify themselves do not block peer connections', async () => {
     const leader = await cluster.leader()
     const idle = cluster.servers.flatMap(({ sport }) =>
       Array.from({ length: 140 }, () => net.connect(sport, '127.0.0.1').on('error', () => {})),
@@ -227,14 +227,14 @@ describe('the client command', () => {
     })
   })
 
-  test('a key that can be none is refused in one line', async () => {
+  test('an invalid key is refused in one line', async () => {
     const failure = await client('set', 'a b', 'x').catch((error) => error)
     expect(failure.code).toBe(EXIT.usage)
     expect(failure.stderr).toMatch(/^client: set: a key must be 1 to 250 bytes of text.*: "a b"\n$/)
   })
 })
 
-test('log and keystore are text: what a client wrote can be read off them', async () => {
+test('the log and the keystore are text that shows what a client wrote', async () => {
   const [first] = cluster.servers
   if (!first) throw new Error('no server')
   await sendAndEnd(first.cport, 'set readable 7 0 11\r\nhello world\r\n')

@@ -106,7 +106,7 @@ async function memberPids(): Promise<number[]> {
 }
 
 describe('store up', () => {
-  test('prints the members, who leads and what to try; Ctrl-C ends all of it; data is kept', {
+  test('prints the members, the leader and hints; Ctrl-C stops all members; data is kept', {
     timeout: 60_000,
   }, async () => {
     const first = await up()
@@ -133,7 +133,7 @@ describe('store up', () => {
     again?.close()
   })
 
-  test('members have Node flags for those that share a machine, and are where clients are told', {
+  test('starts members with Node flags for a shared machine, at their advertised addresses', {
     timeout: 60_000,
   }, async () => {
     const running = await up('--cip', '127.0.0.2')
@@ -161,7 +161,7 @@ describe('store up', () => {
     })
   })
 
-  test('--no-restart leaves it dead', { timeout: 60_000 }, async () => {
+  test('--no-restart does not restart a dead member', { timeout: 60_000 }, async () => {
     const running = await up('--no-restart')
     const [victim] = await memberPids()
     process.kill(victim ?? 0, 'SIGKILL')
@@ -170,7 +170,7 @@ describe('store up', () => {
     expect(await memberPids()).toHaveLength(3)
   })
 
-  test('hands its flags about clients to its servers; one that a client shuts down stays down', {
+  test('passes client flags to its servers, and does not restart one that a client shuts down', {
     timeout: 60_000,
   }, async () => {
     writeFileSync(join(directory, 'users'), 'anna:secret\n')
@@ -197,7 +197,7 @@ describe('store up', () => {
     expect(await memberPids()).toHaveLength(3)
   })
 
-  test('killed with -9, it takes its members along', { timeout: 60_000 }, async () => {
+  test('its members exit when it is killed with -9', { timeout: 60_000 }, async () => {
     const running = await up()
     expect(await memberPids()).toHaveLength(4)
     await kill(running.child)
@@ -205,7 +205,7 @@ describe('store up', () => {
   })
 
   test.each([60, 150, 300])(
-    'killed with -9 after %i ms, while its members start, it takes them along',
+    'its members exit when it is killed with -9 after %i ms, during their startup',
     { timeout: 60_000 },
     async (afterMs) => {
       const running = start(
@@ -220,7 +220,7 @@ describe('store up', () => {
     },
   )
 
-  test('a port in use ends it with one clear line', { timeout: 60_000 }, async () => {
+  test('exits with one clear line if a port is in use', { timeout: 60_000 }, async () => {
     const blocker = net.createServer().listen(firstPort + 1, '127.0.0.1')
     const running = start(
       'up',
@@ -242,7 +242,7 @@ describe('store up', () => {
     expect(await memberPids()).toEqual([])
   })
 
-  test('goes on, and ends in order, when nobody reads what it says', {
+  test('keeps running, and stops gracefully, when its output is not read', {
     timeout: 60_000,
   }, async () => {
     const { child } = await up()
@@ -260,7 +260,7 @@ describe('store up', () => {
     expect(await memberPids()).toEqual([])
   })
 
-  test('a second one on the same ports is none, and leaves the first alone', {
+  test('a second instance on the same ports fails and leaves the first alone', {
     timeout: 60_000,
   }, async () => {
     await up()
@@ -296,7 +296,7 @@ describe('refusals are one clear line and exit status 1', () => {
     blocker.close()
   })
 
-  test('a directory that is none', async () => {
+  test('a path that is not a directory', async () => {
     writeFileSync(join(directory, 'file'), '')
     const { code, stderr } = await failure('addsrv', '--cport', firstPort, '--data', 'file/data')
     expect(code).toBe(1)
@@ -317,7 +317,7 @@ describe('refusals are one clear line and exit status 1', () => {
     await eventually('the second server', () => second.output().includes('for clients at'))
   })
 
-  test('a load balancer that is not there', async () => {
+  test('an unreachable load balancer', async () => {
     const { code, stderr } = await failure('status', '--lbport', firstPort)
     expect(code).toBe(1)
     expect(stderr).toMatch(/^store status: load balancer .* can't be reached .*\n$/)
@@ -342,13 +342,13 @@ describe('refusals are one clear line and exit status 1', () => {
     ['--idle-timeout', '-1', /a whole number of seconds, 0 or more/],
     ['--idle-timeout', '1.5', /a whole number of seconds, 0 or more/],
     ['--socket-mode', '9', /a mode is three octal digits, like 770/],
-  ])('a flag that is none: %s %s', async (flag, value, why) => {
+  ])('an invalid flag: %s %s', async (flag, value, why) => {
     const { code, stderr } = await failure('addsrv', flag, value)
     expect(code).toBe(1)
     expect(stderr).toMatch(why)
   })
 
-  test('users that are none', async () => {
+  test('an invalid auth file', async () => {
     writeFileSync(join(directory, 'users'), 'anna:secret\nbob\n')
     const flags = ['--cport', firstPort, '--sport', firstPort + 1, '--auth-file']
     const malformed = await failure('addsrv', ...flags, 'users')
@@ -362,7 +362,7 @@ describe('refusals are one clear line and exit status 1', () => {
     expect(readdirSync(directory)).toEqual(['users']) // nothing was begun
   })
 
-  test('a damaged identity', async () => {
+  test('a corrupt identity file', async () => {
     const ports = ['--cport', firstPort, '--sport', firstPort + 1]
     const first = start('addsrv', ...ports, '--data', 'here')
     await eventually('the first server', () => first.output().includes('for clients at'))
@@ -379,7 +379,7 @@ describe('a server on its own', () => {
     { hport: 0, granted: 250 },
     { hport: 2, granted: 219 }, // the others are for HTTP
   ])(
-    'says at its start that it may not have as many open files as connections: $granted',
+    'warns at startup if the open file limit is below the connection limit: $granted',
     async ({ hport, granted }) => {
       const shell = 'ulimit -n 500; exec "$0" "$@"'
       const http = hport && firstPort + hport
@@ -401,7 +401,7 @@ describe('a server on its own', () => {
   )
 
   test.runIf(process.platform === 'linux')(
-    'lives, and ends in order, where the disk of its log is full',
+    'keeps running, and stops gracefully, if its log output is on a full disk',
     async () => {
       const ports = ['--cport', firstPort, '--sport', firstPort + 1].map(String)
       for (const command of ['addsrv', 'addlb']) {

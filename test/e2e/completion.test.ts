@@ -52,7 +52,7 @@ describe('bash', () => {
     return stdout.split('\n').filter((line) => line !== '')
   }
 
-  test('commands', async () => {
+  test('completes commands', async () => {
     expect(await offered('store', '')).toEqual(
       expect.arrayContaining(['up', 'addlb', 'addsrv', 'status', 'completion', 'help']),
     )
@@ -62,7 +62,7 @@ describe('bash', () => {
     expect(await offered('store', 'help', 'ver')).toEqual(['verify'])
   })
 
-  test('flags of the command', async () => {
+  test('completes the flags of a command', async () => {
     expect(await offered('store', 'status', '--j')).toEqual(['--json'])
     expect(await offered('store', 'status', '--lbport', '6002', '--wat')).toEqual(['--watch'])
     expect(await offered('store', 'addlb', '--w')).toEqual([])
@@ -72,7 +72,7 @@ describe('bash', () => {
     expect(await offered('client', 'get', '--pu')).toEqual([])
   })
 
-  test('choices, of a flag and of an argument', async () => {
+  test('completes the choices of a flag and of an argument', async () => {
     const policies = ['leader', 'round-robin', 'least-requests']
     expect(await offered('store', 'addlb', '--discover', '')).toEqual(policies)
     expect(await offered('store', 'addlb', '--discover', '=', 'r')).toEqual(['round-robin'])
@@ -83,7 +83,7 @@ describe('bash', () => {
     expect(await offered('store', 'completion', 'f')).toEqual(['fish'])
   })
 
-  test('nothing where nothing can be known; a value is no command', async () => {
+  test('completes nothing for free-form values, and does not mistake a value for a command', async () => {
     expect(await offered('store', 'status', '--lbport', '')).toEqual([])
     expect(await offered('store', 'status', '--lbport', '-')).toEqual([])
     expect(await offered('client', 'set', 's')).toEqual([])
@@ -91,7 +91,7 @@ describe('bash', () => {
   })
 })
 
-test.runIf(isInstalled('zsh'))('zsh takes its script', async () => {
+test.runIf(isInstalled('zsh'))('zsh accepts its script', async () => {
   const path = await script('zsh')
   await run('zsh', ['-n', path])
   // Sourced as users do, it defines what completes both.

@@ -41,7 +41,7 @@ async function leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, Serv
   return [leader, one, two]
 }
 
-test('raised, large values are kept, through kill -9 of all; lowered, what is there stays', {
+test('a raised size limit survives kill -9 of all servers, and lowering it keeps existing items', {
   timeout: 120_000,
 }, async () => {
   expect((await itemSize(...balancer())).stdout).toBe(
@@ -96,7 +96,7 @@ function runInto(
 }
 
 test.each(['reader that is gone', 'full disk'] as const)(
-  'what is done is done, whoever hears of it: a %s',
+  'a change succeeds even if its output cannot be written: a %s',
   async (output) => {
     const done = { code: 0, stderr: '' }
     const path = join(cluster.directory, `backup for a ${output}`)
@@ -107,24 +107,21 @@ test.each(['reader that is gone', 'full disk'] as const)(
   },
 )
 
-longTest(
-  'what can only be printed fails on a full disk, and not where nobody reads on',
-  async () => {
-    for (const args of [
-      ['config', ...balancer()],
-      ['status', ...balancer()],
-      ['completion', 'bash'],
-    ]) {
-      expect(await runInto('reader that is gone', ...args)).toEqual({ code: 0, stderr: '' })
-      expect(await runInto('full disk', ...args)).toEqual({
-        code: 1,
-        stderr: `store ${args[0]}: standard output can't be written (ENOSPC)\n`,
-      })
-    }
-  },
-)
+longTest('a command that only prints fails on a full disk, but not on a closed pipe', async () => {
+  for (const args of [
+    ['config', ...balancer()],
+    ['status', ...balancer()],
+    ['completion', 'bash'],
+  ]) {
+    expect(await runInto('reader that is gone', ...args)).toEqual({ code: 0, stderr: '' })
+    expect(await runInto('full disk', ...args)).toEqual({
+      code: 1,
+      stderr: `store ${args[0]}: standard output can't be written (ENOSPC)\n`,
+    })
+  }
+})
 
-test('sizes that no cluster has, and a cluster without a leader, are refused with the reason', {
+test('invalid sizes, and changes without a leader, are refused with the reason', {
   timeout: 60_000,
 }, async () => {
   for (const size of ['1023', '17m', '0', 'large']) {

@@ -50,7 +50,7 @@ async function setting(client: TextClient, name: string): Promise<string | undef
   return found
 }
 
-test('one client more than --max-connections is told so and closed; one that leaves makes room', async () => {
+test('a client beyond --max-connections gets an error and is closed; a disconnect frees a slot', async () => {
   const clients: TextClient[] = []
   while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded))
   expect(await setting(clients[0] as TextClient, 'maxconns')).toBe(`${CONNECTIONS_MAX}`)
@@ -65,7 +65,7 @@ test('one client more than --max-connections is told so and closed; one that lea
   for (const client of clients) client.close()
 })
 
-test('of many more than --max-connections, not all are told so: each would take a file', async () => {
+test('far beyond --max-connections, not every client gets the error, which saves file descriptors', async () => {
   const clients: TextClient[] = []
   while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded))
   // They do not close their halves.
@@ -89,7 +89,7 @@ test('of many more than --max-connections, not all are told so: each would take 
   for (const client of clients) client.close()
 })
 
-test('--idle-timeout: a connection over which nothing is asked is closed, not sooner', async () => {
+test('--idle-timeout closes an idle connection, and not early', async () => {
   const client = await admitted(impatient)
   expect(await setting(client, 'idle_timeout')).toBe('1')
   const beforeMs = performance.now()
@@ -98,7 +98,7 @@ test('--idle-timeout: a connection over which nothing is asked is closed, not so
   expect(performance.now() - beforeMs).toBeGreaterThan(1_000)
 })
 
-test('shutdown: not unless it was enabled; then in order, and the others go on', async () => {
+test('shutdown is refused unless enabled; then it is graceful, and the other servers continue', async () => {
   for (const server of [bounded, impatient]) {
     const client = await admitted(server)
     expect(await setting(client, 'shutdown_command')).toBe('no')

@@ -135,7 +135,7 @@ const writesEverywhere = () =>
   })
 
 test.skipIf(!isAble)(
-  'a leader whose disk is nearly full hands over',
+  'a leader whose disk is nearly full transfers leadership',
   { timeout: 60_000 },
   async () => {
     await writesEverywhere()
@@ -166,7 +166,7 @@ test.skipIf(!isAble)(
 )
 
 test.skipIf(!isAble)(
-  'all disks full: writes are refused, reads go on, until there is room',
+  'with all disks full, reads succeed and writes are refused until space is freed',
   {
     timeout: 60_000,
   },
@@ -189,25 +189,29 @@ test.skipIf(!isAble)(
   },
 )
 
-test.skipIf(!isAble)('written full by clients', { timeout: 60_000 }, async () => {
-  const server = cluster.servers[0]
-  if (!server) throw new Error('unreachable')
-  for (const each of cluster.servers) fill(each, 2 * RESERVE_BYTES)
-  const client = await connect(server)
-  const value = 'x'.repeat(100_000)
-  await eventually('a refusal', async () => {
-    const key = `large${written++}`
-    const reply = await client.set(key, value)
-    if (reply === 'STORED') stored.set(key, value)
-    else expect(reply).toBe(OUT)
-    return reply === OUT
-  })
-  client.close()
-  for (const each of cluster.servers) {
-    const { bavail, bsize } = statfsSync(each.directory)
-    expect(bavail * bsize).toBeGreaterThan(RESERVE_BYTES / 2)
-    free(each)
-  }
-  await writesEverywhere()
-  await expectAllThere()
-})
+test.skipIf(!isAble)(
+  'clients cannot fill the disks past the reserve',
+  { timeout: 60_000 },
+  async () => {
+    const server = cluster.servers[0]
+    if (!server) throw new Error('unreachable')
+    for (const each of cluster.servers) fill(each, 2 * RESERVE_BYTES)
+    const client = await connect(server)
+    const value = 'x'.repeat(100_000)
+    await eventually('a refusal', async () => {
+      const key = `large${written++}`
+      const reply = await client.set(key, value)
+      if (reply === 'STORED') stored.set(key, value)
+      else expect(reply).toBe(OUT)
+      return reply === OUT
+    })
+    client.close()
+    for (const each of cluster.servers) {
+      const { bavail, bsize } = statfsSync(each.directory)
+      expect(bavail * bsize).toBeGreaterThan(RESERVE_BYTES / 2)
+      free(each)
+    }
+    await writesEverywhere()
+    await expectAllThere()
+  },
+)

@@ -153,7 +153,7 @@ test('files take at most three times the live data and two segments', {
   await expectAll(server, ROUND_COUNT - 1)
 })
 
-longTest('a little data is not written again', { timeout: 60_000 }, async () => {
+longTest('a small data set is not rewritten', { timeout: 60_000 }, async () => {
   cluster = await TestCluster.start()
   const { servers } = cluster
   const segments = servers.map((server) => namesOf(server, '.log'))

@@ -59,7 +59,7 @@ describe('failover', () => {
     expect(load.stored.size).toBeGreaterThan(1_000)
   })
 
-  test('leaders stopped under load: they hand over, and answer what is under way', {
+  test('leaders stopped under load transfer leadership and answer the requests in flight', {
     timeout: 120_000,
   }, async () => {
     const load = new Load(cluster)
@@ -161,7 +161,7 @@ describe('failover', () => {
     again?.close()
   })
 
-  test('a paused leader serves nothing stale when it wakes', { timeout: 60_000 }, () => {
+  test('a paused leader serves no stale reads when it resumes', { timeout: 60_000 }, () => {
     return checkPausedLeader(cluster)
   })
 })

@@ -66,27 +66,31 @@ function rssBytes(): number {
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * 1024
 }
 
-test.each(KINDS)('%s, %i of them', { timeout: 60_000 }, async (kind, count) => {
-  const before = { bytes: rssBytes(), ...(await cluster.status()) }
-  const client = await connected()
-  let endMs = Number.POSITIVE_INFINITY
-  const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
-  greedy = spawn(process.execPath, [script, `${leader.cport}`, kind, `${count}`])
-  greedy.stdout?.once('data', () => {
-    endMs = performance.now() + LOOK_MS
-  })
-  let slowestMs = 0
-  let mostBytes = 0
-  while (performance.now() < endMs) {
-    const startMs = performance.now()
-    expect(await client.set('k', 'v')).toBe('STORED')
-    expect(await client.get(['k'])).toEqual(new Map([['k', 'v']]))
-    slowestMs = Math.max(slowestMs, performance.now() - startMs)
-    mostBytes = Math.max(mostBytes, rssBytes())
-    await delay(10)
-  }
-  expectWithin(slowestMs, SLOWEST_MS)
-  expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
-  expect((await cluster.status()).leader).toBe(before.leader)
-  client.close()
-})
+test.each(KINDS)(
+  'other clients are served and memory is bounded despite %s, %i of them',
+  { timeout: 60_000 },
+  async (kind, count) => {
+    const before = { bytes: rssBytes(), ...(await cluster.status()) }
+    const client = await connected()
+    let endMs = Number.POSITIVE_INFINITY
+    const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
+    greedy = spawn(process.execPath, [script, `${leader.cport}`, kind, `${count}`])
+    greedy.stdout?.once('data', () => {
+      endMs = performance.now() + LOOK_MS
+    })
+    let slowestMs = 0
+    let mostBytes = 0
+    while (performance.now() < endMs) {
+      const startMs = performance.now()
+      expect(await client.set('k', 'v')).toBe('STORED')
+      expect(await client.get(['k'])).toEqual(new Map([['k', 'v']]))
+      slowestMs = Math.max(slowestMs, performance.now() - startMs)
+      mostBytes = Math.max(mostBytes, rssBytes())
+      await delay(10)
+    }
+    expectWithin(slowestMs, SLOWEST_MS)
+    expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
+    expect((await cluster.status()).leader).toBe(before.leader)
+    client.close()
+  },
+)

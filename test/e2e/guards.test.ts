@@ -139,7 +139,7 @@ function statuses() {
 const logged = (text: string, count: number) =>
   eventually(text, () => cluster.log.split(text).length > count)
 
-test('both commands and curl speak TLS, and say what is missing', async () => {
+test('both commands and curl use TLS, and report what is missing', async () => {
   expect(await runAs('shop', 'client', 'get', `shop/${MARK}-value`)).toContain(`${MARK}\n`)
   expect(await runAs('shop', 'store', 'status')).toContain(`cluster key ${keyOf(OLD_KEY).id}: `)
   expect(await runAs('shop', 'store', 'config', 'reads', 'lease')).toContain(
@@ -178,13 +178,13 @@ client.set('ruby', 'v'); puts client.get('ruby')`
 test.runIf(
   has('/usr/bin/python3', '-c', 'import bmemcached, pymemcache') &&
     has('ruby', '-rdalli', '-e', '1'),
-)('so do pymemcache, bmemcached and Dalli', async () => {
+)('pymemcache, bmemcached and Dalli use TLS', async () => {
   const args = [`${cluster.servers[1]?.cport}`, certificates.authority.certPath, `${MARK}-shop`]
   expect(await run('/usr/bin/python3', ['-c', PYTHON, ...args])).toBe('True 500000\n'.repeat(2))
   expect(await run('ruby', ['-e', RUBY, ...args])).toBe('v\n')
 })
 
-test('the key is replaced, and a file without one changes nothing', async () => {
+test('the cluster key is rotated, and a file without a key changes nothing', async () => {
   for (const keys of [[OLD_KEY, NEW_KEY], [NEW_KEY, OLD_KEY], [NEW_KEY]]) {
     writeSecret(cluster, 'keys', ...keys)
     const ids = `${keys.map((key) => keyOf(key).id)}`
@@ -198,7 +198,7 @@ test('the key is replaced, and a file without one changes nothing', async () => 
   await expectUndisturbed()
 })
 
-test('the certificate is replaced, and the old one goes on until the pair fits', async () => {
+test('the certificate is replaced, and the old one stays in use until certificate and key match', async () => {
   const { authority, pair } = certificates
   const next = makePair(cluster.directory, 'next', authority)
   const nameAt = async (port = 0) => {
@@ -218,7 +218,7 @@ test('the certificate is replaced, and the old one goes on until the pair fits',
   await expectUndisturbed()
 })
 
-test('users change, and only who has lost a right notices it', async () => {
+test('a change of users affects only those who lost a permission', async () => {
   const passwd = (user: string, ...flags: string[]) =>
     run(
       process.execPath,
@@ -239,7 +239,7 @@ test('users change, and only who has lost a right notices it', async () => {
   await expectUndisturbed()
 })
 
-test('servers without the key, or with the old one, do not get in and learn nothing', async () => {
+test('servers without the key, or with the old key, are rejected and learn nothing', async () => {
   const before = await cluster.status()
   cluster.sharedFlags.length = 0
   const strangers = [await cluster.addServer(), await cluster.addServer()] as const
@@ -263,7 +263,7 @@ test('servers without the key, or with the old one, do not get in and learn noth
 })
 
 test.runIf(CAN_CAPTURE)(
-  'a capture of all of this tells nothing, and does nothing if played back',
+  'captured traffic reveals nothing, and has no effect when replayed',
   async () => {
     await kill(capture, 'SIGTERM')
     const bytes = readFileSync(pathOf('capture'))

@@ -90,7 +90,7 @@ describe('store log', () => {
     expect(full).toContain(`\n${at} set a 0 0 2 \\r\\n\n${at} delete a\n${at} set b 1 0 1 x\n`)
   })
 
-  test('shows what clients wrote, also where the log has their numbers and runs', async () => {
+  test('shows what clients wrote, also for forwarded and numbered batches', async () => {
     const numbered = 'once 258 4 0\r\nset a 0 0 1\r\nx\r\n'
     await appendTo(io.disk, data, [9], `by 257 1 0 2\r\n${numbered}set b 0 0 1\r\ny\r\n`)
     expect((await store('log', 'srv')).stdout).toMatch(/\n9 a x\n9 b y\n$/)
@@ -123,7 +123,7 @@ describe('store log', () => {
     }
   })
 
-  test('of a damaged log prints what can be read, and says what is missing', async () => {
+  test('prints the readable part of a corrupt log, and says what is missing', async () => {
     damage(segment(3), 'delete other')
     const { code, stdout, stderr } = await store('log', 'srv')
     expect(stdout).toMatch(/^5 greeting .*\n8 last x\n$/m)
@@ -131,7 +131,7 @@ describe('store log', () => {
     expect(code).toBe(1)
   })
 
-  test('a log of many megabytes waits for its reader, and ends when that one does', {
+  test('a large log is printed with backpressure, and stops when the reader exits', {
     timeout: 60_000,
   }, async () => {
     const big = join(directory, 'big')
@@ -174,12 +174,12 @@ describe('store keystore', () => {
     expect(await store('keystore', 'srv')).toEqual(expected)
   })
 
-  test('--full prints flags, expiry, cas unique and marks too', async () => {
+  test('--full also prints flags, expiry, CAS unique and state bits', async () => {
     const { stdout } = await store('keystore', '--full', 'srv')
     expect(stdout).toBe('greeting 5 - 3 hello\nsoon 0 2026-01-02T03:04:05.000Z 4,stale,won a\\nb\n')
   })
 
-  test('one that is missing or damaged is one clear line and exit status 1', async () => {
+  test('a missing or corrupt keystore gives one clear line and exit status 1', async () => {
     damage(join(data, 'groups/0/keystore'), 'hello')
     const damaged = await store('keystore', 'srv')
     expect(damaged.stderr).toMatch(/^store keystore: srv\/groups\/0\/keystore: .*\n$/)
@@ -192,7 +192,7 @@ describe('store keystore', () => {
 })
 
 describe('store verify', () => {
-  test('prints a line for each file and exits with 0 where all is well', async () => {
+  test('prints a line for each file and exits with 0 if all are intact', async () => {
     const { code, stdout, stderr } = await store('verify', 'srv')
     expect([code, stderr]).toEqual([0, ''])
     const lines = stdout.trimEnd().split('\n')
@@ -201,7 +201,7 @@ describe('store verify', () => {
     expect(lines.at(-1)).toBe('all is well: the log ends at entry 8, 4 is known committed')
   })
 
-  test('names what is damaged and exits with 1', async () => {
+  test('names the corrupt files and exits with 1', async () => {
     damage(segment(3), 'delete other')
     damage(join(data, 'vote'), 'vote')
     const { code, stdout, stderr } = await store('verify', 'srv')
@@ -212,7 +212,7 @@ describe('store verify', () => {
     expect([code, stderr]).toEqual([1, 'store verify: srv: 2 things are damaged\n'])
   })
 
-  test('a torn end is a note', async () => {
+  test('a torn tail is only a note', async () => {
     writeFileSync(segment(4), Buffer.concat([readFileSync(segment(4)), Buffer.from('9 2 17')]))
     const { code, stdout } = await store('verify', 'srv')
     expect(stdout).toMatch(/4\.log: note at byte \d+, entry 9: the 6 bytes from here on /)
@@ -220,7 +220,7 @@ describe('store verify', () => {
   })
 })
 
-test('nothing is changed, locked or created, and files that nobody may write will do', async () => {
+test('nothing is changed, locked or created, and read-only files work', async () => {
   const lock = await io.disk.lock(join(data, 'lock'))
   for (const path of paths()) chmodSync(join(directory, path), path.includes('.') ? 0o444 : 0o555)
   const before = everything()
@@ -232,7 +232,7 @@ test('nothing is changed, locked or created, and files that nobody may write wil
   await lock?.release()
 })
 
-test("a directory that is no server's is one clear line, with one that is", async () => {
+test('a directory without server data gives one clear line that suggests the right one', async () => {
   expect(await store('verify', '.')).toEqual({
     code: 1,
     stdout: '',

@@ -28,7 +28,7 @@ afterEach(() => cluster?.stop())
 const store = async (...args: string[]) =>
   (await runCli('store', [...args, '--lbport', `${cluster.lbcport}`])).stdout
 
-test('leaders killed and stopped under load: what is read is linearizable', {
+test('reads are linearizable while leaders are killed and stopped under load', {
   timeout: 120_000,
 }, async () => {
   const history = new History()
@@ -62,11 +62,11 @@ test('leaders killed and stopped under load: what is read is linearizable', {
   expect((gets?.get('VALUE') ?? 0) + (gets?.get('END') ?? 0)).toBeGreaterThan(50)
 })
 
-test('a paused leader serves nothing stale when it wakes', { timeout: 60_000 }, () => {
+test('a paused leader serves no stale reads when it resumes', { timeout: 60_000 }, () => {
   return checkPausedLeader(cluster)
 })
 
-test('store config and store status say the mode, and store config changes it', {
+test('store config and store status show the read mode, and store config changes it', {
   timeout: 60_000,
 }, async () => {
   const lease = 'reads: lease, the leader answers alone for as long as nobody else can be elected\n'

@@ -9,7 +9,7 @@ let cluster: TestCluster
 
 afterEach(() => cluster?.stop())
 
-test('all servers lost their data, the load balancer did not: it names its own, and then a cluster forms', async () => {
+test('after all servers lost their data, the load balancer names its data directory, and a cluster then forms', async () => {
   cluster = await TestCluster.start(2)
   const old = (await cluster.status()).cluster
   await Promise.all(cluster.servers.map((server) => cluster.killServer(server)))
@@ -30,7 +30,7 @@ test('all servers lost their data, the load balancer did not: it names its own, 
   expect((await cluster.status()).cluster).not.toBe(old)
 }, 60_000)
 
-test('a data directory was copied, and both are started: the later one ends, and says why', async () => {
+test('if a data directory and its copy are both started, the later server exits and says why', async () => {
   cluster = await TestCluster.start(2)
   const [first] = cluster.servers
   if (!first) throw new Error('no server')

@@ -45,7 +45,7 @@ async function note(server: ServerProcess): Promise<string> {
 }
 
 longTest(
-  'five servers down to two, one at a time under load, and all back',
+  'five servers scale down to two and back up, one at a time under load',
   {
     timeout: 120_000,
   },
@@ -93,7 +93,7 @@ longTest(
   },
 )
 
-test('store remove takes a server out, the leader too, and refuses to go below the floor', {
+test('store remove removes a server, even the leader, but not below the minimum voter count', {
   timeout: 60_000,
 }, async () => {
   cluster = await TestCluster.start(4)
@@ -158,7 +158,7 @@ test('a server at a new address is the same server', { timeout: 60_000 }, async 
   await load.check({ ...server, cport: port })
 })
 
-test('two load balancers, either of them dead: clients find the leader, a new one is elected', {
+test('with either of two load balancers dead, clients find the leader and elections work', {
   timeout: 60_000,
 }, async () => {
   const port = await freePorts(2)
@@ -206,7 +206,7 @@ test('two load balancers, either of them dead: clients find the leader, a new on
   }
 })
 
-test('with two of three servers lost a survivor goes on alone when forced, and they end when they come back', {
+test('the survivor of three can be forced to continue alone, and the others exit when they return', {
   timeout: 60_000,
 }, async () => {
   cluster = await TestCluster.start(3)

@@ -34,25 +34,25 @@ describe.skipIf(!isInstalled)('memcached-tool', { timeout: 60_000 }, () => {
     return cluster?.stop()
   })
 
-  test('display', async () => {
+  test('display works', async () => {
     const lines = (await tool('display')).trimEnd().split('\n')
     expect(lines).toHaveLength(2)
     expect(lines[1]).toMatch(/^ +1 +\d+B +0s +1 +301 +yes +0 +0 +0$/)
   })
 
-  test('stats and settings', async () => {
+  test('stats and settings work', async () => {
     expect(await tool('stats')).toMatch(/^ +curr_items +301$/m)
     expect(await tool('settings')).toMatch(/^ +cas_enabled +yes$/m)
     expect(await tool('sizes')).toMatch(/^ +sizes_status +disabled$/m)
   })
 
-  test('keys', async () => {
+  test('keys lists the keys', async () => {
     const lines = (await tool('keys')).trimEnd().split('\n')
     expect(lines).toHaveLength(KEY_COUNT + 1)
     expect(lines.filter((line) => line.startsWith('key=key%3A17 exp=-1 la='))).toHaveLength(1)
   })
 
-  test('dump, which another server takes again', async () => {
+  test('dump writes items that another server accepts', async () => {
     const dump = await tool('dump')
     expect(dump.match(/^add /gm)).toHaveLength(KEY_COUNT + 1)
     expect(dump).toContain('add key:17 0 0 8\r\nvalue 17\r\n')

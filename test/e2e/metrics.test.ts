@@ -33,7 +33,7 @@ function addresses(): string[] {
   return http.cluster.servers.map((server) => `127.0.0.1:${http.portOf(server)}`)
 }
 
-test('promtool finds nothing to say about the metrics', async () => {
+test('promtool accepts the metrics without warnings', async () => {
   const texts = addresses().map(async (address) => {
     const response = await fetch(`http://${address}/metrics`)
     expect(response.headers.get('content-type')).toMatch('text/plain; version=0.0.4')

@@ -12,7 +12,7 @@ async function said(...args: string[]): Promise<string> {
   return (await run(process.execPath, [RAFTCACHED, ...args])).stdout
 }
 
-test('its help names all commands of both, on one screen', async () => {
+test('its help lists the commands of store and client on one screen', async () => {
   const help = await said('--help')
   const [ofStore, ofClient = ''] = help.split('Use it:')
   const lines = help.trimEnd().split('\n')
@@ -36,7 +36,7 @@ test.each([
     'Usage: raftcached client get [options] <key...>',
     'raftcached client get greeting',
   ],
-])('%s: help says what to type here', async (command, usage, example) => {
+])('%s: help shows the command as it was invoked', async (command, usage, example) => {
   for (const args of [`${command} --help`, `help ${command}`]) {
     const help = await said(...args.split(' '))
     expect(help.split('\n')[0]).toBe(usage)
@@ -44,14 +44,14 @@ test.each([
   }
 })
 
-test('both worlds behind it are the programs', async () => {
+test('it runs the commands of both store and client', async () => {
   expect(await said('--version')).toBe(await said('client', '--version'))
   const failed = { code: 5, stderr: expect.stringContaining('127.0.0.1:1 ') }
   await expect(said('client', 'get', 'k', '--server', '127.0.0.1:1')).rejects.toMatchObject(failed)
   await expect(said('status', '--server', '127.0.0.1:1')).rejects.toMatchObject({ code: 1 })
 })
 
-test('bash completes it', async () => {
+test('bash completes its commands', async () => {
   const driver = `
     source <("$0" "$1" completion bash); shift
     COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1))

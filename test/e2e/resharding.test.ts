@@ -121,13 +121,17 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
   for (const reader of readers) await reader.checkAll(at(1))
 }
 
-test('values of 100 bytes', { timeout: 2_400_000 }, () => {
+test('resharding keeps values of 100 bytes', { timeout: 2_400_000 }, () => {
   return IS_LONG
     ? moveAll({ keyCount: 1_000_000, bytes: [100, 100], serverCount: 9, counts: [3, 2] })
     : moveAll({ keyCount: 3_000, bytes: [100, 100], serverCount: 6, counts: [2] })
 })
 
-longTest('512 MiB of values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
-  const bytes = [100 * 1_024, 1_024 * 1_024] as const
-  return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
-})
+longTest(
+  'resharding keeps 512 MiB of values between 100 KiB and 1 MiB',
+  { timeout: 2_400_000 },
+  () => {
+    const bytes = [100 * 1_024, 1_024 * 1_024] as const
+    return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
+  },
+)

@@ -236,7 +236,7 @@ test('1. One server alone: it refuses a set in time; with a second one sets work
   await expectEverywhere('early', null)
 })
 
-test('2. Values of 1,000 bytes and more: every follower stores them and lives', async () => {
+test('2. Values of 1,000 bytes and more: every follower stores them and keeps running', async () => {
   await start(3)
   for (const size of [1_000, 65_536, 1_048_576]) {
     for (const server of live()) {
@@ -265,7 +265,7 @@ test('3. Sixty sets, then a server joins: it has all of them and counts', async 
   await store(joiner, 'after', 'value')
 })
 
-test('4. A follower dies, then the leader: those that are left elect one', async () => {
+test('4. A follower dies, then the leader: the remaining servers elect a leader', async () => {
   await start(5, ...IMPATIENT)
   const leader = await cluster.leader()
   const follower = first(othersThan(leader))
@@ -340,7 +340,7 @@ test('7. All restarted, a fresh follower, leader killed: the last write is there
   await expectEverywhere('after', 'the restart too')
 })
 
-test('8. The leader pauses and wakes: nothing stale, no acknowledged set is lost', async () => {
+test('8. The leader pauses and resumes: no stale read, and no acknowledged set is lost', async () => {
   await start(3)
   const load = new Load(cluster, 4)
   const old = await cluster.leader()
@@ -411,7 +411,7 @@ test('9. Junk datagrams to every port: the leader stays', async () => {
   expectAllRunning()
 })
 
-test('10. An unknown server is to be removed: nobody goes', async () => {
+test('10. Removing an unknown server: no server is removed', async () => {
   await start(4) // one more than are always kept
   const leader = await cluster.leader()
   const membersOf = async () => (await statusOf(leader)).members.map(({ id, voter }) => [id, voter])
@@ -436,7 +436,7 @@ test('10. An unknown server is to be removed: nobody goes', async () => {
   expectAllRunning()
 })
 
-test('11. The leader is killed and back at once: one leads, all follow it', async () => {
+test('11. The leader is killed and restarts at once: all servers follow one leader', async () => {
   await start(2)
   const check = async (value: string) => {
     const restarted = await cluster.leader()
@@ -455,7 +455,7 @@ test('11. The leader is killed and back at once: one leads, all follow it', asyn
   await check('with three')
 })
 
-test('12. The load balancer restarts: it knows who leads, and new servers join', async () => {
+test('12. The load balancer restarts: it knows the leader, and new servers join', async () => {
   await start(2)
   for (const isEmpty of [false, true]) {
     const { leader, cluster: name } = await cluster.status()
@@ -541,7 +541,7 @@ test('15. Values with spaces and empty ones: they come back as they are', async 
   }
 })
 
-test('16. Half a request, then gone: nobody spins, and the connection is closed', async () => {
+test('16. A client leaves mid-request: no busy loop, and the connection is closed', async () => {
   await start(2)
   const pids = [cluster.balancer, ...live().map(({ process }) => process)].map(
     (child) => child?.pid ?? 0,
@@ -593,7 +593,7 @@ test('17. A key of several letters: the client asks for it, not for each letter'
   expect(missing).toMatchObject({ code: 1, stdout: '', stderr: 'client: no such key: cba\n' })
 })
 
-test('18. Late, lost and cut: nothing is miscounted, unapplied, gone or confused', async () => {
+test('18. Delayed, lost and fragmented messages: nothing is miscounted, unapplied, lost or mixed up', async () => {
   await start(3, ...IMPATIENT)
   await countLateAcknowledgements()
   await loseCommits()

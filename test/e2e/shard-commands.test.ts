@@ -33,7 +33,7 @@ const overview = async (...flags: string[]) =>
 const plan = async (...flags: string[]) =>
   JSON.parse(await store('shards', '--json', ...flags)) as Plan
 
-test('a load balancer and a server tell the same of all shards', async () => {
+test('a load balancer and a server report the same status for all shards', async () => {
   const [{ cport } = { cport: 0 }] = cluster.servers
   for (const flags of [[], ['--server', `127.0.0.1:${cport}`]]) {
     const { members, shards, problems, whyNoLeader } = await overview('--wait', ...flags)
@@ -50,13 +50,13 @@ test('a load balancer and a server tell the same of all shards', async () => {
   expect(await store('shards')).toMatch(/^cluster [0-9a-f]+: 2 shards\n/)
 })
 
-test('too many shards are refused at once, and so is giving up one that lives', async () => {
+test('too many shards are refused at once, and so is abandoning a live shard', async () => {
   await expect(store('shards', '4', '--timeout', '5000')).rejects.toThrow(/: start \d more\n/)
   const lost = ['--lost', '1', '--data', `${cluster.directory}/anew`, '--force']
   await expect(store('recover', ...lost)).rejects.toThrow(/ of shard 1 is still running: /)
 })
 
-test('--put and --get name the leader of the shard that has the key', async () => {
+test('--put and --get name the leader of the shard that owns the key', async () => {
   const client = (...args: string[]) =>
     runCli('client', [...args, '--lbport', `${cluster.lbcport}`])
   const { members, shards = [] } = await overview()
@@ -76,7 +76,7 @@ test('--put and --get name the leader of the shard that has the key', async () =
   })
 })
 
-test('a setting is changed in all shards, through whoever is asked', async () => {
+test('a setting is changed in all shards, through any server or load balancer', async () => {
   const [{ cport } = { cport: 0 }] = cluster.servers
   const atServer = ['--server', `127.0.0.1:${cport}`]
   const raised = 'item-size: values may have up to 2097152 bytes\n'
@@ -87,7 +87,7 @@ test('a setting is changed in all shards, through whoever is asked', async () =>
   expect(shards?.map(({ reads }) => reads)).toEqual(['lease', 'lease'])
 })
 
-test('a new server joins the shard that was named, and is removed by the leader of that', {
+test('a new server joins the named shard, and the leader of that shard removes it', {
   timeout: 60_000,
 }, async () => {
   const { next } = await plan()
@@ -105,7 +105,7 @@ test('a new server joins the shard that was named, and is removed by the leader 
   await eventually('its end', () => server.process?.exitCode === 0)
 })
 
-test('a shard without a majority is named, and the other one goes on', {
+test('a shard without a majority is reported, and the other keeps serving', {
   timeout: 60_000,
 }, async () => {
   const { shards } = await plan()

@@ -86,7 +86,7 @@ async function listedOverHttp(port: number): Promise<string[]> {
 const sorted = (lines: Iterable<string>) => [...lines].sort()
 const linesOf = (text: string) => sorted(text.trimEnd().split('\n'))
 
-test('what is in one backup, one export and every list, and a cluster that goes on with it', async () => {
+test('a backup, an export and every list cover all shards, and a cluster restores from them', async () => {
   const cluster = await launch(4)
   const [first, ...others] = cluster.servers as [ServerProcess, ...ServerProcess[]]
   const client = await connect(first)
@@ -140,43 +140,40 @@ test('what is in one backup, one export and every list, and a cluster that goes 
   client.close()
 })
 
-longTest(
-  'a shard that is gone ends lists with an error, and goes on from one survivor',
-  async () => {
-    const cluster = await launch(4)
-    const status = await cluster.status()
-    const [first] = serversOf(cluster, status, 0) as [ServerProcess]
-    const [survivor, lost] = serversOf(cluster, status, 1) as [ServerProcess, ServerProcess]
-    const client = await connect(first)
-    for (const key of KEYS) expect(await client.set(key, 'old')).toBe('STORED')
-    await cluster.killServer(survivor, 'SIGTERM')
-    await cluster.killServer(lost)
-    const [keys, end] = await listed(first)
-    expect(end).toBe('SERVER_ERROR shard 1 did not answer within 2000 ms')
-    expect(keys.length).toBeLessThan(KEYS.length)
+longTest('lists fail while a shard is lost, and the shard recovers from one survivor', async () => {
+  const cluster = await launch(4)
+  const status = await cluster.status()
+  const [first] = serversOf(cluster, status, 0) as [ServerProcess]
+  const [survivor, lost] = serversOf(cluster, status, 1) as [ServerProcess, ServerProcess]
+  const client = await connect(first)
+  for (const key of KEYS) expect(await client.set(key, 'old')).toBe('STORED')
+  await cluster.killServer(survivor, 'SIGTERM')
+  await cluster.killServer(lost)
+  const [keys, end] = await listed(first)
+  expect(end).toBe('SERVER_ERROR shard 1 did not answer within 2000 ms')
+  expect(keys.length).toBeLessThan(KEYS.length)
 
-    const said = await run('store', 'recover', '--data', survivor.directory, '--force')
-    expect(said).toContain('of shard 1, cluster ')
-    cluster.startServer(survivor)
-    cluster.startServer(await cluster.addServer())
-    await eventually('a write of each key', async () => {
-      const replies = await Promise.all(
-        KEYS.map(async (key) => {
-          const client = await connect(first)
-          const reply = await client.set(key, 'new')
-          client.close()
-          return reply
-        }),
-      )
-      return replies.every((reply) => reply === 'STORED')
-    })
-    expect([...(await client.get(KEYS))]).toEqual(KEYS.map((key) => [key, 'new']))
-    expect(sorted((await listed(first))[0])).toEqual(sorted(KEYS))
-    client.close()
-  },
-)
+  const said = await run('store', 'recover', '--data', survivor.directory, '--force')
+  expect(said).toContain('of shard 1, cluster ')
+  cluster.startServer(survivor)
+  cluster.startServer(await cluster.addServer())
+  await eventually('a write of each key', async () => {
+    const replies = await Promise.all(
+      KEYS.map(async (key) => {
+        const client = await connect(first)
+        const reply = await client.set(key, 'new')
+        client.close()
+        return reply
+      }),
+    )
+    return replies.every((reply) => reply === 'STORED')
+  })
+  expect([...(await client.get(KEYS))]).toEqual(KEYS.map((key) => [key, 'new']))
+  expect(sorted((await listed(first))[0])).toEqual(sorted(KEYS))
+  client.close()
+})
 
-test('a backup of the release is divided', async () => {
+test('a backup of the release is resharded', async () => {
   const backup = releaseFile('backup.keystore')
   await run('store', 'restore', backup, '--data', 'x', '--data', 'y')
   const itemsIn = async (path: string) => linesOf(await run('store', 'keystore', '--full', path))

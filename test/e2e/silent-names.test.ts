@@ -59,7 +59,7 @@ async function use(servers: readonly ServerProcess[], value: string): Promise<st
 }
 
 test.skipIf(process.platform === 'win32')(
-  'while no name can be looked up servers go on with the addresses they know',
+  'while DNS lookups fail, servers keep using the addresses that they know',
   { timeout: 60_000 },
   async () => {
     directory = makeDirectory()

@@ -62,7 +62,7 @@ async function logAndAnswer(): Promise<void> {
   client.close()
 }
 
-test('a server goes on where its log is full, and ends in order', async () => {
+test('a server keeps running when its log output is full, and stops gracefully', async () => {
   const child = startWithoutTerminal(
     'timeout 0.3 cat /dev/zero >&2; exec "$0" "$@"',
     ...['addsrv', ...serverFlags()],
@@ -73,7 +73,7 @@ test('a server goes on where its log is full, and ends in order', async () => {
   expect(await exited).toBe(0)
 })
 
-test('a server goes on while its terminal is stopped, which has all lines later', async () => {
+test('a server keeps running while its terminal is stopped, and no line is lost', async () => {
   const screen = startOnTerminal('addsrv', ...serverFlags())
   await screen.until('for clients at')
   screen.type(KEYS.ctrlS)
@@ -84,7 +84,7 @@ test('a server goes on while its terminal is stopped, which has all lines later'
   expect(await screen.ended()).toBe(0)
 })
 
-test('a session that ends stops who had a terminal, and nobody else', async () => {
+test('the end of a session stops only the processes that had a terminal', async () => {
   const child = startWithoutTerminal('exec "$0" "$@"', 'addsrv', ...serverFlags())
   await logAndAnswer()
   child.kill('SIGHUP')
@@ -99,7 +99,7 @@ test('a session that ends stops who had a terminal, and nobody else', async () =
 })
 
 test.each(['addsrv', 'up'])(
-  'store %s ends in order though its terminal is gone',
+  'store %s stops gracefully although its terminal is gone',
   async (command) => {
     // Leads the session, tells it what a terminal that goes tells its leader, and says how it ended.
     const session = join(directory, 'session.sh')
@@ -124,7 +124,7 @@ test.each(['addsrv', 'up'])(
   },
 )
 
-test('store up on a terminal says what matters, and no stopped screen holds it up', {
+test('store up on a terminal prints what matters, and a stopped terminal does not block it', {
   timeout: 60_000,
 }, async () => {
   const screen = startOnTerminal('up', ...upFlags())

@@ -49,7 +49,7 @@ async function overview(...flags: string[]): Promise<Overview> {
   return JSON.parse(await status('--json', ...flags)) as Overview
 }
 
-test('shows every member, what it holds and what is left', async () => {
+test('shows every member with its usage and remaining capacity', async () => {
   const client = await TextClient.connect(cluster.servers[0]?.cport ?? 0)
   expect(await client?.set('k', 'value')).toBe('STORED')
   client?.close()
@@ -70,7 +70,7 @@ test('shows every member, what it holds and what is left', async () => {
   expect(screen).not.toContain('\x1b')
 })
 
-test('counts what clients of each server ask for', async () => {
+test('counts the client requests of each server', async () => {
   const client = await TextClient.connect(cluster.servers[1]?.cport ?? 0)
   let isOver = false
   const asking = (async () => {
@@ -116,7 +116,7 @@ describe('--json', () => {
     }
   })
 
-  test('names what is wrong', async () => {
+  test('lists the problems', async () => {
     const free = cluster.lbcport + 1 // UDP: nobody listens there on TCP
     const { problems, balancers } = await overview(
       ...['--lb', `127.0.0.1:${cluster.lbcport},127.0.0.1:${free}`],
@@ -140,7 +140,7 @@ describe('--json', () => {
   })
 })
 
-test('the environment says where the cluster is, and what is typed wins', async () => {
+test('the environment locates the cluster, and flags override it', async () => {
   const ask = (port: number, ...flags: string[]) =>
     run(process.execPath, [store, 'status', ...flags], { RAFTCACHED_LBPORT: String(port) })
   expect((await ask(cluster.lbcport)).stdout).toContain(' leads, ')
@@ -153,7 +153,7 @@ test('the environment says where the cluster is, and what is typed wins', async 
   })
 })
 
-test('colours: none in a pipe, unless FORCE_COLOR wants them', async () => {
+test('a pipe gets no colours unless FORCE_COLOR is set', async () => {
   const args = [store, 'status', ...atBalancer()]
   const { stdout } = await run(process.execPath, args, { FORCE_COLOR: '1' })
   expect(stdout).toContain('\x1b[32mleader\x1b[39m')
@@ -190,7 +190,7 @@ describe('--watch into a pipe', () => {
     expect(output()).toMatch(/\n\ncluster /)
   })
 
-  test('with --json writes a line each time, and ends when nobody reads on', async () => {
+  test('with --json writes one line per refresh, and exits when the pipe closes', async () => {
     const args = [store, 'status', '--watch', '--json', ...atBalancer()]
     const { child, output, ended } = watching(spawn(process.execPath, args, { env: environment }))
     await eventually('two lines', () => count(output(), '\n') >= 2)
@@ -201,7 +201,7 @@ describe('--watch into a pipe', () => {
     expect(await ended).toBe(0)
   })
 
-  test('ends at once where there is no cluster', async () => {
+  test('exits at once if there is no cluster', async () => {
     await expect(
       run(process.execPath, [store, 'status', '--watch', '--lbport', '1']),
     ).rejects.toMatchObject({ code: 1, stderr: expect.stringMatching(/^store status: .*\n$/) })
@@ -241,7 +241,7 @@ describe.runIf(hasScript())('--watch on a terminal', () => {
     expect(after.trimEnd()).toMatch(/ leads, [\s\S]*\nload balancer: 127.0.0.1:\d+$/)
   }, 40_000)
 
-  test('without colours where NO_COLOR wants none', async () => {
+  test('NO_COLOR turns colours off', async () => {
     const { child, output, ended } = onTerminal({ NO_COLOR: '1' })
     await eventually('a screen', () => output().includes(' leads, '))
     child.stdin?.write('\x03')
@@ -250,7 +250,7 @@ describe.runIf(hasScript())('--watch on a terminal', () => {
   })
 })
 
-test('a dead member is the first thing it says, and nobody else should stop until it is back', {
+test('a dead member is reported first, with a warning not to stop another', {
   timeout: 40_000,
 }, async () => {
   const leader = await cluster.leader()

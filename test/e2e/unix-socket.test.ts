@@ -48,7 +48,7 @@ async function listed(client: TextClient, words: string): Promise<string[]> {
   return lines
 }
 
-test('what is stored at the one is read at the other, and the file has its mode', async () => {
+test('the socket and the port serve the same data, and the socket file has its mode', async () => {
   const [local, tcp] = [await admitted(path), await admitted(server.cport)]
   expect(await local.set('k', 'by file')).toBe('STORED')
   expect(await tcp.get(['k'])).toEqual(new Map([['k', 'by file']]))
@@ -60,13 +60,13 @@ test('what is stored at the one is read at the other, and the file has its mode'
   for (const client of [local, tcp]) client.close()
 })
 
-test.skipIf(!hasNc)('nc -U', () => {
+test.skipIf(!hasNc)('nc -U works', () => {
   const input = 'set nc 0 0 5\r\nhello\r\nget nc\r\n'
   const output = execFileSync('nc', ['-U', '-N', path], { input, encoding: 'utf8' })
   expect(output).toBe('STORED\r\nVALUE nc 0 5\r\nhello\r\nEND\r\n')
 })
 
-test.skipIf(!hasPhp)("PHP's extension memcached, and a plain stream", async () => {
+test.skipIf(!hasPhp)('the PHP memcached extension and a plain PHP stream work', async () => {
   const code = `
     $client = new Memcached();
     $client->addServer($argv[1], 0);
@@ -79,7 +79,7 @@ test.skipIf(!hasPhp)("PHP's extension memcached, and a plain stream", async () =
   expect(stdout).toBe('200000 SUCCESS\nNOT_STORED\r\n')
 })
 
-test('--max-connections counts both kinds', async () => {
+test('--max-connections counts both TCP and Unix socket connections', async () => {
   const clients: TextClient[] = []
   while (clients.length < CONNECTIONS_MAX) {
     clients.push(await admitted(clients.length % 2 === 0 ? path : server.cport))
@@ -91,7 +91,7 @@ test('--max-connections counts both kinds', async () => {
   for (const client of clients) client.close()
 })
 
-test('a second server on the same path is refused, and the first one goes on', async () => {
+test('a second server on the same path is refused, and the first keeps running', async () => {
   const port = await freePorts(2)
   const second = await tryCli('store', [
     ...['addsrv', '--cport', `${port}`, '--sport', `${port + 1}`],
@@ -106,7 +106,7 @@ test('a second server on the same path is refused, and the first one goes on', a
   client.close()
 })
 
-test('after kill -9 it comes back at the same path, with a login; stopped in order it leaves no file', async () => {
+test('a server reuses its path after kill -9, with a login, and removes the file on a graceful stop', async () => {
   await cluster.killServer(server)
   expect(existsSync(path)).toBe(true)
   expect(await TextClient.connect(path)).toBe(null)

@@ -22,7 +22,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop())
 
-test('clients of other servers notice nothing', { timeout: 300_000 }, async () => {
+test('clients of other servers notice no failover', { timeout: 300_000 }, async () => {
   const leader = await cluster.leader()
   const first = await TextClient.connect(leader.cport)
   const counters: Counter[] = []
@@ -58,7 +58,7 @@ test('clients of other servers notice nothing', { timeout: 300_000 }, async () =
   last?.close()
 })
 
-test('programs notice nothing of any server', { timeout: 300_000 }, async () => {
+test('library clients notice no failure of any server', { timeout: 300_000 }, async () => {
   const address = `127.0.0.1:${cluster.lbcport}`
   const clients = await Promise.all(
     Array.from({ length: 4 }, () => connect(address, { timeoutMs: 30_000 })),

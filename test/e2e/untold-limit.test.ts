@@ -69,7 +69,7 @@ async function connect({ cport }: ServerProcess): Promise<TextClient> {
 }
 
 test.skipIf(!isAble)(
-  'a disk that takes no more, whatever it says: writes are refused until there is room, and all servers live',
+  'a full disk that reports free space: writes are refused until space is freed, and no server dies',
   { timeout: 90_000 },
   async () => {
     writeFileSync(join(directory, 'statfs.cjs'), SAYS_MUCH)

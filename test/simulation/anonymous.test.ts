@@ -62,7 +62,7 @@ async function probe(cluster: SmallCluster, server: ServerProcess): Promise<stri
   return talks.map(({ replies }) => replies).join('')
 }
 
-test.each([1, 2])('new servers without users serve nobody, with %i shards', async (shards) => {
+test.each([1, 2])('new servers without users reject clients, with %i shards', async (shards) => {
   const { cluster, spares, three } = await start(GUARDED, shards, 2)
   const logs = spares.map((spare) => restart(spare))
   expect(await probe(cluster, spares[0] as ServerProcess)).not.toMatch(/card|DELETED/)
@@ -71,7 +71,7 @@ test.each([1, 2])('new servers without users serve nobody, with %i shards', asyn
   expect(await say(cluster, three[0], `${LOGIN}get card\r\n`)).toBe(`STORED\r\n${ITEM}`)
 })
 
-test('a member that is restarted without its users serves nobody, even while it is alone', async () => {
+test('a member that is restarted without its users rejects clients, even while it is alone', async () => {
   const { cluster, three } = await start(GUARDED)
   const [first, second, third] = three
   restart(first)
@@ -84,7 +84,7 @@ test('a member that is restarted without its users serves nobody, even while it 
   expect(await say(cluster, first, 'get card\r\n')).toMatch(REFUSAL)
 })
 
-test('a leader that serves nobody transfers leadership', async () => {
+test('a leader that rejects all clients transfers leadership', async () => {
   const { cluster, three } = await start(GUARDED)
   restart(three[0])
   await cluster.pass(2_000)

@@ -28,7 +28,7 @@ async function restartAll(cluster: SmallCluster): Promise<void> {
   await cluster.pass(200)
 }
 
-test('clocks that were ahead and are set right: a Unix time is meant as it was given', async () => {
+test('an absolute expiry keeps its meaning after clocks that were ahead are corrected', async () => {
   const cluster = new SmallCluster((made) => setClocks(made, 2 * HOUR_MS))
   await cluster.settle()
   await cluster.ask('set other 0 0 1\r\nx\r\n')
@@ -46,30 +46,27 @@ test('clocks that were ahead and are set right: a Unix time is meant as it was g
 test.each([
   ['ahead', 8 * HOUR_MS],
   ['back', -8 * HOUR_MS],
-])(
-  'clocks that are set %s while the servers run: a lifetime is time that passes',
-  async (_, ms) => {
-    const cluster = new SmallCluster()
-    await cluster.settle()
-    expect(await cluster.ask(set(60))).toBe(STORED)
-    setClocks(cluster, ms)
-    await cluster.pass(2_000)
-    cluster.leader?.kill(1_000)
-    await cluster.pass(10_000)
-    expect(await cluster.ask('get k\r\n', cluster.servers[1])).toBe(HELD)
-    await restartAll(cluster)
-    await cluster.pass(30_000)
-    expect(await cluster.ask('get k\r\n')).toBe(HELD)
-    await cluster.pass(20_000)
-    expect(await cluster.ask('get k\r\n')).toBe(NONE)
-    // Seen expired, it does not return, whatever clocks say next.
-    setClocks(cluster, -2 * ms)
-    await restartAll(cluster)
-    expect(await cluster.ask('get k\r\n')).toBe(NONE)
-  },
-)
+])('a TTL measures elapsed time when clocks are set %s while the servers run', async (_, ms) => {
+  const cluster = new SmallCluster()
+  await cluster.settle()
+  expect(await cluster.ask(set(60))).toBe(STORED)
+  setClocks(cluster, ms)
+  await cluster.pass(2_000)
+  cluster.leader?.kill(1_000)
+  await cluster.pass(10_000)
+  expect(await cluster.ask('get k\r\n', cluster.servers[1])).toBe(HELD)
+  await restartAll(cluster)
+  await cluster.pass(30_000)
+  expect(await cluster.ask('get k\r\n')).toBe(HELD)
+  await cluster.pass(20_000)
+  expect(await cluster.ask('get k\r\n')).toBe(NONE)
+  // Seen expired, it does not return, whatever clocks say next.
+  setClocks(cluster, -2 * ms)
+  await restartAll(cluster)
+  expect(await cluster.ask('get k\r\n')).toBe(NONE)
+})
 
-test('machines that are suspended: the time has passed when they wake', async () => {
+test('time passes while machines are suspended', async () => {
   const cluster = new SmallCluster()
   await cluster.settle()
   expect(await cluster.ask(set(600))).toBe(STORED)
@@ -80,7 +77,7 @@ test('machines that are suspended: the time has passed when they wake', async ()
   expect(await cluster.ask('get k\r\n')).toBe(NONE)
 })
 
-test('machines that are switched off: the time has passed when they are back', async () => {
+test('time passes while machines are switched off', async () => {
   const cluster = new SmallCluster()
   await cluster.settle()
   expect(await cluster.ask(set(600))).toBe(STORED)
@@ -92,7 +89,7 @@ test('machines that are switched off: the time has passed when they are back', a
   expect(await cluster.ask('get k\r\n')).toBe(NONE)
 })
 
-test('a server whose own clock is wrong knows what time it is by most clocks', async () => {
+test('a server with a wrong clock uses the time of the majority', async () => {
   const cluster = new SmallCluster()
   await cluster.settle()
   for (const ms of [-10_000 * HOUR_MS, 10_000 * HOUR_MS]) {
@@ -107,7 +104,7 @@ test('a server whose own clock is wrong knows what time it is by most clocks', a
   }
 })
 
-test('a backup says what time it was by most clocks, also where a follower with a wrong one made it', async () => {
+test('a backup records the time of the majority, even if a follower with a wrong clock made it', async () => {
   const cluster = new SmallCluster()
   await cluster.settle()
   await cluster.ask(set(600))

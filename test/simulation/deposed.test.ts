@@ -17,7 +17,7 @@ test.each([
   ['shard-count 1', 'shard-count 2', 6],
   ['read-mode quorum', 'read-mode lease', 3],
   ['item-size-max 4096', 'item-size-max 8192', 3],
-])('it does not say that %s is done', async (before, since, serverCount) => {
+])('a deposed leader does not report %s as done', async (before, since, serverCount) => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, serverCount)
   await cluster.pass(8_000)
   expect(await change(cluster, before)).toMatch(/^done/)

@@ -210,7 +210,7 @@ function forPeople(history: readonly HistoryEntry[]): string {
 const someMakes = fc.constantFrom(TEXTS, COUNTS)
 const DISTINCT = 'abcdefghijklmnopqrstuvwxyz'
 
-test('what one copy answers is linearizable', { timeout: 600_000 }, () => {
+test('the histories of a single copy are linearizable', { timeout: 600_000 }, () => {
   fc.assert(
     fc.property(someMakes, fc.array(draw, { minLength: 10, maxLength: 60 }), (makes, draws) => {
       expect(findViolation(historyOf(makes, draws, DISTINCT))).toBeNull()
@@ -219,7 +219,7 @@ test('what one copy answers is linearizable', { timeout: 600_000 }, () => {
   )
 })
 
-test('the search and one without shortcuts find the same, be the replies true or not', {
+test('the optimized and the exhaustive search agree, on valid and invalid histories', {
   timeout: 600_000,
 }, () => {
   const counts = { true: 0, false: 0 }
@@ -242,7 +242,7 @@ test('the search and one without shortcuts find the same, be the replies true or
   expect(Math.min(counts.true, counts.false)).toBeGreaterThan(RUNS / 10)
 })
 
-test('of long histories with one reply changed most are rejected', () => {
+test('most long histories with one changed reply are rejected', () => {
   let changedCount = 0
   let rejectedCount = 0
   fc.assert(

@@ -4,7 +4,7 @@ import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
 import { Load } from './load.ts'
 import { SmallCluster } from './small-cluster.ts'
 
-test('a follower that needs a snapshot comes up with the leader, though writes go on', async () => {
+test('a follower that needs a snapshot catches up while writes continue', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 4_000, snapshotPieceBytes: 100 })
   await cluster.settle()
   const load = new Load(cluster.world, cluster.network, 'load', cluster.servers, 200)
@@ -23,7 +23,7 @@ test('a follower that needs a snapshot comes up with the leader, though writes g
   load.isStopped = true
 })
 
-test('a follower behind a thin link does so too, where that takes thrice what is written', async () => {
+test('a follower on a slow link catches up, where that takes three times the written volume', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 100_000_000 })
   await cluster.settle()
   const follower = cluster.servers.find((server) => server !== cluster.leader)
@@ -50,7 +50,7 @@ test('a follower behind a thin link does so too, where that takes thrice what is
   expect(leaderIndex - (follower.node?.raft.log.lastIndex ?? 0)).toBeLessThan(5)
 })
 
-test('writes of long values wait for a follower that returns, but none until its time is over', async () => {
+test('large writes are throttled for a returning follower, but none times out', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9 })
   await cluster.settle()
   const [follower, other] = cluster.servers.filter((server) => server !== cluster.leader)
@@ -78,7 +78,7 @@ test('writes of long values wait for a follower that returns, but none until its
   expect(outcomes).toEqual(Array(66).fill('applied'))
 })
 
-test('a new server that lacks few entries, but long ones, gets no vote yet', async () => {
+test('a new server that lacks a few large entries is not promoted yet', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, evictAfterMs: 4_000 })
   await cluster.settle()
   const follower = cluster.servers.find((server) => server !== cluster.leader)

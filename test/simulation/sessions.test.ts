@@ -41,7 +41,9 @@ class Counter {
   }
 }
 
-test('leaders die while others forward to them', { timeout: 120_000 }, async () => {
+test('sessions survive leaders that die while followers forward to them', {
+  timeout: 120_000,
+}, async () => {
   const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 20_000, segmentBytes: 4_000 })
   await cluster.settle()
   await cluster.pass(3_000)

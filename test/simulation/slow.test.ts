@@ -35,18 +35,21 @@ function set(cluster: SmallCluster, valueBytes: number): { kind: string; tookMs:
   return result
 }
 
-describe('each sync takes so many ms', () => {
+describe('with slow syncs (ms)', () => {
   // Two votes, each on the disk twice, one after the other; a term that is heard first is two more.
-  test.each([5, 80, 200, 500, 1_000, 2_000])('%d: another leader within seven', async (ms) => {
-    const cluster = await started()
-    slowDisks(cluster, ms)
-    const startMs = cluster.world.nowMs
-    cluster.leader?.kill(60_000)
-    await cluster.world.runUntil(startMs + 60_000, () => cluster.leader !== null)
-    expect(cluster.world.nowMs - startMs).toBeLessThan(200 + 7 * ms)
-  })
+  test.each([5, 80, 200, 500, 1_000, 2_000])(
+    '%d: a new leader is elected within seven syncs',
+    async (ms) => {
+      const cluster = await started()
+      slowDisks(cluster, ms)
+      const startMs = cluster.world.nowMs
+      cluster.leader?.kill(60_000)
+      await cluster.world.runUntil(startMs + 60_000, () => cluster.leader !== null)
+      expect(cluster.world.nowMs - startMs).toBeLessThan(200 + 7 * ms)
+    },
+  )
 
-  test.each([600, 1_500, 5_000])('%d: the leader goes on', async (ms) => {
+  test.each([600, 1_500, 5_000])('%d: the leader stays in office', async (ms) => {
     const cluster = await started()
     const term = termOf(cluster)
     slowDisks(cluster, ms)
@@ -62,7 +65,7 @@ describe('each sync takes so many ms', () => {
   })
 })
 
-test('a server says that it is of a cluster once that can not be lost', async () => {
+test('a server reports its cluster only once that is durable', async () => {
   const cluster = new SmallCluster((made) => slowDisks(made, 1_500))
   const { world, network } = cluster
   let first: Host | null = null
@@ -78,25 +81,28 @@ test('a server says that it is of a cluster once that can not be lost', async ()
   expect(identity?.toString()).toMatch(/^raftcached 1 \w+ \w+ /)
 })
 
-describe('a value of 1 MiB over links of so many Mbit/s', () => {
-  test.each([100, 10, 1])('%d: is sent once to each, and the leader goes on', async (mbit) => {
-    const cluster = await started()
-    const term = termOf(cluster)
-    const { network } = cluster
-    for (const { name } of cluster.hosts) {
-      network.thinTo.set(name, (mbit * 1_000) / 8)
-      // What is behind it in the queue of the link waits.
-      network.slowTo.set(name, Math.min(500, 2_000 / mbit))
-    }
-    network.deliveredBytes = 0
-    const onceMs = (8 * VALUE_BYTES) / (mbit * 1_000)
-    const large = set(cluster, VALUE_BYTES)
-    await cluster.pass(2 * onceMs + 3_000)
-    expect(termOf(cluster)).toBe(term)
-    expect(large.kind).toBe(onceMs < 2_000 ? 'applied' : 'unknown')
-    expect(network.deliveredBytes).toBeLessThan(2.1 * VALUE_BYTES)
-    const small = set(cluster, 1)
-    await cluster.pass(1_990)
-    expect(small.kind).toBe('applied')
-  })
+describe('a value of 1 MiB over slow links (Mbit/s)', () => {
+  test.each([100, 10, 1])(
+    '%d: is sent once to each follower, and the leader stays in office',
+    async (mbit) => {
+      const cluster = await started()
+      const term = termOf(cluster)
+      const { network } = cluster
+      for (const { name } of cluster.hosts) {
+        network.thinTo.set(name, (mbit * 1_000) / 8)
+        // What is behind it in the queue of the link waits.
+        network.slowTo.set(name, Math.min(500, 2_000 / mbit))
+      }
+      network.deliveredBytes = 0
+      const onceMs = (8 * VALUE_BYTES) / (mbit * 1_000)
+      const large = set(cluster, VALUE_BYTES)
+      await cluster.pass(2 * onceMs + 3_000)
+      expect(termOf(cluster)).toBe(term)
+      expect(large.kind).toBe(onceMs < 2_000 ? 'applied' : 'unknown')
+      expect(network.deliveredBytes).toBeLessThan(2.1 * VALUE_BYTES)
+      const small = set(cluster, 1)
+      await cluster.pass(1_990)
+      expect(small.kind).toBe('applied')
+    },
+  )
 })

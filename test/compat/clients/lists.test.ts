@@ -72,7 +72,7 @@ afterAll(async () => {
   await cluster?.stop()
 })
 
-longTest.each(names)('%s goes on without one of its servers', (name) => {
+longTest.each(names)('%s fails over when one of its servers is down', (name) => {
   const made = calls.get(name) ?? []
   const failed = made.filter(({ isDone }) => !isDone)
   const slowestMs = Math.max(...made.map(({ tookMs }) => tookMs))

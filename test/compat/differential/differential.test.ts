@@ -48,7 +48,7 @@ describe.skipIf(memcached === null)(
   `against memcached${skipped}`,
   { timeout: process.env.LONG ? 3_600_000 : 300_000 },
   () => {
-    test('a leader answers as memcached does, in text and in binary', async () => {
+    test('a leader replies as memcached does, in the text and binary protocols', async () => {
       const cluster = await TestCluster.start(3)
       ends.push(() => cluster.stop())
       const { place, cport } = await cluster.leader()
@@ -57,7 +57,7 @@ describe.skipIf(memcached === null)(
       expect(await differencesOf(leader, LONG_COUNT || 75, 'binary')).toEqual([])
     })
 
-    test('a memcached that has no cas uniques is found out, with what shows it', async () => {
+    test('a memcached without CAS uniques is detected, with the requests that show it', async () => {
       const { endpoint } = await start('-C')
       const [first] = await differencesOf(endpoint, 20)
       expect(first).toMatch(/> .*(?:gets|cas|[mg][gs]).*\n {2}memcached: .*\n {2}here: /)

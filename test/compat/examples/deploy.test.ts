@@ -132,7 +132,7 @@ describe('types', () => {
     ))
 })
 
-test('Kubernetes objects find each other', () => {
+test('Kubernetes objects refer to each other correctly', () => {
   const sets = objects.filter(({ kind }) => kind === 'StatefulSet')
   expect(sets.map(({ metadata }) => metadata.name)).toEqual(['raftcached', 'raftcached-lb'])
   for (const { spec } of sets) {
@@ -158,7 +158,7 @@ describe.each(['raftcached', 'raftcached-lb'])('the pods of %s', (name) => {
   const flag = (wanted: string): string =>
     container?.args.find((arg) => arg.startsWith(`${wanted}=`))?.slice(wanted.length + 1) ?? ''
 
-  test('answer HTTP under every DNS name of their services and of their own', () => {
+  test('answer HTTP under their own DNS names and those of their services', () => {
     const pod = `${name}-0`
     const values: Record<string, string> = { POD_NAME: pod, NAMESPACE: 'cache' }
     let allowed = flag('--http-host')
@@ -172,7 +172,7 @@ describe.each(['raftcached', 'raftcached-lb'])('the pods of %s', (name) => {
     expect(allowed.split(',').sort()).toEqual(wanted.sort())
   })
 
-  test('have the cluster key from a Secret', () => {
+  test('get the cluster key from a Secret', () => {
     const folder = dirname(flag('--cluster-key'))
     const mount = container?.volumeMounts.find(({ mountPath }) => mountPath === folder)
     expect(spec?.volumes?.find((volume) => volume.name === mount?.name)?.secret).toEqual({
@@ -186,7 +186,7 @@ test('Compose builds the image once', () => {
   expect(Object.values(composeServices).filter(({ build }) => build)).toHaveLength(1)
 })
 
-test('each server of Compose is published at the address that clients are told', () => {
+test('each Compose server is published at its advertised address', () => {
   const published = (composeServices.raftcached?.ports ?? []).flatMap((mapping) => {
     const [, outside, inside = ''] = mapping.split(':')
     expect(outside).toBe(inside)
@@ -233,7 +233,7 @@ test('each flag and variable exists', async () => {
   }
 })
 
-test.skipIf(!has('systemd-analyze'))('systemd has nothing to say about the units', async () => {
+test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warnings', async () => {
   const units = readdirSync(SYSTEMD).filter((name) => name.endsWith('.service'))
   expect(units).toHaveLength(2)
   const paths = units.map((name) => {
@@ -245,12 +245,12 @@ test.skipIf(!has('systemd-analyze'))('systemd has nothing to say about the units
   expect(await outputOf('systemd-analyze', 'verify', ...paths)).toBe('')
 })
 
-test.skipIf(!has('docker-compose'))('Compose takes its file', async () => {
+test.skipIf(!has('docker-compose'))('Compose accepts its file', async () => {
   expect(await outputOf('docker-compose', '--file', 'compose.yaml', 'config', '--quiet')).toBe('')
 })
 
 describe.skipIf(!has('promtool'))('Prometheus', () => {
-  test('takes its configuration and the rules', async () => {
+  test('accepts its configuration and the rules', async () => {
     expect(await outputOf('promtool', 'check', 'config', 'prometheus.yml')).toContain('SUCCESS')
   })
 
@@ -258,7 +258,7 @@ describe.skipIf(!has('promtool'))('Prometheus', () => {
     expect(await outputOf('promtool', 'test', 'rules', 'alerts-test.yml')).toContain('SUCCESS')
   })
 
-  test('takes every query of the dashboard', async () => {
+  test('accepts every query of the dashboard', async () => {
     const queries: string[] = [
       ...dashboard.annotations.list,
       ...dashboard.panels.flatMap(({ targets }: { targets: unknown[] }) => targets),
@@ -270,7 +270,7 @@ describe.skipIf(!has('promtool'))('Prometheus', () => {
   })
 })
 
-test('servers have every figure that alerts and dashboard use', async ({ skip }) => {
+test('servers export every metric that the alerts and the dashboard use', async ({ skip }) => {
   const cluster = await TestCluster.prepare(2)
   try {
     const port = await freePorts(2)

@@ -4,7 +4,7 @@ import { parseTap } from './tap.ts'
 
 const parse = (text: string) => parseTap(text.split('\n'))
 
-test('subtests with and without number and name, and what is said about a failure', () => {
+test('parses subtests with and without number and name, and failure diagnostics', () => {
   const result = parse(
     [
       '1..4',
@@ -31,7 +31,7 @@ test('subtests with and without number and name, and what is said about a failur
   ])
 })
 
-test('what is skipped, and what is still to do, counts as passed', () => {
+test('SKIP and TODO subtests count as passed', () => {
   const { subtests } = parse(
     'ok 1 # skip no UDP\nok 2 - x # SKIP\nnot ok 3 - later # TODO some day',
   )
@@ -42,7 +42,7 @@ test('what is skipped, and what is still to do, counts as passed', () => {
   ])
 })
 
-test('a name that speaks of skipping is a name', () => {
+test('a name that mentions skipping is not a directive', () => {
   expect(parse('not ok 1 - skip list').subtests[0]).toMatchObject({ isOk: false, isSkipped: false })
 })
 
@@ -66,7 +66,7 @@ test('a program that dies before its plan has none', () => {
   expect(parse("ok 1 - one\nCan't locate MemcachedTest.pm")).toMatchObject({ planned: null })
 })
 
-test('memccapable: a name in a column, then how it went', () => {
+test('parses the names and results that memccapable prints', () => {
   const name = (text: string) => text.padEnd(40)
   const { planned, subtests } = parseMemccapable([
     `${name('ascii set noreply')}[pass]`,

@@ -52,7 +52,7 @@ describe('with users', () => {
   afterEach(() => page.unrouteAll())
   afterAll(() => stage?.cluster.stop())
 
-  test('the load balancer tells how the cluster is before any login, in under 60 KB', async ({
+  test('the load balancer shows the cluster status before any login, in under 60 KB', async ({
     annotate,
   }) => {
     const requests = new Map<string, Request>()
@@ -71,7 +71,7 @@ describe('with users', () => {
     expect(bytes).toBeLessThan(60_000)
   })
 
-  test('a wrong password is told, and who may only read is offered no change', async () => {
+  test('a wrong password is reported, and a read-only user is offered no changes', async () => {
     await logIn(page, 'rita', 'wrong')
     await expectText(page, '#login-note').toBe('Wrong user or password.')
     await logIn(page, 'rita')
@@ -83,7 +83,7 @@ describe('with users', () => {
     ).toBe(403)
   })
 
-  test('a server that answers and can not tell how the cluster is says why', async () => {
+  test('a reachable server that cannot report the cluster status says why', async () => {
     const json = { error: 'notRead', message: 'it has too many connections' }
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 503, json }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
@@ -91,7 +91,7 @@ describe('with users', () => {
     await expectText(page, '#reasons').toMatch(/:\d+ says: it has too many connections/)
   })
 
-  test('when a login ends, its keys are not left for the next one', async () => {
+  test('the keys of one login are not shown to the next', async () => {
     await page.route('**/v1/overview*', (route) => route.fulfill({ status: 401 }))
     await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
     await expectText(page, 'h1').toMatch(/^Log in/)
@@ -99,7 +99,7 @@ describe('with users', () => {
     expect(await page.evaluate('document.activeElement.id')).toBe('password')
   })
 
-  test('a healthy cluster: all is on the first screen', async () => {
+  test('a healthy cluster fits on the first screen', async () => {
     await visit(stage.running[3] ?? null, 'anna')
     await expectText(page, 'h1').toBe(WELL)
     await expectText(page, '#reasons').toMatch(
@@ -140,7 +140,7 @@ describe('with users', () => {
     expect(await page.locator('body img, body script').count()).toBe(0)
   })
 
-  test("a save against somebody else's change is never stored, and both values are shown", async () => {
+  test('a save that conflicts with another change is never stored, and both values are shown', async () => {
     await value().fill('mine')
     await stage.ask(`${PATH}?ttl=600`, {
       method: 'PUT',
@@ -165,7 +165,7 @@ describe('with users', () => {
     )
   })
 
-  test('a save keeps an expiry that was set since the read, and tells of text typed meanwhile', async () => {
+  test('a save keeps an expiry set since the read, and reports text typed meanwhile', async () => {
     const touch = `mg ${Buffer.from(KEY).toString('base64')} b T7200 q\r\nget none`
     await ask(
       stage.cluster.serversIo,
@@ -186,7 +186,7 @@ describe('with users', () => {
     expect(Date.parse(headers.get('expires') ?? '') - Date.now()).toBeGreaterThan(7_000_000)
   })
 
-  test('a save whose reply is lost is not known, and a second one finds out', async () => {
+  test('a save whose reply is lost has an unknown outcome, which a second save resolves', async () => {
     await onNextPut(async (route) => {
       await stage.ask(PATH, { method: 'PUT', body: route.request().postData() })
       await route.abort()
@@ -200,7 +200,7 @@ describe('with users', () => {
     await expectText(page, ':focus').toBe(KEY)
   })
 
-  test('keys that would look alike are told apart, and the last of them leave the focus near', async () => {
+  test('similar-looking keys are distinguished, and the focus stays nearby after the last one', async () => {
     const listed = (key: string | null, name: string) => ({
       key,
       path: `/v1/keys/${name}`,
@@ -247,7 +247,7 @@ describe('with users', () => {
     complaints.length = 0
   })
 
-  test('the server that served the page is removed, and no further one can be', async () => {
+  test('the server that served the page can be removed, but no further server', async () => {
     await press(page, 'Reshard…')
     await expectText(page, '#effects').toMatch(/^1 to 2 shards on 4 servers.*store shards 2$/)
     await page.getByLabel('Number of shards').fill('3')
@@ -274,7 +274,7 @@ describe('with users', () => {
     ]).toEqual([412, 400, 400])
   })
 
-  test('the leader hands over, by the page and by the command', async () => {
+  test('leadership is transferred from the page and from the command line', async () => {
     await page.getByRole('button', { name: /^Transfer leadership: / }).press('Enter')
     await confirmChange(page, /transfers leadership to it/)
     await expectText(page, '.about li').toMatch(/took over, after [\d,]+ ms without a leader/)
@@ -287,7 +287,7 @@ describe('with users', () => {
     expect(stdout).toMatch(/^server (\w+) has handed over to server (?!\1)\w+\n$/)
   })
 
-  test('a change that a browser sends again gets the same answer', async () => {
+  test('a change that the browser resends gets the same reply', async () => {
     const id = await eventually('a leader that may hand over', async () => {
       const id = await stage.idOf(await stage.cluster.leader())
       const reply = await stage.ask(`/v1/changes/hand-over?server=${id}`)
@@ -301,7 +301,7 @@ describe('with users', () => {
     expect([...new Set(answers)]).toEqual([expect.stringContaining('has handed over')])
   })
 
-  test('the leader, which served the page, is killed: the page goes on and shows it', async () => {
+  test('the page keeps working and shows the failover when the leader that served it is killed', async () => {
     const leader = await stage.cluster.leader()
     const id = await stage.idOf(leader)
     const row = `tr[data-key="${id}"]`
@@ -328,7 +328,7 @@ describe('with users', () => {
     await expectText(page, '.about li').toContain(gap)
   })
 
-  test('without a quorum it says whom to start, shows keys, and counts errors', async () => {
+  test('without a quorum the page names the servers to start, shows keys, and counts errors', async () => {
     await openKey(page, '<', KEY)
     await stage.cluster.killServer(await stage.cluster.leader())
     await stage.cluster.killBalancer()
@@ -343,7 +343,7 @@ describe('with users', () => {
     await expectText(page, '#requests .sum').toMatch(/^[1-9]\d* error/)
   })
 
-  test('without any server it says that it knows nothing', async () => {
+  test('without any server the page reports that the status is unknown', async () => {
     await stage.cluster.killAll()
     await expectText(page, 'h1').toMatch(/^No server answers this page/)
     expect(await page.locator('.stale #servers').count()).toBe(1)
@@ -351,7 +351,7 @@ describe('with users', () => {
 })
 
 test(
-  'without users the page is for reading only, and outlives its load balancer',
+  'without users the page is read-only, and outlives its load balancer',
   async ({ onTestFinished }) => {
     // As `store up --cip 0.0.0.0` has it. No browser reaches that address.
     const stage = await Stage.start(2, 'noUsers', '--advertise-cip', '0.0.0.0')

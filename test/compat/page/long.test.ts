@@ -43,7 +43,7 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     expect(bytes).toBeLessThan(3_000)
   })
 
-  test('holds no growing memory, in the browser or in its server', async ({ annotate }) => {
+  test('does not leak memory in the browser or the server', async ({ annotate }) => {
     const session = await page.context().newCDPSession(page)
     const measure = async () => {
       for (let left = LOOKS; left > 0; left--) {
@@ -69,7 +69,7 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     expect(after.server - before.server).toBeLessThan(16 * MIB)
   })
 
-  test('reshards, stops the move, goes on, and outlives the shard that served it', async () => {
+  test('reshards, stops the migration, resumes it, and outlives the shard that served it', async () => {
     const { cluster } = stage
     const address = { host: '127.0.0.1', port: (await cluster.leader()).cport }
     for (let part = 0; part < 50; part++) {

@@ -34,7 +34,7 @@ async function exported({ directory, lbcport }: TestCluster): Promise<string[]> 
 }
 
 test(
-  'servers and load balancer go on with their data, now and after they were killed again',
+  'servers and load balancer open their old data, also after another kill',
   async () => {
     const cluster = await prepare(SERVERS.length)
     const { directory, servers } = cluster
@@ -62,7 +62,7 @@ test(
 )
 
 test(
-  'the backup is whole, can be read, and becomes a new cluster',
+  'the backup is complete, readable, and restores to a new cluster',
   async () => {
     const backup = releaseFile('backup.keystore')
     expect(await command('store', 'verify', backup)).toMatch(/: 309 items, .*\nall is well\n$/)

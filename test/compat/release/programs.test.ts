@@ -26,7 +26,7 @@ async function outputOf(command: string, ...args: string[]): Promise<string> {
 }
 
 test(
-  'the program, and the commands on the store that it leaves empty',
+  'a program written for the release works, and so do the commands afterwards',
   async () => {
     const balancer = `127.0.0.1:${cluster.lbcport}`
     expect(await outputOf(process.execPath, releaseFile('program.mjs'), balancer)).toBe(

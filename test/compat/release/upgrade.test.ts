@@ -83,7 +83,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
 if (process.env.LONG) UPGRADES.push(['8ffca87', 2, 'without'])
 
 test.each(UPGRADES)(
-  'release %s with %i shard(s) becomes this version %s a cluster key, under load, and nothing is lost',
+  'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',
   async (commit, shards, how) => {
     const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
     const history = new HistoryWithErrors()
@@ -130,7 +130,7 @@ test.each(UPGRADES)(
   300_000,
 )
 
-test('an update leaves an item its flags and expiry, whichever servers are of release e9968e6', async () => {
+test('an update keeps the flags and expiry of an item, whichever servers run release e9968e6', async () => {
   const { command } = await launchRelease('e9968e6', 1)
   command.length = 0
   await replaceAll(async () => {

@@ -36,7 +36,7 @@ longTest('store passwd hides the password, and says how a user becomes an admin'
   expect(await passwd("--right admin --prefix ''")).toContain('admin, for all keys')
 })
 
-longTest('store up says why its load balancer does not let it in', async () => {
+longTest('store up says why its load balancer rejects it', async () => {
   const [directory, first] = [newDirectory(), await freePorts(12)]
   const [own, other] = [makePair(directory, 'own'), makePair(directory, 'other')]
   const ports = ['cport', 'sport', 'lbcport', 'lbsport'].map(

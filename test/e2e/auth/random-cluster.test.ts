@@ -58,7 +58,7 @@ function randomPipeline(isHttp: boolean) {
 }
 
 longTest.each(['--tls-optional', '--tls-ca'])(
-  'pipelines with %s, while servers stop, the key changes and shards move',
+  'pipelines work with %s, while servers stop, the key rotates and keys migrate',
   { timeout: 600_000 },
   async (flag) => {
     const flags = ['--request-timeout', '60000', '--segment-bytes', '1048576']
@@ -218,7 +218,7 @@ function ask(socket: net.Socket, request: string, end: string): Promise<string |
   })
 }
 
-longTest('users do what their rights allow, while these change', { timeout: 200_000 }, async () => {
+longTest('permissions are enforced while they change', { timeout: 200_000 }, async () => {
   const cluster = await TestCluster.prepare(1, '--request-timeout', '20000')
   onTestFinished(() => cluster.stop())
   const { tls: trust } = addTls(cluster)

@@ -126,33 +126,40 @@ const CASES = KINDS.flatMap((kind) =>
 const socketCount = () =>
   process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length
 
-longTest.each(CASES)('$kind over a $link link', async ({ kind, link }) => {
-  const dice = new Dice(Number(process.env.SEED ?? 1) * KINDS.length + KINDS.indexOf(kind))
-  const [bytes, breaks, countBefore] = [randomBytes(8_000_000), link === 'breaking', socketCount()]
-  const [ofServer, ofClient] = optionsOf(kind)
-  const ends: End[] = []
-  const add = (open: (end: End) => Stream) => {
-    const end = new End(bytes)
-    ends.push(end)
-    void end.drive(open(end), dice, breaks)
-  }
-  const accept = (stream: Stream) =>
-    add((end) => {
-      stream.handle(end)
-      return stream
-    })
-  const own = await freePorts(1)
-  const listener = await io.network.listen({ host: HOST, port: own }, accept, true, ofServer)
-  onTestFinished(() => listener.close())
-  const port = link === 'direct' ? own : await thinLink(dice, own, breaks)
-  bytes[0] = 0 // no handshake begins so
-  for (let left = STREAMS; left > 0; left--) {
-    add((end) => io.network.connect({ host: HOST, port }, end, ofClient))
-  }
-  await eventually('all are closed', () => ends.every(({ isClosed }) => isClosed), 30_000)
-  await eventually('no socket is left', () => socketCount() <= countBefore)
-  expect([...new Set(ends.flatMap(({ faults }) => [...faults]))]).toEqual([])
-  if (breaks) return
-  expect(ends.flatMap(({ error }) => error ?? [])).toEqual([])
-  expect(ends.map(({ received }) => received).sort()).toEqual(ends.map(({ sent }) => sent).sort())
-})
+longTest.each(CASES)(
+  '$kind streams keep their guarantees over a $link link',
+  async ({ kind, link }) => {
+    const dice = new Dice(Number(process.env.SEED ?? 1) * KINDS.length + KINDS.indexOf(kind))
+    const [bytes, breaks, countBefore] = [
+      randomBytes(8_000_000),
+      link === 'breaking',
+      socketCount(),
+    ]
+    const [ofServer, ofClient] = optionsOf(kind)
+    const ends: End[] = []
+    const add = (open: (end: End) => Stream) => {
+      const end = new End(bytes)
+      ends.push(end)
+      void end.drive(open(end), dice, breaks)
+    }
+    const accept = (stream: Stream) =>
+      add((end) => {
+        stream.handle(end)
+        return stream
+      })
+    const own = await freePorts(1)
+    const listener = await io.network.listen({ host: HOST, port: own }, accept, true, ofServer)
+    onTestFinished(() => listener.close())
+    const port = link === 'direct' ? own : await thinLink(dice, own, breaks)
+    bytes[0] = 0 // no handshake begins so
+    for (let left = STREAMS; left > 0; left--) {
+      add((end) => io.network.connect({ host: HOST, port }, end, ofClient))
+    }
+    await eventually('all are closed', () => ends.every(({ isClosed }) => isClosed), 30_000)
+    await eventually('no socket is left', () => socketCount() <= countBefore)
+    expect([...new Set(ends.flatMap(({ faults }) => [...faults]))]).toEqual([])
+    if (breaks) return
+    expect(ends.flatMap(({ error }) => error ?? [])).toEqual([])
+    expect(ends.map(({ received }) => received).sort()).toEqual(ends.map(({ sent }) => sent).sort())
+  },
+)

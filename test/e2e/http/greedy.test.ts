@@ -67,7 +67,7 @@ test.each<[string, (wire: Wire) => void]>([
     },
   ],
   ['heads that do not end', (wire) => wire.send(`GET / HTTP/1.1\r\nX: ${'x'.repeat(15 * KIB)}`)],
-])('%s', async (kind, want) => {
+])('other clients are served and memory is bounded despite %s', async (kind, want) => {
   const port = served.portOf(leader)
   const before = rssBytes()
   for (let at = 0; at < MANY; at++) {

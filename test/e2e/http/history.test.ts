@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => served?.cluster.stop())
 
-test(`${KILLS} leaders killed: both protocols show one copy`, {
+test(`with ${KILLS} leaders killed, the history of both protocols is linearizable`, {
   timeout: 120_000 + 60_000 * KILLS,
 }, async ({ onTestFailed }) => {
   const { cluster } = served

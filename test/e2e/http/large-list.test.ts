@@ -61,7 +61,7 @@ function quantile(sorted: readonly number[], share: number): number {
 }
 
 longTest(
-  'a list of three million keys holds up nobody',
+  'listing three million keys blocks no other client',
   async () => {
     const before = await writeUntil(new Promise((resolve) => setTimeout(resolve, 10_000)))
     const bytes = rssOf(leader)

@@ -48,7 +48,7 @@ test('a write at any server is seen at every other one, over both protocols', as
   }
 })
 
-test('what a version compares with is the same at every server', async () => {
+test('conditional requests see the same version at every server', async () => {
   const [leader, ...others] = await leaderFirst()
   const path = '/v1/keys/counter'
   let { etag = '' } = (await ask(portOf(leader), 'PUT', path, { body: '1' })).headers
@@ -64,14 +64,14 @@ test('what a version compares with is the same at every server', async () => {
   }
 })
 
-test('long values', async () => {
+test('large values are stored and returned', async () => {
   const [, follower, other] = await leaderFirst()
   const body = Buffer.alloc(MIB, 'abc\r\n')
   expect((await ask(portOf(follower), 'PUT', '/v1/keys/long', { body })).status).toBe(204)
   expect((await ask(portOf(other), 'GET', '/v1/keys/long')).body).toBe(body.toString('latin1'))
 })
 
-test('status, events, health, and the description', async () => {
+test('servers serve status, events, health and the OpenAPI document', async () => {
   const [leader, follower] = await leaderFirst()
   const at = async (path: string) => JSON.parse((await ask(portOf(follower), 'GET', path)).body)
   const status = await at('/v1/status')
@@ -81,7 +81,7 @@ test('status, events, health, and the description', async () => {
   expect((await ask(portOf(follower), 'GET', '/readyz')).body).toBe('ok\n')
 })
 
-test('pages of the other servers may ask, others may not', async () => {
+test('cross-origin requests are allowed only from the pages of other servers', async () => {
   const [leader, follower] = await leaderFirst()
   const from = async (port: number) => {
     const headers = { Origin: `http://127.0.0.1:${port}` }
@@ -91,7 +91,7 @@ test('pages of the other servers may ask, others may not', async () => {
   expect(await from(follower.cport)).toBe(403)
 })
 
-test('with --auth-file', async () => {
+test('--auth-file requires a login', async () => {
   const file = join(cluster.directory, 'users')
   writeFileSync(file, 'anna:käse: 2 kg\n', { mode: 0o600 })
   const [, , server] = await leaderFirst()
@@ -130,7 +130,7 @@ async function writeUntilTheEnd(port: number, name: string, count: { value: numb
   }
 }
 
-test('a leader that is stopped in order answers all that it has taken', async () => {
+test('a leader that stops gracefully answers every request that it accepted', async () => {
   const [leader] = await leaderFirst()
   const count = { value: 0 }
   const writing = Array.from({ length: 20 }, (_, at) =>
@@ -143,7 +143,7 @@ test('a leader that is stopped in order answers all that it has taken', async ()
   await cluster.ready()
 })
 
-test('a follower answers through the death of the leader', async () => {
+test('a follower keeps answering while the leader dies', async () => {
   const [leader, follower] = await leaderFirst()
   const counting: Promise<Answer>[] = []
   const path = '/v1/keys/sum'

@@ -15,28 +15,32 @@ async function ask(node: string, path: string, fields?: object) {
 }
 
 // Only Linux has all addresses that begin with 127.
-longTest('all nodes are in their shards when a change is done', { timeout: 120_000 }, async () => {
-  const cwd = makeDirectory()
-  const children: ChildProcess[] = NODES.map((node) => {
-    const env = { SOCKET_ADDRESS: node, VIEW: NODES.join(), SHARD_COUNT: '2' }
-    return spawn(process.execPath, [commandPath('store'), 'node'], { cwd, env, stdio: 'ignore' })
-  })
-  onTestFinished(async () => {
-    await Promise.all(children.map((child) => kill(child)))
-    rmSync(cwd, { recursive: true, force: true })
-  })
-  for (const node of NODES) {
-    const seesAll = async () => JSON.stringify(await ask(node, 'view')).includes(NODES.join())
-    await eventually('all nodes in the view', seesAll, 30_000)
-  }
-  const done = { status: 200, message: 'Resharding done successfully' }
-  for (const node of NODES) {
-    expect(await ask(node, 'shard/reshard', { 'shard-count': 1 })).toEqual(done)
-    expect(await ask(node, 'shard/shard-id-members/0')).toMatchObject({
-      'shard-id-members': NODES.join(),
+longTest(
+  'all nodes are in their shards when resharding completes',
+  { timeout: 120_000 },
+  async () => {
+    const cwd = makeDirectory()
+    const children: ChildProcess[] = NODES.map((node) => {
+      const env = { SOCKET_ADDRESS: node, VIEW: NODES.join(), SHARD_COUNT: '2' }
+      return spawn(process.execPath, [commandPath('store'), 'node'], { cwd, env, stdio: 'ignore' })
     })
-    const added = await ask(node, 'shard/add-member/0', { 'socket-address': NODES[1] })
-    expect(added).toMatchObject({ status: 200 })
-    expect(await ask(node, 'shard/reshard', { 'shard-count': 2 })).toEqual(done)
-  }
-})
+    onTestFinished(async () => {
+      await Promise.all(children.map((child) => kill(child)))
+      rmSync(cwd, { recursive: true, force: true })
+    })
+    for (const node of NODES) {
+      const seesAll = async () => JSON.stringify(await ask(node, 'view')).includes(NODES.join())
+      await eventually('all nodes in the view', seesAll, 30_000)
+    }
+    const done = { status: 200, message: 'Resharding done successfully' }
+    for (const node of NODES) {
+      expect(await ask(node, 'shard/reshard', { 'shard-count': 1 })).toEqual(done)
+      expect(await ask(node, 'shard/shard-id-members/0')).toMatchObject({
+        'shard-id-members': NODES.join(),
+      })
+      const added = await ask(node, 'shard/add-member/0', { 'socket-address': NODES[1] })
+      expect(added).toMatchObject({ status: 200 })
+      expect(await ask(node, 'shard/reshard', { 'shard-count': 2 })).toEqual(done)
+    }
+  },
+)

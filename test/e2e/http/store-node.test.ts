@@ -63,7 +63,7 @@ longDescribe('six nodes', () => {
     rmSync(directory, { recursive: true, force: true })
   })
 
-  test('keys, a death, a removal and a newcomer', { timeout: 180_000 }, async ({
+  test('serve keys through a failure, a removal and a new node', { timeout: 180_000 }, async ({
     onTestFailed,
   }) => {
     onTestFailed(() => console.error(log))

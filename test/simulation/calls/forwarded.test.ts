@@ -86,7 +86,7 @@ async function setsMade(
 }
 
 longTest.each([[8, 1_000_000, 100, 0]])(
-  '%d clients that write %d bytes at %d Mbit/s, with syncs of %d ms, get as far as without sessions',
+  '%d clients writing %d bytes at %d Mbit/s, with syncs of %d ms, are as fast as without sessions',
   { timeout: 120_000 },
   async (...load) => {
     const before = await setsMade({ oldRatio: 1, oldProtocol: 6 }, ...load)
@@ -118,7 +118,7 @@ async function madeWhileHeld(settings: object, clients: number, bytes: number) {
 }
 
 longTest(
-  'while writes are held back, those that wait are not sent again and again',
+  'throttled writes are not resent repeatedly',
   {
     timeout: 120_000,
   },

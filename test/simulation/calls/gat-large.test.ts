@@ -4,7 +4,7 @@ import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
 import { SmallCluster } from '../small-cluster.ts'
 
-test('servers go on', async () => {
+test('servers keep serving gat of large values while they write keystore files', async () => {
   const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 10_000 })
   await cluster.settle()
   await cluster.pass(3_000)

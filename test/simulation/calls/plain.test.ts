@@ -109,34 +109,38 @@ class PlainClient {
   }
 }
 
-longTest.each(seeds)('seed %d', { timeout: 100_000 }, async (seed) => {
-  const cluster = await started(
-    { requestTimeoutMs: 20_000, segmentBytes: seed % 2 ? 1e6 : 4_000 },
-    seed,
-  )
-  const { world, network } = cluster
-  const valueBytes = [10, 3_000, 100_000][seed % 3] as number
-  let _count = 0
-  const wrong: string[] = []
-  for (let death = 0; death < 6; death++) {
-    const { leader } = cluster
-    if (!leader) throw new Error('nobody leads')
-    const others = cluster.servers.filter((server) => server !== leader)
-    const clients = Array.from({ length: 8 }, (_, at) => {
-      const host = new Host(world, network, `c${death}-${at}`)
-      const server = others[at % 2] as ServerProcess
-      return new PlainClient(cluster, host, server, `k${death}-${at}`, valueBytes)
-    })
-    await cluster.pass(world.between(100, 300))
-    leader.kill(500)
-    await cluster.pass(3_000)
-    for (const client of clients) client.isStopped = true
-    await cluster.pass(2_000)
-    for (const client of clients) {
-      if (client.isWaiting) wrong.push('no answer')
-      wrong.push(...client.wrong)
-      _count += client.count
+longTest.each(seeds)(
+  'memcached clients get the expected replies while leaders die: seed %d',
+  { timeout: 100_000 },
+  async (seed) => {
+    const cluster = await started(
+      { requestTimeoutMs: 20_000, segmentBytes: seed % 2 ? 1e6 : 4_000 },
+      seed,
+    )
+    const { world, network } = cluster
+    const valueBytes = [10, 3_000, 100_000][seed % 3] as number
+    let _count = 0
+    const wrong: string[] = []
+    for (let death = 0; death < 6; death++) {
+      const { leader } = cluster
+      if (!leader) throw new Error('nobody leads')
+      const others = cluster.servers.filter((server) => server !== leader)
+      const clients = Array.from({ length: 8 }, (_, at) => {
+        const host = new Host(world, network, `c${death}-${at}`)
+        const server = others[at % 2] as ServerProcess
+        return new PlainClient(cluster, host, server, `k${death}-${at}`, valueBytes)
+      })
+      await cluster.pass(world.between(100, 300))
+      leader.kill(500)
+      await cluster.pass(3_000)
+      for (const client of clients) client.isStopped = true
+      await cluster.pass(2_000)
+      for (const client of clients) {
+        if (client.isWaiting) wrong.push('no answer')
+        wrong.push(...client.wrong)
+        _count += client.count
+      }
     }
-  }
-  expect(wrong).toEqual([])
-})
+    expect(wrong).toEqual([])
+  },
+)

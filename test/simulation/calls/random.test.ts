@@ -60,10 +60,14 @@ function wildOf(seed: number): Partial<Plan> {
   }
 }
 
-test.each(seeds)('seed %d', { timeout: 120_000 }, async (seed) => {
-  const hunt = new Hunt(planOf(seed))
-  await hunt.run()
-  const { callCount, wrong } = hunt
-  expect(callCount).toBeGreaterThan(100)
-  expect(wrong).toEqual([])
-})
+test.each(seeds)(
+  'random library calls match the model: seed %d',
+  { timeout: 120_000 },
+  async (seed) => {
+    const hunt = new Hunt(planOf(seed))
+    await hunt.run()
+    const { callCount, wrong } = hunt
+    expect(callCount).toBeGreaterThan(100)
+    expect(wrong).toEqual([])
+  },
+)

@@ -11,7 +11,7 @@ async function connected(): Promise<{ cluster: SmallCluster; client: Client }> {
   return { cluster, client }
 }
 
-describe('each sync takes so many ms', () => {
+describe('with slow syncs (ms)', () => {
   test.each([300, 700, 1_000, 1_500, 2_500])('%d: incr is answered', async (ms) => {
     const { cluster, client } = await connected()
     for (const { host } of cluster.servers) host.syncDelayMs = [0.95 * ms, ms]
@@ -20,7 +20,7 @@ describe('each sync takes so many ms', () => {
   })
 })
 
-describe('links take so many kB/s', () => {
+describe('with slow links (kB/s)', () => {
   test.each([4_000, 1_000, 500, 250])('%d: a value of 1 MB is stored', async (rate) => {
     const { cluster, client } = await connected()
     for (const { host } of cluster.servers) cluster.network.thinTo.set(host.name, rate)

@@ -5,7 +5,7 @@ import { longTest } from '../../support/long.ts'
 import { clientOf, started, within } from './in-sim.ts'
 
 longTest(
-  'programs that stored much at once and ended do not keep others from writing',
+  'clients that stored much at once and exited do not block other writers',
   {
     timeout: 110_000,
   },
@@ -22,7 +22,7 @@ longTest(
   },
 )
 
-test('incr of what is no number says so, though the leader dies', async () => {
+test('incr of a non-numeric value reports that, although the leader dies', async () => {
   const codes = new Set<string>()
   for (let seed = 1; seed <= 20; seed++) {
     const cluster = await started({}, seed)
@@ -39,7 +39,7 @@ test('incr of what is no number says so, though the leader dies', async () => {
   expect([...codes]).toEqual(['notNumber true'])
 })
 
-test('a write waits until there is a majority again, however long its time is', async () => {
+test('a write with a long timeout waits until there is a majority again', async () => {
   const cluster = await started()
   const client = await clientOf(cluster, 'c', { timeoutMs: 300_000 })
   await within(cluster, 5_000, client.set('k', '0'))

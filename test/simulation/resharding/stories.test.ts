@@ -38,7 +38,7 @@ function keepAsking(cluster: SmallCluster, servers: readonly ServerProcess[], ms
   }
 }
 
-test('a server that founds a shard in vain, after a flush_all, comes back', async () => {
+test('a server that bootstraps a shard in vain, after a flush_all, rejoins', async () => {
   const cluster = await clusterOf(1, 4)
   plan(cluster, 2)
   await cluster.pass(100)
@@ -49,7 +49,7 @@ test('a server that founds a shard in vain, after a flush_all, comes back', asyn
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
 })
 
-test('a server dies as it founds a shard, which is not wanted any more when it is back', async () => {
+test('a server dies while bootstrapping a shard that is no longer wanted when it returns', async () => {
   const cluster = await clusterOf(1, 4)
   const founder = () => cluster.servers.find(({ shard }) => shard === 1)
   plan(cluster, 2)
@@ -60,7 +60,7 @@ test('a server dies as it founds a shard, which is not wanted any more when it i
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
 })
 
-test('requests that wait for a shard when it ends go to the one that has their keys', async () => {
+test('requests that wait for a shard when it is retired go to the new owner of their keys', async () => {
   const cluster = await clusterOf(2, 4)
   const [staying = [], ending = []] = cluster.shards
   const follower = staying.find((each) => each !== leaderOf(cluster, 0)) as ServerProcess
@@ -76,7 +76,7 @@ test('requests that wait for a shard when it ends go to the one that has their k
   expect(talks.map(({ replies }) => replies)).toEqual(['NOT_FOUND\r\n', 'END\r\n'])
 })
 
-test('a get that waits for a piece is answered, though its server has to leave its shard', async () => {
+test('a get that waits for a migration batch is answered, although its server is reassigned', async () => {
   const cluster = await clusterOf(2, 4)
   const [takers = [], givers = []] = cluster.shards
   const leader = leaderOf(cluster, 1) as ServerProcess
@@ -97,7 +97,7 @@ test('a get that waits for a piece is answered, though its server has to leave i
   expect(talk.replies).toMatch(/^(END|SERVER_ERROR)/)
 })
 
-test('two shards are asked for, one, and two again: clients hear no error', async () => {
+test('resharding to two shards, to one and to two again causes no client error', async () => {
   const cluster = await clusterOf(1, 4)
   const stop = keepAsking(cluster, cluster.servers, 500)
   plan(cluster, 2)
@@ -108,7 +108,7 @@ test('two shards are asked for, one, and two again: clients hear no error', asyn
   expect(await stop()).toEqual([])
 })
 
-test('a shard with slow disks ends: writes that were on their way to it are answered', async () => {
+test('writes in flight to a shard with slow disks are answered when it is retired', async () => {
   const cluster = await clusterOf(2, 4)
   const [staying = [], ending = []] = cluster.shards
   for (const { host } of ending) host.syncDelayMs = [100, 200]
@@ -118,7 +118,7 @@ test('a shard with slow disks ends: writes that were on their way to it are answ
   expect(await stop()).toEqual([])
 })
 
-test('no server leaves its shard while no load balancer can tell it where to go', async () => {
+test('no server leaves its shard while no load balancer can assign it another', async () => {
   const cluster = await clusterOf(1, 4)
   plan(cluster, 2)
   cluster.balancer.kill(20_000)
@@ -127,7 +127,7 @@ test('no server leaves its shard while no load balancer can tell it where to go'
   expect(await stop()).toEqual([])
 })
 
-test('the servers of a shard that ends go on answering until there is a load balancer', async () => {
+test('the servers of a retired shard keep answering until a load balancer is available', async () => {
   const cluster = await clusterOf(2, 4)
   plan(cluster, 1)
   cluster.balancer.kill(20_000)
@@ -138,7 +138,7 @@ test('the servers of a shard that ends go on answering until there is a load bal
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
 })
 
-test('the first write of a program after the number of shards has changed has a number', async () => {
+test('the first write of a client after resharding has a sequence number', async () => {
   const cluster = await clusterOf(1, 4)
   await new Keys(cluster, 1).store()
   const client = await clientOf(cluster, 'program')
@@ -152,7 +152,7 @@ test('the first write of a program after the number of shards has changed has a 
   expect(await within(cluster, 5_000, client.touch('key0', 0))).toBe(true)
 })
 
-test('a plan that was never committed is not what load balancers go by', async () => {
+test('load balancers do not follow a plan that was never committed', async () => {
   const cluster = await clusterOf(1, 4)
   const leader = leaderOf(cluster, 0) as ServerProcess
   for (const { host } of cluster.servers)
@@ -166,7 +166,7 @@ test('a plan that was never committed is not what load balancers go by', async (
   expect(cluster.servers.map(({ node, shard }) => node && shard)).toEqual([0, 0, 0, 0])
 })
 
-test('a flush_all does not wait for a shard that was planned, and is not any more', async () => {
+test('a flush_all does not wait for a shard that is no longer planned', async () => {
   const cluster = await clusterOf(2, 6)
   plan(cluster, 3)
   await cluster.pass(50)
@@ -178,7 +178,7 @@ test('a flush_all does not wait for a shard that was planned, and is not any mor
   expect(talk.replies).toBe('OK\r\n')
 })
 
-test('a server dies as it founds a shard, and the load balancer forgets who was to do that', async () => {
+test('a server dies while bootstrapping a shard, and the load balancer forgets the assignment', async () => {
   const cluster = await clusterOf(1, 4)
   const founder = () => cluster.servers.find(({ shard }) => shard === 1)
   plan(cluster, 2)

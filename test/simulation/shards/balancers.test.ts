@@ -4,7 +4,7 @@ import { BalancerProcess, ServerProcess } from '../cluster.ts'
 import { SETTINGS, SmallCluster } from '../small-cluster.ts'
 import { divide, Keys, leaderOf } from './dividing.ts'
 
-test('the second load balancer founds a shard while the first one is down', async () => {
+test('the second load balancer bootstraps a shard while the first is down', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0)
   const { world, network } = cluster
   const fail = (_: unknown, error: Error) => {
@@ -26,7 +26,7 @@ test('the second load balancer founds a shard while the first one is down', asyn
 })
 
 test.each(['before', 'after'])(
-  'no server leaves its shard when the load balancer has died %s the plan was asked for',
+  'no server leaves its shard when the load balancer has died %s the plan was requested',
   async (when) => {
     const cluster = new SmallCluster(() => {}, {}, 1, 1, 6)
     await cluster.pass(8_000)
@@ -39,7 +39,7 @@ test.each(['before', 'after'])(
   },
 )
 
-test('fewer shards are asked for while the last one of a new cluster is not founded yet', async () => {
+test('the shard count is reduced before the last shard of a new cluster is bootstrapped', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 3, 6, { balancerCount: 2 })
   const { cuts } = cluster.network
   // The servers of shard 2 register, and hear no answer.

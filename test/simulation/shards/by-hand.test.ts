@@ -18,17 +18,20 @@ async function moveOne(cluster: SmallCluster): Promise<string> {
   return answer
 }
 
-longTest('no server is sent back for one that was moved, and a shard keeps two', async () => {
-  const cluster = new SmallCluster(() => {}, {}, 1, 2)
-  await cluster.settle()
-  await cluster.pass(1_000)
-  expect(await moveOne(cluster)).toMatch(/^done/)
-  await cluster.pass(13_000)
-  expect(cluster.shards.map(({ length }) => length)).toEqual([2, 4])
-  expect(await moveOne(cluster)).toMatch(/^refused shard 0 needs 2 servers/)
-})
+longTest(
+  'rebalancing does not replace a manually moved server, and a shard keeps two',
+  async () => {
+    const cluster = new SmallCluster(() => {}, {}, 1, 2)
+    await cluster.settle()
+    await cluster.pass(1_000)
+    expect(await moveOne(cluster)).toMatch(/^done/)
+    await cluster.pass(13_000)
+    expect(cluster.shards.map(({ length }) => length)).toEqual([2, 4])
+    expect(await moveOne(cluster)).toMatch(/^refused shard 0 needs 2 servers/)
+  },
+)
 
-test('a server that has come passes reads on for as long as it is seconds behind', async () => {
+test('a reassigned server forwards reads while it is seconds behind', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, requestTimeoutMs: 20_000 }, 1, 2)
   await cluster.settle()
   await cluster.pass(1_000)

@@ -10,28 +10,32 @@ const SHARDS = 3
 const { upgrade, pauseLong, ...usual } = faults
 
 /** Odd seeds have no faults, and then no call may fail. */
-longTest.each(chosenSeeds(1))('seed %d', { timeout: 300_000 }, async (seed) => {
-  const isCalm = seed % 2 === 1
-  const hunt = new Hunt({
-    ...{ seed, shards: SHARDS, lanes: 8, programs: 2, ms: 60_000 },
-    timeoutsMs: [isCalm ? 5_000 : 30_000],
-    faults: isCalm ? [] : Object.values(usual),
-    faultEveryMs: [1_000, 6_000],
-    ...{ idleChance: 0, abortChance: 0, largeChance: 0 },
-  })
-  const { cluster } = hunt
-  const { world } = cluster
-  let wanted = SHARDS
-  const ask = () => {
-    if (hunt.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
-    // In the end each key is looked for in the shard that it was founded with.
-    leaderOf(cluster, 0)?.server?.gateway.divide(world.nowMs > 50_000 ? SHARDS : wanted)
-    world.after(100, ask)
-  }
-  ask()
-  await hunt.run()
-  expect(hunt.callCount).toBeGreaterThan(100)
-  // Sessions end with their shard: what was in doubt just then stays so.
-  expect(hunt.wrong.filter((what) => !what.includes(': session over,'))).toEqual([])
-  if (isCalm) expect(hunt.errors).toEqual([])
-})
+longTest.each(chosenSeeds(1))(
+  'library calls match the model during resharding: seed %d',
+  { timeout: 300_000 },
+  async (seed) => {
+    const isCalm = seed % 2 === 1
+    const hunt = new Hunt({
+      ...{ seed, shards: SHARDS, lanes: 8, programs: 2, ms: 60_000 },
+      timeoutsMs: [isCalm ? 5_000 : 30_000],
+      faults: isCalm ? [] : Object.values(usual),
+      faultEveryMs: [1_000, 6_000],
+      ...{ idleChance: 0, abortChance: 0, largeChance: 0 },
+    })
+    const { cluster } = hunt
+    const { world } = cluster
+    let wanted = SHARDS
+    const ask = () => {
+      if (hunt.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
+      // In the end each key is looked for in the shard that it was founded with.
+      leaderOf(cluster, 0)?.server?.gateway.divide(world.nowMs > 50_000 ? SHARDS : wanted)
+      world.after(100, ask)
+    }
+    ask()
+    await hunt.run()
+    expect(hunt.callCount).toBeGreaterThan(100)
+    // Sessions end with their shard: what was in doubt just then stays so.
+    expect(hunt.wrong.filter((what) => !what.includes(': session over,'))).toEqual([])
+    if (isCalm) expect(hunt.errors).toEqual([])
+  },
+)

@@ -6,21 +6,25 @@ import { Hunt } from '../calls/world-of-calls.ts'
 
 const { upgrade, pauseLong, ...usual } = faults
 
-test.each(chosenSeeds(1))('seed %d', { timeout: 120_000 }, async (seed) => {
-  const hunt = new Hunt({
-    seed,
-    shards: 2 + (seed % 2),
-    lanes: 8,
-    programs: 2,
-    ms: 20_000,
-    timeoutsMs: seed % 2 === 0 ? [30_000] : [50, 400, 2_500, 30_000],
-    faults: Object.values(usual),
-    faultEveryMs: [200, 3_000],
-    idleChance: 0,
-    abortChance: seed % 2 === 0 ? 0 : 0.05,
-    largeChance: 0,
-  })
-  await hunt.run()
-  expect(hunt.callCount).toBeGreaterThan(100)
-  expect(hunt.wrong).toEqual([])
-})
+test.each(chosenSeeds(1))(
+  'library calls match the model with several shards: seed %d',
+  { timeout: 120_000 },
+  async (seed) => {
+    const hunt = new Hunt({
+      seed,
+      shards: 2 + (seed % 2),
+      lanes: 8,
+      programs: 2,
+      ms: 20_000,
+      timeoutsMs: seed % 2 === 0 ? [30_000] : [50, 400, 2_500, 30_000],
+      faults: Object.values(usual),
+      faultEveryMs: [200, 3_000],
+      idleChance: 0,
+      abortChance: seed % 2 === 0 ? 0 : 0.05,
+      largeChance: 0,
+    })
+    await hunt.run()
+    expect(hunt.callCount).toBeGreaterThan(100)
+    expect(hunt.wrong).toEqual([])
+  },
+)

@@ -16,7 +16,7 @@ async function clusterWith(keyCount: number): Promise<SmallCluster> {
   return cluster
 }
 
-test('a list that began with one shard goes on with two', async () => {
+test('a list that began with one shard continues with two', async () => {
   const cluster = await clusterWith(600)
   const { gateway } = leaderOf(cluster, 0)?.server ?? {}
   const reply = gateway && dumpReply('mgdump', 'all', gateway.lists)
@@ -38,7 +38,7 @@ function call(done: () => void): void {
   done()
 }
 
-test('a backup needs no shard without keys, and is not taken for a part when it is restored', async () => {
+test('a backup does not need an empty shard, and is restored as a complete backup', async () => {
   const cluster = await clusterWith(100)
   const { world, servers } = cluster
   leaderOf(cluster, 0)?.server?.gateway.divide(2)

@@ -31,7 +31,7 @@ function often(cluster: SmallCluster, ms: number, run: () => void): () => void {
   }
 }
 
-test('all servers end while keys move, and those of the shard that takes them are back first', async () => {
+test('all servers stop during a migration, and those of the target shard return first', async () => {
   const cluster = await clusterOf(1)
   const keys = new Keys(cluster, 8_000)
   await keys.store()
@@ -107,7 +107,7 @@ test('a flush_all that did not reach a shard does not remove what is written min
   expect(await keys.count()).toBe(300)
 })
 
-test('a delayed flush_all that was cancelled does not come back with a piece', async () => {
+test('a cancelled delayed flush_all does not return with a migration batch', async () => {
   const cluster = await clusterOf(2)
   const keys = new Keys(cluster, 300)
   await keys.store()
@@ -121,7 +121,7 @@ test('a delayed flush_all that was cancelled does not come back with a piece', a
   expect(await keys.count()).toBe(300)
 })
 
-test('while a shard is being founded, flush_all and local reads are answered', async () => {
+test('while a shard is bootstrapping, flush_all and local reads are answered', async () => {
   const cluster = await clusterOf(1)
   const talks = cluster.servers.map((server) => cluster.connect(server))
   const ask = () => {
@@ -134,7 +134,7 @@ test('while a shard is being founded, flush_all and local reads are answered', a
 })
 
 test.each(['heard of', 'named'])(
-  'the founder of a shard is lost once that was %s',
+  'the bootstrap server of a shard is lost once that was %s',
   async (when) => {
     const cluster = await clusterOf(1, 7)
     let founder: ServerProcess | undefined
@@ -191,7 +191,7 @@ longTest('reads of a connection never go back while its server changes shards', 
   expect(wrong).toEqual([])
 })
 
-longTest('two shards become one, and the data takes long: clients hear no error', async () => {
+longTest('two shards merge into one with a slow migration, and clients see no error', async () => {
   const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 1_000 }, 1, 2, 6)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(2_000)
@@ -209,7 +209,7 @@ longTest('two shards become one, and the data takes long: clients hear no error'
   expect([...new Set(others)]).toEqual([])
 })
 
-test('the first plan is lost when only the load balancer has heard of it', async () => {
+test('the first plan is lost when only the load balancer has received it', async () => {
   const cluster = await clusterOf(2)
   const { servers, network } = cluster
   const survivor = leaderOf(cluster, 0) as ServerProcess
@@ -230,7 +230,7 @@ test('the first plan is lost when only the load balancer has heard of it', async
   expect(await divide(cluster, 3)).toBe('done')
 })
 
-test('a shard that is to end lends a server to one that was recovered with a single one', async () => {
+test('a retiring shard lends a server to a shard that was recovered with only one', async () => {
   const cluster = await clusterOf(2)
   await new Keys(cluster, 8_000).store()
   const survivor = leaderOf(cluster, 0) as ServerProcess
@@ -246,7 +246,7 @@ test('a shard that is to end lends a server to one that was recovered with a sin
   expect(await divide(cluster, 1)).toBe('done')
 })
 
-test('the first shard numbers no flush_all before it knows which numbers the others have had', async () => {
+test('the first shard numbers no flush_all before it knows the numbers that the others have used', async () => {
   const cluster = await clusterOf(2)
   const survivor = leaderOf(cluster, 0) as ServerProcess
   survivor.kill(1e8)
@@ -261,7 +261,7 @@ test('the first shard numbers no flush_all before it knows which numbers the oth
   expect(await cluster.ask('flush_all\r\n', survivor)).toBe('OK\r\n')
 })
 
-test('only a shard that has ended has logged its end, and the first one is recovered', async () => {
+test('the first shard is recovered when only a retired shard has logged its retirement', async () => {
   const cluster = await clusterOf(3, 9)
   const { world, servers } = cluster
   const survivor = leaderOf(cluster, 0) as ServerProcess

@@ -50,49 +50,53 @@ class Talker {
   }
 }
 
-test.each(chosenSeeds(1))('seed %d', { timeout: 120_000 }, async (seed) => {
-  const cluster = new SmallCluster(() => {}, {}, seed, 2 + (seed % 2))
-  const { world } = cluster
-  await cluster.settle()
-  await cluster.pass(3_000)
-  const filler = new Talker(cluster, 'filler')
-  const kept = Array.from({ length: KEPT }, (_, at) => `kept-${at}`)
-  await filler.ask(
-    `${kept.map((key) => `set ${key} 0 0 1 noreply\r\nv\r\n`).join('')}mn\r\n`,
-    /MN\r\n$/,
-  )
-  await cluster.pass(1_000) // a list has what the servers have applied
-  let isStopped = false
-  let fullCount = 0
-  const churners = ['c1', 'c2'].map((name) => new Talker(cluster, name))
-  const churn = (churner: Talker) => {
-    if (isStopped) return
-    const lines = Array.from({ length: 50 }, () => {
-      const key = `other-${world.integer(0, 3_000)}`
-      if (world.chance(0.2)) return `append ${world.pick(kept)} 0 0 1 noreply\r\n+\r\n`
-      return world.chance(0.5) ? `set ${key} 0 0 1 noreply\r\nv\r\n` : `delete ${key} noreply\r\n`
-    })
-    churner.send(lines.join(''))
-    world.after(world.between(1, 30), () => churn(churner))
-  }
-  churners.forEach(churn)
-  for (let round = 0; round < 4; round++) {
-    const reader = new Talker(cluster, `r${round}`)
-    if (world.chance(0.7)) reader.readSlowly()
-    if (world.chance(0.5)) {
-      const { host } = world.pick(cluster.servers)
-      world.after(world.between(0, 100), () => host.pause())
-      world.after(world.between(200, 3_000), () => host.resume())
+test.each(chosenSeeds(1))(
+  'a key that exists throughout a listing is listed once: seed %d',
+  { timeout: 120_000 },
+  async (seed) => {
+    const cluster = new SmallCluster(() => {}, {}, seed, 2 + (seed % 2))
+    const { world } = cluster
+    await cluster.settle()
+    await cluster.pass(3_000)
+    const filler = new Talker(cluster, 'filler')
+    const kept = Array.from({ length: KEPT }, (_, at) => `kept-${at}`)
+    await filler.ask(
+      `${kept.map((key) => `set ${key} 0 0 1 noreply\r\nv\r\n`).join('')}mn\r\n`,
+      /MN\r\n$/,
+    )
+    await cluster.pass(1_000) // a list has what the servers have applied
+    let isStopped = false
+    let fullCount = 0
+    const churners = ['c1', 'c2'].map((name) => new Talker(cluster, name))
+    const churn = (churner: Talker) => {
+      if (isStopped) return
+      const lines = Array.from({ length: 50 }, () => {
+        const key = `other-${world.integer(0, 3_000)}`
+        if (world.chance(0.2)) return `append ${world.pick(kept)} 0 0 1 noreply\r\n+\r\n`
+        return world.chance(0.5) ? `set ${key} 0 0 1 noreply\r\nv\r\n` : `delete ${key} noreply\r\n`
+      })
+      churner.send(lines.join(''))
+      world.after(world.between(1, 30), () => churn(churner))
     }
-    const list = await reader.ask('lru_crawler metadump all\r\n', /(^|\n)END\r?\n$/)
-    if (/SERVER_ERROR/.test(list)) continue
-    fullCount++
-    const found = list.match(/(?<=key=)kept-\d+/g) ?? []
-    expect(found.length).toBe(KEPT)
-    expect(new Set(found).size).toBe(KEPT)
-    const others = list.match(/(?<=key=)other-\d+/g) ?? []
-    expect(new Set(others).size).toBe(others.length)
-  }
-  isStopped = true
-  expect(fullCount).toBeGreaterThan(0)
-})
+    churners.forEach(churn)
+    for (let round = 0; round < 4; round++) {
+      const reader = new Talker(cluster, `r${round}`)
+      if (world.chance(0.7)) reader.readSlowly()
+      if (world.chance(0.5)) {
+        const { host } = world.pick(cluster.servers)
+        world.after(world.between(0, 100), () => host.pause())
+        world.after(world.between(200, 3_000), () => host.resume())
+      }
+      const list = await reader.ask('lru_crawler metadump all\r\n', /(^|\n)END\r?\n$/)
+      if (/SERVER_ERROR/.test(list)) continue
+      fullCount++
+      const found = list.match(/(?<=key=)kept-\d+/g) ?? []
+      expect(found.length).toBe(KEPT)
+      expect(new Set(found).size).toBe(KEPT)
+      const others = list.match(/(?<=key=)other-\d+/g) ?? []
+      expect(new Set(others).size).toBe(others.length)
+    }
+    isStopped = true
+    expect(fullCount).toBeGreaterThan(0)
+  },
+)

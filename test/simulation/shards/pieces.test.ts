@@ -33,7 +33,7 @@ function watchPieces({ world, servers }: SmallCluster) {
   }
 }
 
-test('a delayed flush_all from before the cluster was divided counts for keys that have left', async () => {
+test('a delayed flush_all from before resharding applies to keys that have migrated', async () => {
   const cluster = await clusterOf(1, 4)
   const keys = new Keys(cluster, 50)
   await keys.store()
@@ -46,7 +46,7 @@ test('a delayed flush_all from before the cluster was divided counts for keys th
 })
 
 longTest(
-  'a delayed flush_all that was put off too late for one shard does not remove what moves later',
+  'a delayed flush_all that was postponed too late for one shard spares keys that migrate later',
   async () => {
     const cluster = await clusterOf(2, 4)
     await cluster.ask('flush_all 5\r\n')
@@ -61,7 +61,7 @@ longTest(
   },
 )
 
-longTest('a giver that is down does not hold up the piece of another one', async () => {
+longTest('a source shard that is down does not block the batch of another', async () => {
   const cluster = await clusterOf(3, 6)
   await new Keys(cluster, 9_000).store()
   const movesIn = (shard: number) => leaderOf(cluster, shard)?.node?.machine.config.shard?.moves
@@ -77,7 +77,7 @@ longTest('a giver that is down does not hold up the piece of another one', async
 })
 
 longTest(
-  'a server that leaves its shard does not let its clients wait for a keystore file',
+  'a server that leaves its shard does not block its clients to write a keystore file',
   async () => {
     const cluster = await clusterOf(1, 4)
     await new Keys(cluster, 50).store()
@@ -88,7 +88,7 @@ longTest(
   },
 )
 
-longTest('a piece is small where long values have hashes that are close', async () => {
+longTest('a batch is small if large values have adjacent hashes', async () => {
   const cluster = await clusterOf(2, 4)
   const close = Array.from({ length: 9_000 }, (_, at) => `k${at}`).filter(
     (key) => hashOf(key) >>> 24 === 200,
@@ -102,16 +102,19 @@ longTest('a piece is small where long values have hashes that are close', async 
 longTest.each([
   [400, 10_000, 8_000],
   [6, 900_000, 18_000],
-])('over 1 Mbit/s, of %i values of %i bytes none is away for %i ms', async (count, bytes, ms) => {
-  const cluster = await clusterOf(2, 4)
-  await new Keys(cluster, count).store(bytes)
-  for (const { name } of cluster.hosts) cluster.network.thinTo.set(name, 125)
-  const { most } = watchPieces(cluster)
-  expect(await divide(cluster, 1, 120)).toBe('done')
-  expect(most('ms')).toBeLessThan(ms)
-})
+])(
+  'over 1 Mbit/s, none of %i values of %i bytes is unavailable for %i ms',
+  async (count, bytes, ms) => {
+    const cluster = await clusterOf(2, 4)
+    await new Keys(cluster, count).store(bytes)
+    for (const { name } of cluster.hosts) cluster.network.thinTo.set(name, 125)
+    const { most } = watchPieces(cluster)
+    expect(await divide(cluster, 1, 120)).toBe('done')
+    expect(most('ms')).toBeLessThan(ms)
+  },
+)
 
-longTest('with syncs of a second pieces grow to their full size', async () => {
+longTest('with syncs of a second, batches grow to their full size', async () => {
   const cluster = await clusterOf(2, 4)
   await new Keys(cluster, 8_000).store()
   for (const host of cluster.hosts) host.syncDelayMs = [800, 1_000]
@@ -121,7 +124,7 @@ longTest('with syncs of a second pieces grow to their full size', async () => {
 })
 
 longTest(
-  'while clients ask, pieces are on their way for little more than half of the time',
+  'under client load, batches are in flight for little more than half of the time',
   async () => {
     const cluster = await clusterOf(2, 4)
     await new Keys(cluster, 20_000).store()
@@ -139,7 +142,7 @@ longTest(
   },
 )
 
-longTest('a shard without room says so, and takes the keys once it has some', async () => {
+longTest('a full target shard reports that, and accepts the keys once it has space', async () => {
   const cluster = await clusterOf(2, 4)
   const keys = new Keys(cluster, 1_000)
   await keys.store(100)
@@ -153,7 +156,7 @@ longTest('a shard without room says so, and takes the keys once it has some', as
 })
 
 longTest(
-  'as many shards as there can be become half as many, and as many again',
+  'the maximum number of shards is halved and then restored',
   { timeout: 900_000 },
   async () => {
     const cluster = await clusterOf(16, 32)

@@ -4,7 +4,7 @@ import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { divide, leaderOf } from './dividing.ts'
 
-longTest('a server that changes shards takes large values all the time', async () => {
+longTest('a server that changes shards accepts large values throughout', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
   const bytes = 2 * 1024 * 1024
   await cluster.pass(4_000)

@@ -23,7 +23,7 @@ function keysOf(shard: number, count: number): string[] {
 }
 
 test.each(['get', 'gat 0'])(
-  '%s of many long values of another shard has all of them',
+  '%s of many large values on another shard returns all of them',
   async (command) => {
     const cluster = await started()
     const keys = keysOf(1, 180)
@@ -40,7 +40,7 @@ test.each(['get', 'gat 0'])(
   },
 )
 
-test('long values of another shard come through a thin link, each once', async () => {
+test('large values of another shard cross a slow link once each', async () => {
   const cluster = await started({ requestTimeoutMs: 10_000 })
   const { world, network } = cluster
   const keys = keysOf(1, 6)
@@ -64,7 +64,7 @@ test('long values of another shard come through a thin link, each once', async (
   expect(network.deliveredBytes).toBeLessThan(2.1 * keys.length * value.length)
 })
 
-test('with little memory left, a long value of another shard comes as soon as one of the own', async () => {
+test('with little memory left, a large value of another shard arrives as soon as a local one', async () => {
   const cluster = await started({ clientMemoryBytes: 1024 * 1024 })
   const { world, network } = cluster
   const [away] = keysOf(1, 1) as [string]

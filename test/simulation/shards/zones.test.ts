@@ -27,11 +27,11 @@ test.each(SEEDS)('each of two shards gets one server of each machine: seed %d', 
   expect(await zonesAfter('aabbcc', [2], seed)).toEqual(['abc abc'])
 })
 
-test.each(SEEDS)('and so does each of three: seed %d', async (seed) => {
+test.each(SEEDS)('each of three shards gets one server of each machine: seed %d', async (seed) => {
   expect(await zonesAfter('aaabbbccc', [3], seed)).toEqual(['abc abc abc'])
 })
 
-test('a server that is let go does not come back because the other shard has its zone too', async () => {
+test('a reassigned server does not return because the other shard has its zone too', async () => {
   const [zones = ''] = await zonesAfter('abcccc', [2])
   expect(zones.split(' ').map(({ length }) => length)).toEqual([3, 3])
 })

@@ -4,7 +4,7 @@ import { drawBars } from '../../../bench/bar-chart.ts'
 const attributes = (svg: string, pattern: RegExp) =>
   [...svg.matchAll(pattern)].map(([, one]) => one)
 
-test('bars are as long as their figures, which are beside them, on a round axis', () => {
+test('bars are proportional to their labelled values, on a rounded axis', () => {
   const svg = drawBars('Keys & servers', 'keys', [
     { name: 'k = 1', bars: [{ name: 'server1', value: 10_000 }] },
     {

@@ -122,7 +122,7 @@ longTest(
 )
 
 longTest(
-  'seven servers with one, three and five copies of each key, and the keys of each',
+  'measures seven servers with one, three and five replicas, and the keys of each',
   async () => {
     const { stdout } = await bench('shards', '--ops', '400', '--svg', 'pictures')
     const rows = [...stdout.matchAll(/^k = (\d) +\d+ +(.*)$/gm)].map(([, copies, keys = '']) => {
@@ -165,15 +165,15 @@ longTest(
   120_000,
 )
 
-test('says what it does not know', async () => {
+test('rejects unknown rows, systems and builds', async () => {
   await expect(bench('main', '--rows', 'nonsense')).rejects.toThrow('no row matches')
   await expect(bench('main', '--against', 'etcd,mysql')).rejects.toThrow('mysql is not')
-  await expect(bench('main', '--against-build', 'x')).rejects.toThrow('store.js is not there')
+  await expect(bench('main', '--against-build', 'x')).rejects.toThrow('store.js does not exist')
   await expect(bench('profile', '--row', 'nonsense')).rejects.toThrow("no row 'nonsense'")
 })
 
 longTest(
-  'measures client libraries beside each other (LONG=1)',
+  'compares client libraries (LONG=1)',
   async () => {
     const args = ['--rounds', '1', '--seconds', '0.3', '--warm-up', '0.1']
     const { stdout } = await bench('client', ...args)

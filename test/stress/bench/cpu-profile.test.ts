@@ -5,7 +5,7 @@ const frame = (functionName: string, url = '', lineNumber = -1) => ({
   callFrame: { functionName, url, lineNumber },
 })
 
-test('times of a function add up wherever it was called; what was idle does not count', () => {
+test('the time of a function is summed over its callers, and idle time is excluded', () => {
   const profile = {
     nodes: [
       { id: 1, ...frame('(idle)') },

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Histogram } from '../../../bench/load/histogram.ts'
 
-test('a latency is told within 1.6 % or a tenth of a microsecond', () => {
+test('a latency is reported within 1.6 % or a tenth of a microsecond', () => {
   fc.assert(
     fc.property(fc.double({ min: 0.0001, max: 200_000, noNaN: true }), (ms) => {
       const histogram = new Histogram()
@@ -14,7 +14,7 @@ test('a latency is told within 1.6 % or a tenth of a microsecond', () => {
   )
 })
 
-test('quantiles are those of all that was recorded', () => {
+test('quantiles cover all recorded values', () => {
   const histogram = new Histogram()
   for (let ms = 1; ms <= 1_000; ms++) histogram.record(ms)
   expect(histogram.count).toBe(1_000)
@@ -24,11 +24,11 @@ test('quantiles are those of all that was recorded', () => {
   }
 })
 
-test('of nothing every quantile is 0', () => {
+test('every quantile of an empty histogram is 0', () => {
   expect(new Histogram().quantile(0.99)).toBe(0)
 })
 
-test('what lasts too long is in the last bucket, and what went back in the first', () => {
+test('overlong durations go in the last bucket, and negative ones in the first', () => {
   const histogram = new Histogram()
   histogram.record(1e9)
   histogram.record(-1)
@@ -36,7 +36,7 @@ test('what lasts too long is in the last bucket, and what went back in the first
   expect(histogram.quantile(1)).toBeGreaterThan(200_000)
 })
 
-test('two of them add up, from the buckets of one that went through JSON', () => {
+test('two histograms merge, also after a JSON round trip', () => {
   const [one, other] = [new Histogram(), new Histogram()]
   for (let ms = 1; ms <= 100; ms++) (ms % 2 === 0 ? one : other).record(ms)
   one.add(new Histogram(JSON.parse(JSON.stringify(Array.from(other.counts)))))

@@ -16,7 +16,7 @@ import {
 import { jobFor } from './job.ts'
 import { Recorder } from './recorder.ts'
 
-test('frames are as RFC 9113 has them', () => {
+test('frames conform to RFC 9113', () => {
   expect(encodeFrame(PING, 1, 0, Buffer.from('12345678')).toString('hex')).toBe(
     '0000080601000000003132333435363738',
   )
@@ -27,7 +27,7 @@ test('frames are as RFC 9113 has them', () => {
   expect(encodeField('te', 'trailers').toString('hex')).toBe('0002746508747261696c657273')
 })
 
-test('a reader takes frames cut anywhere', () => {
+test('a reader accepts frames that are split anywhere', () => {
   const frames = Buffer.concat([
     encodeSettings([[INITIAL_WINDOW_SIZE, 70_000]]),
     encodeFrame(HEADERS, 4, 1, Buffer.from('h')),
@@ -75,7 +75,7 @@ describe('etcd', () => {
 
   const JOB = jobFor({ protocol: 'etcd', valueBytes: 100 })
 
-  test('is ready once the first stream is answered; then replies come in any order, cut anywhere', () => {
+  test('is ready once the first stream is answered, and accepts replies in any order and fragmentation', () => {
     const bytes = Buffer.concat([reply(1, 30), reply(5, 180), reply(3, 180)])
     for (let pieceBytes = 1; pieceBytes <= bytes.length; pieceBytes++) {
       const recorder = new Recorder(JOB)
@@ -109,7 +109,7 @@ describe('etcd', () => {
     expect(recorder.errors).toEqual(['etcd closed a stream'])
   })
 
-  test('sends no more than there is room for, on the connection and on a stream', () => {
+  test('respects the flow control windows of the connection and of each stream', () => {
     const job = jobFor({ protocol: 'etcd', kind: 'write', valueBytes: 60_000 })
     const recorder = new Recorder(job)
     recorder.session.request(1)
@@ -168,7 +168,7 @@ describe("against Node's own http2", () => {
     return { port: (server.address() as net.AddressInfo).port, calls }
   }
 
-  test('requests arrive and replies are understood, also such as need more than a window', async () => {
+  test('requests and replies work, including those larger than a window', async () => {
     const valueBytes = 65_536
     const { port, calls } = await serve(valueBytes + 100)
     const job = jobFor({ protocol: 'etcd', kind: 'mix', valueBytes })

@@ -12,7 +12,7 @@ test('the median is the one in the middle, or between the two', () => {
   expect(median([9, 1, 5, 6])).toBe(5.5)
 })
 
-test('each figure is the median of its own over the rounds', () => {
+test('each figure is its own median over the rounds', () => {
   const rounds = [
     measurementFor({ rate: 1, p50Ms: 9, syncsPerWrite: null }),
     measurementFor({ rate: 2, p50Ms: 8, syncsPerWrite: 3 }),
@@ -23,7 +23,7 @@ test('each figure is the median of its own over the rounds', () => {
   expect(result.median).toMatchObject({ rate: 2, p50Ms: 8, syncsPerWrite: 3 })
 })
 
-test('systems are compared within each round, as the machine is faster in one than in the next', () => {
+test('systems are compared within each round, because the speed of the machine varies', () => {
   const roundsOf = (...rates: number[]) => rates.map((rate) => measurementFor({ rate }))
   const row = findRow('write 400')
   const own = summarize('raftcached', roundsOf(90, 20, 100))
@@ -32,7 +32,7 @@ test('systems are compared within each round, as the machine is faster in one th
   expect(own.median.rate / peer.median.rate).toBe(1.8)
 })
 
-test('so is the CPU time of whole systems, where both spent it on the same work', () => {
+test('the CPU time of whole systems is compared per round, if both did the same work', () => {
   const roundsOf = (...cpuS: number[]) =>
     cpuS.map((each) => {
       const process = { residentBytes: 1, cpuS: each }
@@ -49,7 +49,7 @@ test('so is the CPU time of whole systems, where both spent it on the same work'
   expect(ratioTo({ row, subjects: [own, other] }, 'build', cpuOf)).toBeCloseTo(1.1)
 })
 
-test('rows have names of their own', () => {
+test('row names are unique', () => {
   expect(new Set(ROWS.map(({ name }) => name)).size).toBe(ROWS.length)
 })
 
@@ -72,7 +72,7 @@ test('the table has a line for each system, and how this store compares', () => 
   expect(rest).toEqual([''])
 })
 
-test('marks are held, reached or not, or not measured', () => {
+test('targets are reported as held, reached, missed or not measured', () => {
   const rows = [
     resultFor('write 50', { raftcached: { rate: 45 }, etcd: { rate: 10 }, build: {} }),
     resultFor('write 1 other', { raftcached: { rate: 14, p95Ms: 2.5 }, etcd: { rate: 10 } }),
@@ -117,7 +117,7 @@ test('marks are held, reached or not, or not measured', () => {
   ])
 })
 
-test('the picture has a bar for each system, as long as its share of the fastest', () => {
+test('the chart has a bar for each system, relative to the fastest', () => {
   const result = resultFor('read 50', {
     ...{ raftcached: { rate: 30_000 }, memcached: { rate: 60_000 } },
   })

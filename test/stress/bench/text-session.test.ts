@@ -11,7 +11,7 @@ function forEachCut(bytes: Buffer, check: (pieceBytes: number) => void): void {
   for (let pieceBytes = 1; pieceBytes <= bytes.length; pieceBytes++) check(pieceBytes)
 }
 
-test('connections begin in the script where they are told to, and go round', () => {
+test('connections start at their offset in the script, and wrap around', () => {
   const job = jobFor({ kind: 'write', keyCount: 3, valueBytes: 1, isFill: true })
   const recorder = new Recorder(job, 2)
   recorder.session.request(2)
@@ -24,7 +24,7 @@ test('connections begin in the script where they are told to, and go round', () 
 })
 
 describe('memcached', () => {
-  test('replies are counted however they are cut', () => {
+  test('replies are counted however they are fragmented', () => {
     const bytes = Buffer.from(GOOD.repeat(3))
     forEachCut(bytes, (pieceBytes) => {
       const recorder = new Recorder(READ)
@@ -33,7 +33,7 @@ describe('memcached', () => {
     })
   })
 
-  test('an error in between is told, and counted as a reply', () => {
+  test('an error is reported and counted as a reply', () => {
     const bytes = Buffer.from(`${GOOD}SERVER_ERROR busy\r\n${GOOD}`)
     forEachCut(bytes, (pieceBytes) => {
       const recorder = new Recorder(READ)
@@ -62,7 +62,7 @@ describe('memcached', () => {
     })
   })
 
-  test('in a mix each reply is that of its request', () => {
+  test('in a mix, each reply is matched to its request', () => {
     const recorder = new Recorder(jobFor({ kind: 'mix', valueBytes: 10 }))
     recorder.session.request(50)
     const requests =
@@ -88,7 +88,7 @@ describe('Redis', () => {
     expect(recorder.takeSent().toString()).toBe(text)
   })
 
-  test('replies are counted however they are cut, errors told', () => {
+  test('replies are counted however they are fragmented, and errors are reported', () => {
     const bytes = Buffer.from('$10\r\n0123456789\r\n-ERR why\r\n$10\r\n0123456789\r\n$-1\r\n')
     forEachCut(bytes, (pieceBytes) => {
       const recorder = new Recorder({ ...READ, protocol: 'redis' })

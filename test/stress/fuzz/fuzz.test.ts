@@ -17,28 +17,29 @@ beforeAll(async () => {
 
 afterAll(() => cluster.stop())
 
-test('the decoder stays in step, however its input is cut', () => {
+test('the text decoder keeps its framing however its input is fragmented', () => {
   fuzzDecoder(1, 20_000)
 })
 
-test('so does the decoder of the binary protocol', () => {
+test('the binary decoder keeps its framing however its input is fragmented', () => {
   fuzzBinaryDecoder(1, 10_000)
 })
 
-test('the decoders hold no more of a stream without end than of one request', () => {
+test('the decoders hold no more of an endless stream than of one request', () => {
   fuzzEndlessStreams(4 * 1024 * 1024)
   fuzzEndlessPackets(4 * 1024 * 1024)
 })
 
-test('strangers change nothing, and broken members end nobody', () => fuzzMembers(1, 6_000))
+test('senders without the key change nothing, and faulty members crash no process', () =>
+  fuzzMembers(1, 6_000))
 
-test('a live server answers well, closes when its client does, and goes on', async () => {
+test('a live server replies validly, closes when its client does, and keeps running', async () => {
   const { place, cport } = await cluster.leader()
   await fuzzLive({ host: place.cip, port: cport }, 1, 500, 8)
   await fuzzLive({ host: place.cip, port: cport }, 5_090, 1, 1) // begins like a packet
 })
 
-test('what is no reply of memcached is recognised', () => {
+test('malformed replies are detected', () => {
   expect(findMalformed('VALUE a 0 3\r\nabc\r\nEND\r\nHD t-1 kab Oq W\r\n12\r\n')).toBeNull()
   expect(findMalformed('VALUE a 0 3\r\nabcd\r\nEND\r\n')).toMatch(/unfinished/)
   expect(findMalformed('VALUE a 0 3\r\nabc\r\n')).toMatch(/without its END/)
