@@ -27,7 +27,7 @@ export interface Request {
   readonly block: string
   /**
    * - `closes`: later requests get no reply.
-   * - `loose`: it may consume up to `OWED_BYTES_MAX` of later input, or leave part of its block.
+   * - `loose`: it may take up to `MISSING_BYTES_MAX` later bytes, or leave part of its block.
    */
   readonly framing: 'tight' | 'loose' | 'closes'
 }
