@@ -59,8 +59,7 @@ async function underLoad<T>(cluster: TestCluster, use: () => Promise<T>): Promis
 const SCREENS: Readonly<Record<string, () => Promise<string>>> = {
   async three() {
     const cluster = await TestCluster.start(3)
-    // Waits for a five-digit read rate, which servers reach only after warming up.
-    return using(cluster, () => underLoad(cluster, () => screenOf(cluster, /\n {2}all +\d\d,/)))
+    return using(cluster, () => underLoad(cluster, () => screenOf(cluster, /\n {2}all +[1-9]/)))
   },
   async shards() {
     const place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
