@@ -10,7 +10,7 @@ import { parseCount } from '../bin/lib/flags.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { endOnSignals } from './ending.ts'
 import { describeLong, runLong } from './long.ts'
-import { describeMarks } from './musts.ts'
+import { describeTargets } from './musts.ts'
 import type { RowResult } from './results.ts'
 import { ROWS, type Row } from './rows.ts'
 import { runCommand } from './run-command.ts'
@@ -91,7 +91,7 @@ await runCommand('bench', async () => {
   const long = flags.long ? await runLong({ ...plan, writeCount, say }) : null
   if (results.length > 0) say(`${describeResults(results)}\n${LEGEND}\n`)
   if (long) say(`${describeLong(long)}\n`)
-  say(describeMarks({ rows: results, longRatio: long?.ratio ?? null }))
+  say(describeTargets({ rows: results, longRatio: long?.ratio ?? null }))
   if (flags.svg !== undefined) writeFileSync(flags.svg, drawResults(results, TITLE))
   const json = JSON.stringify({ rows: results, long }, null, 1)
   if (flags.json === '-') process.stdout.write(`${json}\n`)

@@ -48,11 +48,11 @@ export interface Measurement {
 }
 
 async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoint[]> {
-  if (to === 'any') return system.everyone()
+  if (to === 'any') return system.endpoints()
   const leader = await system.leader()
   if (to === 'leader') return [leader]
   return system
-    .everyone()
+    .endpoints()
     .filter(({ port }) => port !== leader.port)
     .slice(0, 1)
 }

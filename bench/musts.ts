@@ -116,7 +116,7 @@ const TARGETS: readonly Target[] = [
   },
 ]
 
-export function describeMarks(results: Results): string {
+export function describeTargets(results: Results): string {
   const lines = TARGETS.map(({ work, must, stretch, unit, isAtMost, figure }) => {
     const value = figure(results)
     const reaches = (mark: number) => value !== null && (isAtMost ? value <= mark : value >= mark)

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The `raftcached` command: runs `store`, or `client` if that is the first argument. */
 import type { Command } from 'commander'
-import { ignoreUnwritten } from './lib/output.ts'
+import { ignoreOutputErrors } from './lib/output.ts'
 import { runStore, storeProgram } from './store/program.ts'
 
 /** The combined help of both programs. It must fit on a screen of 80 by 24 characters. */
@@ -54,7 +54,7 @@ if (typed[clientAt] === 'client') {
   renameTo('raftcached client', program)
   await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
 } else {
-  ignoreUnwritten()
+  ignoreOutputErrors()
   const program = await storeProgram(typed[0])
   renameTo('raftcached', program)
   program.helpInformation = () => OVERVIEW

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The `store` command. */
-import { ignoreUnwritten } from './lib/output.ts'
+import { ignoreOutputErrors } from './lib/output.ts'
 import { runStore, storeProgram } from './store/program.ts'
 
-ignoreUnwritten()
+ignoreOutputErrors()
 await runStore(await storeProgram(process.argv[2]))

@@ -15,7 +15,7 @@ import { connectTo } from './connect.ts'
 import { Histogram } from './histogram.ts'
 import type { Endpoint, Job, LoadMessage, LoadResult } from './job.ts'
 import { type ProtocolOfJob, protocolOf } from './protocols.ts'
-import { createDice, createScript, type Script } from './script.ts'
+import { createRandom, createScript, type Script } from './script.ts'
 import type { Session } from './session.ts'
 
 /** Shared by all connections: each read is consumed before its callback returns. */
@@ -88,7 +88,7 @@ class Load {
 
   async #connect(): Promise<void> {
     const { connectionCount, endpoints, seed } = this.#job
-    const dice = createDice(seed + 1)
+    const dice = createRandom(seed + 1)
     for (let at = 0; at < connectionCount; at++) {
       const endpoint = endpoints[at % endpoints.length]
       if (!endpoint) throw new Error('nothing to connect to')

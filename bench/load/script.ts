@@ -38,7 +38,7 @@ export function createScript(job: Job, format: RequestFormat): Script {
   const { keyCount, valueBytes, kind, isFill } = job
   const wanted = Math.floor(SCRIPT_BYTES / (kind === 'read' ? 32 : valueBytes + 64))
   const length = isFill ? keyCount : Math.max(LENGTH_MIN, Math.min(LENGTH_MAX, wanted))
-  const dice = createDice(job.seed)
+  const dice = createRandom(job.seed)
   const writes = new Uint8Array(length)
   const offsets = new Uint32Array(length + 1)
   const requests: Buffer[] = []
@@ -55,7 +55,7 @@ export function createScript(job: Job, format: RequestFormat): Script {
 }
 
 /** Deterministic Lehmer generator (Park and Miller, multiplier 48271). */
-export function createDice(seed: number): (below: number) => number {
+export function createRandom(seed: number): (below: number) => number {
   let state = (seed % 2_147_483_646) + 1
   return (below) => {
     state = (state * 48_271) % 2_147_483_647

@@ -22,6 +22,6 @@ export interface Session {
 }
 
 /** @returns a view of up to `count` requests from `at`, stopping at the end of the script. */
-export function pieceOf({ bytes, offsets, length }: Script, at: number, count: number): Buffer {
+export function sliceOf({ bytes, offsets, length }: Script, at: number, count: number): Buffer {
   return bytes.subarray(offsets[at], offsets[Math.min(length, at + count)])
 }

@@ -5,7 +5,7 @@
  */
 
 import type { RequestFormat, Script } from './script.ts'
-import { pieceOf, type Session, type SessionEvents } from './session.ts'
+import { type Session, type SessionEvents, sliceOf } from './session.ts'
 
 export interface ReplyShape {
   readonly bytes: number
@@ -56,8 +56,8 @@ export class TextSession implements Session {
   request(count: number): void {
     const at = this.#requestAt
     const over = at + count - this.#script.length
-    this.#events.send(pieceOf(this.#script, at, count))
-    if (over > 0) this.#events.send(pieceOf(this.#script, 0, over))
+    this.#events.send(sliceOf(this.#script, at, count))
+    if (over > 0) this.#events.send(sliceOf(this.#script, 0, over))
     this.#requestAt = over >= 0 ? over : at + count
   }
 

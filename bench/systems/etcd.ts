@@ -69,7 +69,7 @@ class Etcd implements System {
     return { host: HOST, port: (await this.#leader()).port }
   }
 
-  everyone(): readonly Endpoint[] {
+  endpoints(): readonly Endpoint[] {
     return this.#members.map(({ port }) => ({ host: HOST, port }))
   }
 

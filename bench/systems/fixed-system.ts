@@ -30,7 +30,7 @@ export class FixedSystem implements System {
     return this.#parts.endpoints[0]
   }
 
-  everyone(): readonly Endpoint[] {
+  endpoints(): readonly Endpoint[] {
     return this.#parts.endpoints
   }
 

@@ -35,7 +35,7 @@ export function startShards(options: StartOptions): Promise<System> {
 }
 
 /** Starts a cluster with a cluster key; `tls` also enables TLS for clients. */
-export async function startGuarded(name: 'key' | 'tls', { reads }: StartOptions): Promise<System> {
+export async function startSecured(name: 'key' | 'tls', { reads }: StartOptions): Promise<System> {
   const cluster = await TestCluster.prepare(3)
   addKey(cluster)
   const ca = name === 'tls' ? String(addTls(cluster).tls.ca) : undefined
@@ -99,7 +99,7 @@ export class Raftcached implements System {
     return endpointOf(await this.#cluster.leader(), this.#ca)
   }
 
-  everyone(): readonly Endpoint[] {
+  endpoints(): readonly Endpoint[] {
     return this.#cluster.servers.map((server) => endpointOf(server, this.#ca))
   }
 
@@ -116,7 +116,7 @@ export class Raftcached implements System {
 
   async syncCount(): Promise<number | null> {
     let sum = 0
-    for (const endpoint of this.everyone()) {
+    for (const endpoint of this.endpoints()) {
       const reply = await ask(endpoint, 'stats\r\n', /END\r\n$/)
       const count = /STAT log_syncs (\d+)/.exec(reply)?.[1]
       if (count === undefined) return null

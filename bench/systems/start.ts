@@ -2,7 +2,7 @@
 import { startBare } from './bare.ts'
 import { startEtcd } from './etcd.ts'
 import { startMemcached } from './memcached.ts'
-import { startBuild, startGuarded, startRaftcached, startShards } from './raftcached.ts'
+import { startBuild, startRaftcached, startSecured, startShards } from './raftcached.ts'
 import { startRedis } from './redis.ts'
 import type { StartOptions, System, SystemName } from './system.ts'
 
@@ -10,8 +10,8 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   raftcached: startRaftcached,
   build: startBuild,
   shards: startShards,
-  key: (options) => startGuarded('key', options),
-  tls: (options) => startGuarded('tls', options),
+  key: (options) => startSecured('key', options),
+  tls: (options) => startSecured('tls', options),
   etcd: startEtcd,
   redis: startRedis,
   memcached: startMemcached,

@@ -31,7 +31,7 @@ export interface System {
   readonly protocol: Protocol
   leader(): Promise<Endpoint>
   /** All endpoints that accept requests. */
-  everyone(): readonly Endpoint[]
+  endpoints(): readonly Endpoint[]
   processes(): Promise<readonly NamedProcess[]>
   /** Total log syncs since the start; null if the system has no counter. */
   syncCount(): Promise<number | null>

@@ -8,7 +8,7 @@ import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { type ClusterFlags, clusterWith, readWayIn } from '../lib/cluster-flags.ts'
+import { type ClusterFlags, clusterWith, readCredentials } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
 import type { Context } from './commands.ts'
@@ -24,7 +24,7 @@ export async function withClient<T>(
   flags: ClientFlags,
   use: (context: Context, cluster: Cluster) => Promise<T>,
 ): Promise<T> {
-  const wayIn = await readWayIn(io.disk, flags, printWarning).catch((error: Error) => {
+  const wayIn = await readCredentials(io.disk, flags, printWarning).catch((error: Error) => {
     throw new FileError(error.message)
   })
   const timeoutMs = flags.timeout

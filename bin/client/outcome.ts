@@ -69,7 +69,7 @@ export function exitStatusOf(error: unknown): number {
 }
 
 /** The more severe of two exit statuses. A script exits with the most severe one. */
-export function graver(a: number, b: number): number {
+export function moreSevere(a: number, b: number): number {
   const order: readonly number[] = [
     ...[EXIT.done, EXIT.no, EXIT.usage, EXIT.file],
     ...[EXIT.notDone, EXIT.unreachable, EXIT.unknown, EXIT.interrupted],

@@ -10,7 +10,7 @@ import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
-import { EXIT, EXIT_HELP, errorJson, exitStatusOf, graver, UsageError } from './outcome.ts'
+import { EXIT, EXIT_HELP, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
 import { paramsOf } from './parse.ts'
 import { runPrompt } from './prompt.ts'
 import { commandOf, PUT_GET_HELP, type PutGetFlags } from './put-get.ts'
@@ -186,7 +186,7 @@ function exitOnOutputError(): void {
     process.stderr.write(`client: standard output can't be written (${code})\n`)
     // This says nothing about the request, so it has its own exit status, unless the request's is
     // more severe.
-    process.exit(graver(Number(process.exitCode ?? EXIT.done), EXIT.file))
+    process.exit(moreSevere(Number(process.exitCode ?? EXIT.done), EXIT.file))
   })
   process.stderr.on('error', () => {}) // the exit status still reports the result
 }

@@ -9,7 +9,7 @@ import type { Readable, Writable } from 'node:stream'
 import { explain } from '../../src/admin/explain.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
 import { invisibleWarning } from './invisible.ts'
-import { EXIT, errorJson, exitStatusOf, graver, UsageError } from './outcome.ts'
+import { EXIT, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
 import { textOf } from './reply.ts'
 import { scriptLines } from './script-lines.ts'
 import type { Session } from './session.ts'
@@ -37,7 +37,7 @@ export async function runScript(
   let isStopped = false
   const isTerminal = 'isTTY' in output && output.isTTY === true
   const failed = (failureStatus: number, why: string) => {
-    status = graver(status, failureStatus)
+    status = moreSevere(status, failureStatus)
     if (failures++ === 0) firstFailure = `line ${number}: ${why}`
   }
   const say = (text: string, json: object) =>

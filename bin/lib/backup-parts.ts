@@ -9,7 +9,7 @@ import {
   ALL_HASHES,
   type HashRange,
   without,
-  withPiece,
+  withRange,
 } from '../../src/protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../src/protocol/cluster/shard-map.ts'
 import type { Config } from '../../src/server/raft/types.ts'
@@ -33,7 +33,7 @@ export function sharesOf(configs: readonly Pick<Config, 'shard'>[]): Shares {
       let added: HashRange[] = [range]
       for (const others of ranges) for (const other of others) added = without(added, other)
       for (const part of added) {
-        ranges[at] = withPiece(ranges[at] ?? [], part)
+        ranges[at] = withRange(ranges[at] ?? [], part)
         missing = without(missing, part)
       }
     }

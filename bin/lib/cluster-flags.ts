@@ -37,25 +37,25 @@ export function warnAbout(path: string | undefined, what?: string): void {
 }
 
 export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<Cluster> {
-  return clusterWith(plain, flags, await readWayIn(plain.disk, flags, printWarning))
+  return clusterWith(plain, flags, await readCredentials(plain.disk, flags, printWarning))
 }
 
-export interface WayIn {
+export interface Credentials {
   readonly login: Login | null
   readonly tls: ClientTls | null
 }
 
-export async function readWayIn(
+export async function readCredentials(
   disk: Disk,
   flags: ClusterFlags,
   warn?: (warning: string) => void,
-): Promise<WayIn> {
+): Promise<Credentials> {
   const { authFile: path } = flags
   const login = path === undefined ? null : firstLogin(await readAuthFile(disk, path, warn), path)
   return { login, tls: await readClientTls(disk, flags) }
 }
 
-export function clusterWith(plain: Io, flags: ClusterFlags, { login, tls }: WayIn): Cluster {
+export function clusterWith(plain: Io, flags: ClusterFlags, { login, tls }: Credentials): Cluster {
   const io = withTls(plain, tls && (() => tls))
   const servers = withLogin(io, login)
   if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }

@@ -53,7 +53,7 @@ function whyUnwritten({ code }: NodeJS.ErrnoException): Error {
 }
 
 /** Ignores errors of the standard streams, so that a command finishes its work without a reader. */
-export function ignoreUnwritten(): void {
+export function ignoreOutputErrors(): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
 }
 

@@ -2,10 +2,10 @@ import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
-import { isEveryAddress } from '../../src/io/io.ts'
+import { isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { STARTED } from '../store/up/supervisor.ts'
-import { type GuardFlags, watchKeys, watchTls } from './credentials/security.ts'
+import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
 import { io, machineMemoryBytes, openFilesMax } from './io.ts'
 import { LossyOutput } from './lossy-output.ts'
@@ -68,7 +68,7 @@ export function advertised(
   configured: string | undefined,
 ): string {
   if (configured !== undefined) return configured
-  if (!isEveryAddress(bound)) return bound
+  if (!isWildcardAddress(bound)) return bound
   throw new Error(`--${flag} ${bound} can't be advertised: add --advertise-${flag} <host>`)
 }
 
@@ -91,7 +91,7 @@ export function failWith(log: Logger, directory: string): (error: Error) => neve
   }
 }
 
-export interface ServiceFlags extends GuardFlags, HttpFlags, AddressFlags {
+export interface ServiceFlags extends SecurityFlags, HttpFlags, AddressFlags {
   readonly data?: string
   readonly maxConnections: number
   readonly verbose?: boolean

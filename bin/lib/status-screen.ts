@@ -15,7 +15,7 @@ import {
   votesOf,
 } from '../../src/admin/observed-shard.ts'
 import { type Overview, overviewOf, type ShardOverview } from '../../src/admin/overview.ts'
-import { describeGates } from '../../src/admin/peer-security.ts'
+import { describePeerTransports } from '../../src/admin/peer-security.ts'
 import { describeVotes, roleOf } from '../../src/admin/roles.ts'
 import { addressText } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
@@ -23,13 +23,13 @@ import { printable } from '../../src/protocol/printable.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
-export interface Look {
+export interface ScreenOptions {
   readonly columns: number
   /** Applies a style; returns the text unchanged if there are no colours. */
   readonly paint: (style: Style, text: string) => string
 }
 
-export const PLAIN: Look = { columns: 80, paint: (_, text) => text }
+export const PLAIN: ScreenOptions = { columns: 80, paint: (_, text) => text }
 
 interface Cell {
   readonly text: string
@@ -50,7 +50,7 @@ const ADDRESS_CHARACTERS_MIN = 12
 const COLUMNS_MIN = 20
 
 /** @returns all lines, each with its line end. */
-export function drawScreen(overview: Overview, given: Look = PLAIN): string {
+export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): string {
   const look = { ...given, columns: Math.max(COLUMNS_MIN, given.columns) }
   const { members, problems, differences } = overview
   const parts = [
@@ -71,7 +71,7 @@ export function drawScreen(overview: Overview, given: Look = PLAIN): string {
   return blocks.map((lines) => lines.map((line) => `${line}\n`).join('')).join('\n')
 }
 
-function headline(overview: Overview, look: Look): string[] {
+function headline(overview: Overview, look: ScreenOptions): string[] {
   const { cluster, leader, whyNoLeader, members, shards } = overview
   if (shards) return headlineOfShards(cluster, shards, look)
   const { columns, paint } = look
@@ -86,7 +86,11 @@ function headline(overview: Overview, look: Look): string[] {
   return lines.map((line) => paint(leader === null ? 'red' : 'bold', line))
 }
 
-function headlineOfShards(cluster: string | null, shards: readonly ShardOverview[], look: Look) {
+function headlineOfShards(
+  cluster: string | null,
+  shards: readonly ShardOverview[],
+  look: ScreenOptions,
+) {
   const leaderless = shards.filter(({ leader }) => leader === null)
   const names = leaderless.map(({ shard }) => shard).join(', ')
   const state =
@@ -97,7 +101,7 @@ function headlineOfShards(cluster: string | null, shards: readonly ShardOverview
   return lines.map((line) => look.paint(leaderless.length > 0 ? 'red' : 'bold', line))
 }
 
-function summary(overview: Overview, look: Look): string[] {
+function summary(overview: Overview, look: ScreenOptions): string[] {
   const { membership, reads, balancers, members, shards } = overview
   const { voters, alive, majority } = votesOf(members)
   const facts = [
@@ -111,7 +115,7 @@ function summary(overview: Overview, look: Look): string[] {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
     }),
     balancers.length === 0 ? null : `load balancer: ${balancers.map(describeBalancer).join(', ')}`,
-    ...describeGates(overview.gates),
+    ...describePeerTransports(overview.gates),
   ]
   return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
 }
@@ -149,7 +153,7 @@ const SHARD_COLUMN: Column = {
   cell: ({ shard }) => String(shard ?? ''),
 }
 
-function membersTable({ members, shards }: Overview, look: Look): string[] {
+function membersTable({ members, shards }: Overview, look: ScreenOptions): string[] {
   const columns = shards ? [SHARD_COLUMN, ...MEMBER_COLUMNS] : MEMBER_COLUMNS
   const rows = members.map((member) => cellsOf(columns, member))
   return table(columns, rows, look)
@@ -193,7 +197,7 @@ function hasStatistics({ members }: Overview): boolean {
   return members.some(({ items }) => items !== null)
 }
 
-function statistics(overview: Overview, look: Look): string[] {
+function statistics(overview: Overview, look: ScreenOptions): string[] {
   const { readsPerSecond, writesPerSecond } = overview
   const members = overview.members.filter(({ items }) => items !== null)
   const rows = members.map((member) => cellsOf(STATISTIC_COLUMNS, member))
@@ -221,7 +225,11 @@ function cellsOf(columns: readonly Column[], member: MemberOverview): Cell[] {
   return columns.map(({ cell }) => asCell(cell(member)))
 }
 
-function table(columns: readonly Column[], cells: readonly Cell[][], look: Look): string[] {
+function table(
+  columns: readonly Column[],
+  cells: readonly Cell[][],
+  look: ScreenOptions,
+): string[] {
   const titles = columns.map(({ title }): Cell => ({ text: title, style: 'dim' }))
   const rows = [titles, ...cells]
   const widths = columns.map((_, at) => Math.max(...rows.map((row) => row[at]?.text.length ?? 0)))
@@ -242,7 +250,7 @@ function aligned(
   { text, style }: Cell,
   width: number,
   column: Column | undefined,
-  look: Look,
+  look: ScreenOptions,
 ): string {
   const fitting = text.length > width ? `…${text.slice(text.length - width + 1)}` : text
   const blanks = ' '.repeat(width - fitting.length)

@@ -3,7 +3,7 @@ import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
-import { addGuardFlags } from '../lib/credentials/security.ts'
+import { addSecurityFlags } from '../lib/credentials/security.ts'
 import { parseCount, parseHost, parsePort, parseShards } from '../lib/flags.ts'
 import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
 import { addHttpFlags } from '../lib/service-flags.ts'
@@ -16,7 +16,7 @@ interface AddlbFlags extends ServiceFlags {
 }
 
 export function register(program: Command): void {
-  addHttpFlags(addGuardFlags(program.command('addlb')), '8000')
+  addHttpFlags(addSecurityFlags(program.command('addlb')), '8000')
     .description(
       'run a load balancer in the foreground; it provides discovery and proxies no traffic',
     )

@@ -5,7 +5,7 @@ import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
 import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
 import { moveCommandFor } from '../lib/command-line.ts'
-import { addGuardFlags, watchUsers } from '../lib/credentials/security.ts'
+import { addSecurityFlags, watchUsers } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
 import {
   addBalancersFlags,
@@ -47,7 +47,7 @@ interface ServerFlags extends ServiceFlags, AddressFlags, BalancersFlags, Client
 }
 
 export function register(program: Command): void {
-  const command = addBalancersFlags(addGuardFlags(program.command('addsrv')), 5001, 'servers')
+  const command = addBalancersFlags(addSecurityFlags(program.command('addsrv')), 5001, 'servers')
   addClientsFlags(command, 'also accept clients on this Unix socket')
   addAddressFlags(addHttpFlags(command, '--cport plus 1000'))
     .description('run a server in the foreground')

@@ -4,12 +4,12 @@ import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
 import { type Command, Option } from 'commander'
 import { hashPassword, SALT_BYTES } from '../../src/auth/passwords.ts'
-import type { Right } from '../../src/auth/permissions.ts'
-import { RIGHTS } from '../../src/auth/permissions.ts'
+import type { UserRole } from '../../src/auth/permissions.ts'
+import { ROLES } from '../../src/auth/permissions.ts'
 import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
-import { changeSecretFile, printWarning, saysNothing } from '../lib/credentials/secret-file.ts'
+import { changeSecretFile, isBlankOrComment, printWarning } from '../lib/credentials/secret-file.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -20,7 +20,7 @@ export function register(program: Command): void {
       new Option(
         '--right, --role <role>',
         "the user's role (default: unchanged, or write)",
-      ).choices(RIGHTS),
+      ).choices(ROLES),
     )
     .option(
       '--prefix <text>',
@@ -47,7 +47,7 @@ Examples:
 const PASSWORD_BYTES_MAX = 256
 
 interface PasswdFlags {
-  readonly role?: Right
+  readonly role?: UserRole
   readonly prefix?: string
 }
 
@@ -83,13 +83,13 @@ async function passwd(name: string, path: string | undefined, flags: PasswdFlags
 
 /** Converts from memcached's format. Users keep their passwords and become admins. */
 async function inNewForm(lines: readonly string[], path: string): Promise<string[]> {
-  if (lines.every(saysNothing)) return [...lines]
+  if (lines.every(isBlankOrComment)) return [...lines]
   // Warn now: a suspect password can't be detected once it is hashed.
   const accounts = parseAuthFile(Buffer.from(lines.join('\n')), path, printWarning)
   const converted = [...lines]
   let at = -1
   for (const [index, { name, secret }] of accounts.entries()) {
-    at = lines.findIndex((line, each) => each > at && !saysNothing(line))
+    at = lines.findIndex((line, each) => each > at && !isBlankOrComment(line))
     const text = textOf(name)
     if (/\s/.test(text)) {
       throw new Error(`${path}: a file with roles can't have the user ${text}: rename it first`)

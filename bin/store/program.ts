@@ -12,7 +12,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
   ['status', () => import('./status/command.ts')],
   ['shards', () => import('./shards/command.ts')],
   ['remove', () => import('./remove.ts')],
-  ['transfer-leadership', () => import('./hand-over.ts')],
+  ['transfer-leadership', () => import('./transfer-leadership.ts')],
   ['config', () => import('./config.ts')],
   ['keygen', () => import('./keygen.ts')],
   ['passwd', () => import('./passwd.ts')],

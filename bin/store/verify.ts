@@ -60,9 +60,9 @@ async function verifyItems(disk: Disk, path: string, onLine: OnLine): Promise<st
 }
 
 async function verifyServer(disk: Disk, directory: string, onLine: OnLine): Promise<string> {
-  const { damageCount, lastIndex, commitIndex } = await verify(disk, directory, onLine)
-  if (damageCount > 0) {
-    const things = damageCount === 1 ? 'one thing is' : `${damageCount} things are`
+  const { corruptionCount, lastIndex, commitIndex } = await verify(disk, directory, onLine)
+  if (corruptionCount > 0) {
+    const things = corruptionCount === 1 ? 'one thing is' : `${corruptionCount} things are`
     throw new Error(`${directory}: ${things} damaged`)
   }
   return `: the log ends at entry ${lastIndex}, ${commitIndex} is known committed`

@@ -67,7 +67,7 @@ export async function askFirstShard(cluster: Cluster, request: string): Promise<
 }
 
 /** Old servers reply `ERROR` without `end`, so append a request whose reply always has `end`. */
-export function ofNewVersion(request: string): string {
+export function withEndMarker(request: string): string {
   return `${request}\r\nget-servers`
 }
 

@@ -32,9 +32,9 @@ import {
   type ObservedShard,
   observedShards,
   quorumOf,
-  whyNotLed,
+  whyLeaderless,
 } from './observed-shard.ts'
-import { gatesOf, unheardSenders } from './peer-security.ts'
+import { describeKeyMismatches, peerTransportsOf } from './peer-security.ts'
 import {
   bySeriousness,
   type Details,
@@ -60,7 +60,9 @@ export function diagnose(observation: Observation): Problem[] {
     ...stalledMigration(observation, shards),
     ...unusedData(observation, shards),
     ...certificateProblems(observation),
-    ...unheardSenders(gatesOf(observation)).map((text) => problem('clusterKeyMismatch', text)),
+    ...describeKeyMismatches(peerTransportsOf(observation)).map((text) =>
+      problem('clusterKeyMismatch', text),
+    ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
   ].sort(bySeriousness)
@@ -79,7 +81,7 @@ function shardProblems(shard: ObservedShard): Problem[] {
 function leaderless(observed: ObservedShard): Problem {
   const { shard, status } = observed
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
-  const text = `${who}: ${whyNotLed(observed)}`
+  const text = `${who}: ${whyLeaderless(observed)}`
   const found = (code: ProblemCode, details?: Details): Problem =>
     problem(code, text, { shard, kind: 'noLeader', ...details })
   if (observed.ranges?.length === 0) return found('shardNotReady')

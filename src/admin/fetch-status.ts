@@ -1,7 +1,7 @@
 /** Fetches the status of a cluster from a load balancer or a server. */
 
-import { askBalancers, type Whom } from '../client/balancer-client.ts'
-import { type Address, addressText, type Io, isEveryAddress } from '../io/io.ts'
+import { askBalancers, type ProcessKind } from '../client/balancer-client.ts'
+import { type Address, addressText, type Io, isWildcardAddress } from '../io/io.ts'
 import { areConditions } from '../protocol/cluster/conditions.ts'
 import {
   type Check,
@@ -22,7 +22,7 @@ import { type ClusterStatus, DROP_REASONS, isClientAccess } from '../protocol/cl
 export async function fetchStatus(
   io: Io,
   addresses: readonly Address[],
-  whom: Whom = 'load balancer',
+  whom: ProcessKind = 'load balancer',
   timeoutMs?: number,
 ): Promise<ClusterStatus> {
   const [first] = addresses
@@ -104,7 +104,7 @@ function readStatus([line = '']: readonly string[], who: string): ClusterStatus 
 /** A server that reports `0.0.0.0` or `::` runs on the queried host, so substitute that host. */
 function asSeenFrom(host: string, status: ClusterStatus): ClusterStatus {
   const members = status.members.map((member) => {
-    return isEveryAddress(member.cip) ? { ...member, cip: host } : member
+    return isWildcardAddress(member.cip) ? { ...member, cip: host } : member
   })
   return { ...status, members }
 }

@@ -16,10 +16,10 @@ export interface Observation {
   /** The previous samples, from which rates are computed. */
   readonly before: ReadonlyMap<string, Sample>
   /** Why a queried member has no sample, by server ID. */
-  readonly silences: ReadonlyMap<string, Silence>
+  readonly silences: ReadonlyMap<string, QueryFailure>
 }
 
-export type Silence = HealthCondition<
+export type QueryFailure = HealthCondition<
   'serverUnreachable' | 'loginRequired' | 'connectionsFull' | 'statsUnavailable'
 >
 
@@ -53,11 +53,11 @@ export function isUnresponsive(
   return alive === false || silences.get(id)?.code === 'serverUnreachable'
 }
 
-export function wantsLogin({ silences }: Observation): boolean {
+export function isLoginRequired({ silences }: Observation): boolean {
   return [...silences.values()].some(({ code }) => code === 'loginRequired')
 }
 
 /** The progress of the current migration, for people; null if there is none. */
-export function movingIn({ told }: Observation): string | null {
+export function migrationProgress({ told }: Observation): string | null {
   return [...told.values()].find(({ moving }) => moving)?.moving ?? null
 }

@@ -10,7 +10,7 @@ import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
-import type { BalancerAnswer, Observation, Sample, Silence } from './observation.ts'
+import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
 import { isMember } from './observed-shard.ts'
 
 const TIMEOUT_MS = 1_000
@@ -54,7 +54,7 @@ interface Replies {
   readonly answering: Set<string>
   readonly told: Map<string, ClusterStatus>
   readonly samples: Map<string, Sample>
-  readonly silences: Map<string, Silence>
+  readonly silences: Map<string, QueryFailure>
 }
 
 /** Members that only servers list: a restarted load balancer knows only those that register. */
@@ -111,7 +111,7 @@ async function askServers(
 }
 
 /** The text is the error's cause, without the server's name and the advice on mistyped addresses. */
-function silenceOf(error: unknown): Silence {
+function silenceOf(error: unknown): QueryFailure {
   const cause = error instanceof Error ? (error.cause ?? error) : error
   const text = explain(cause)
   if (cause instanceof TlsError) return { code: 'statsUnavailable', text }

@@ -19,7 +19,7 @@ import { type ClusterStatus, lackOfVoters, type MemberStatus } from '../protocol
 import { byShard, type Part } from './by-shard.ts'
 import { memberConditions } from './legacy-status.ts'
 import { type MemberStats, statsOf } from './member-stats.ts'
-import { isUnresponsive, type Observation, wantsLogin } from './observation.ts'
+import { isLoginRequired, isUnresponsive, type Observation } from './observation.ts'
 
 /** One shard, or a whole unsharded cluster. */
 export interface ObservedShard {
@@ -101,7 +101,7 @@ export function quorumOf({ members, observation }: ObservedShard) {
 }
 
 /** A message that explains why a shard has no leader. */
-export function whyNotLed({
+export function whyLeaderless({
   status: { cluster, leader, whyNoLeader },
 }: ObservedShard): string | null {
   if (leader !== null) return null
@@ -132,7 +132,8 @@ export function isLagging({ lag, lagBytes }: MemberOverview): boolean {
  */
 export function isLagReliable(member: MemberOverview, observation: Observation): boolean {
   return (
-    !wantsLogin(observation) && !(member.lastIndex === 0 && isUnresponsive(member, observation))
+    !isLoginRequired(observation) &&
+    !(member.lastIndex === 0 && isUnresponsive(member, observation))
   )
 }
 

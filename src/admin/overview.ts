@@ -11,14 +11,14 @@ import {
   type ObservedShard,
   observedShards,
   votesOf,
-  whyNotLed,
+  whyLeaderless,
 } from './observed-shard.ts'
-import { gatesOf, type NamedGate } from './peer-security.ts'
+import { type NamedPeerTransport, peerTransportsOf } from './peer-security.ts'
 import type { Problem } from './problems.ts'
 
 export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access'> {
   /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
-  readonly gates: readonly NamedGate[]
+  readonly gates: readonly NamedPeerTransport[]
   readonly problems: readonly Problem[]
   /** Settings that differ between servers, which may be intentional. */
   readonly differences: readonly Difference[]
@@ -59,7 +59,7 @@ export function overviewOf(observation: Observation): Overview {
     readsPerSecond: sum(members.map((member) => member.readsPerSecond)),
     writesPerSecond: sum(members.map((member) => member.writesPerSecond)),
     members,
-    gates: gatesOf(observation),
+    gates: peerTransportsOf(observation),
     ...(isSharded ? { shards: states.map(shardOverview) } : {}),
     ...(states.some(({ status }) => status.isSingle) ? { isSingle: true } : {}),
   }
@@ -90,7 +90,7 @@ function shardOverview(
   const { leader, membership, reads } = status
   const { voters, alive, mayFail } = votesOf(members)
   return {
-    ...{ shard, ranges, leader, whyNoLeader: whyNotLed(state), membership, reads },
+    ...{ shard, ranges, leader, whyNoLeader: whyLeaderless(state), membership, reads },
     ...{ voters, votersAlive: alive, mayFail: leader === null ? 0 : mayFail },
     members: members.map(({ id }) => id),
   } satisfies ShardOverview
@@ -101,7 +101,7 @@ function whyNotAllLead(states: readonly ObservedShard[]): string | null {
   const [first] = states
   if (first && first.shard === null) return first.status.whyNoLeader
   const whys = states.flatMap((state) => {
-    const why = whyNotLed(state)
+    const why = whyLeaderless(state)
     return why === null ? [] : [`shard ${state.shard}: ${why}`]
   })
   return whys.length === 0 ? null : whys.join('; ')

@@ -1,19 +1,23 @@
 /** Describes cluster keys and dropped peer traffic for `store status`. Pure. */
 
 import { addressText } from '../io/io.ts'
-import { DROP_REASONS, type DropReason, type GateStatus } from '../protocol/cluster/status.ts'
+import {
+  DROP_REASONS,
+  type DropReason,
+  type PeerTransportStatus,
+} from '../protocol/cluster/status.ts'
 import type { Observation } from './observation.ts'
 
 /** The peer transport status of a server or load balancer; `gate` is its JSON field name. */
-export interface NamedGate {
+export interface NamedPeerTransport {
   readonly name: string
-  readonly gate: GateStatus
+  readonly gate: PeerTransportStatus
 }
 
 /** Old versions do not report it, and have no cluster key. */
 const NO_CLUSTER_KEY = { keys: [], acceptsPlain: true, dropped: {} }
 
-export function gatesOf({ told, balancers }: Observation): NamedGate[] {
+export function peerTransportsOf({ told, balancers }: Observation): NamedPeerTransport[] {
   const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
   const others = balancers.map((each) => [addressText(each), each.status] as const)
   return [...servers, ...others].flatMap(([name, status]) => {
@@ -22,7 +26,7 @@ export function gatesOf({ told, balancers }: Observation): NamedGate[] {
 }
 
 /** One line per key set, if any process has a key, and one per process that dropped traffic. */
-export function describeGates(all: readonly NamedGate[]): string[] {
+export function describePeerTransports(all: readonly NamedPeerTransport[]): string[] {
   const hasKeys = all.some(({ gate }) => gate.keys.length > 0)
   const texts = hasKeys ? [...new Set(all.map(({ gate }) => describeKeys(gate)))] : []
   const keys = texts.map((text) => {
@@ -31,13 +35,13 @@ export function describeGates(all: readonly NamedGate[]): string[] {
   return [...keys, ...all.flatMap(describeDropped)]
 }
 
-function describeKeys({ keys: [first, ...others], acceptsPlain }: GateStatus): string {
+function describeKeys({ keys: [first, ...others], acceptsPlain }: PeerTransportStatus): string {
   if (first === undefined) return 'no cluster key'
   const accepted = [...others, ...(acceptsPlain ? ['plain'] : [])]
   return `cluster key ${first}${accepted.length === 0 ? '' : `, accepts ${accepted.join(' and ')} too`}`
 }
 
-function describeDropped({ name, gate: { dropped } }: NamedGate): string[] {
+function describeDropped({ name, gate: { dropped } }: NamedPeerTransport): string[] {
   const counts = Object.entries(DROP_REASONS).flatMap(([reason, text]) => {
     const count = dropped[reason as DropReason] ?? 0
     return count === 0 ? [] : `${count.toLocaleString('en-US')} ${text}`
@@ -46,7 +50,7 @@ function describeDropped({ name, gate: { dropped } }: NamedGate): string[] {
 }
 
 /** Lists the senders whose traffic is dropped because of a cluster key mismatch. */
-export function unheardSenders(all: readonly NamedGate[]): string[] {
+export function describeKeyMismatches(all: readonly NamedPeerTransport[]): string[] {
   return [...new Set(all.map(({ gate }) => gate.keys[0]))].flatMap((key) => {
     const senders = all.filter(({ gate }) => gate.keys[0] === key)
     const maySendPlain = senders.every(({ gate }) => gate.acceptsPlain)
@@ -59,6 +63,6 @@ export function unheardSenders(all: readonly NamedGate[]): string[] {
   })
 }
 
-function namesOf(some: readonly NamedGate[]): string {
+function namesOf(some: readonly NamedPeerTransport[]): string {
   return some.map(({ name }) => name).join(', ')
 }

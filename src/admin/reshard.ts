@@ -1,7 +1,7 @@
 /** Previews and runs a change of the shard count. */
 
 import { HASHES, overlap } from '../protocol/cluster/hash-ranges.ts'
-import { equalFirsts, rangeOf } from '../protocol/cluster/shard-map.ts'
+import { equalBoundaries, rangeOf } from '../protocol/cluster/shard-map.ts'
 import { changeFirstShard, waitUntil } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 import { describeRanges } from './format.ts'
@@ -21,7 +21,7 @@ const JOINING_MS = 10_000
  * Resolves when the keys have migrated and reassigned servers are members again. Until then those
  * servers count toward no shard, and the next change would be refused for lack of them.
  */
-export async function divideKeys(
+export async function reshardCluster(
   cluster: Cluster,
   count: number,
   timeoutMs: number,
@@ -39,10 +39,10 @@ export async function divideKeys(
 }
 
 /** Estimates what resharding to `count` shards would migrate, and how long it would take. */
-export function describeMove(observation: Observation, count: number): string {
+export function describeResharding(observation: Observation, count: number): string {
   const { members, isSingle } = overviewOf(observation)
   const shards = shardsOf(observation)
-  const firsts = equalFirsts(count)
+  const firsts = equalBoundaries(count)
   let [movedKeys, movedBytes, movedWidth] = [0, 0, 0]
   for (const { shard, ranges, leader } of shards) {
     const first = firsts[shard]

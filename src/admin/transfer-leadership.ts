@@ -1,6 +1,6 @@
 /** Asks a leader to transfer leadership, and waits until another voter is the leader. */
 
-import { changeShardOf, fetchShards, ofNewVersion, RefusedError } from './ask-leader.ts'
+import { changeShardOf, fetchShards, RefusedError, withEndMarker } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 
 /**
@@ -8,7 +8,7 @@ import type { Cluster } from './cluster.ts'
  * @param say Receives progress messages.
  * @returns a message that describes the outcome.
  */
-export async function handOver(
+export async function transferLeadership(
   cluster: Cluster,
   id: string | undefined,
   timeoutMs: number,
@@ -24,7 +24,7 @@ export async function handOver(
   if (leader === null) throw new RefusedError(`no leader: ${whyNoLeader}`)
   if (id !== undefined && id !== leader)
     return `server ${id} is not the leader; server ${leader} is`
-  await changeShardOf(cluster, leader, ofNewVersion(`hand-over ${leader}`), timeoutMs, say)
+  await changeShardOf(cluster, leader, withEndMarker(`hand-over ${leader}`), timeoutMs, say)
   const next = (await fetchShards(cluster)).shards[shard]?.leader
   return `server ${leader} has handed over${next ? ` to server ${next}` : ''}`
 }

@@ -25,7 +25,7 @@ export async function hashPassword(password: string, salt: Buffer): Promise<stri
   return `${HASH_START}ln=${COST},r=8,p=1$${base64Of(salt)}$${base64Of(hash)}`
 }
 
-export async function fitsHash(password: string, text: string): Promise<boolean> {
+export async function matchesHash(password: string, text: string): Promise<boolean> {
   const [, cost, salt, hash] = HASH.exec(text) ?? []
   if (salt === undefined || hash === undefined) return false
   const found = await derive(password, Buffer.from(salt, 'base64'), Number(cost))

@@ -4,14 +4,14 @@
  */
 import type { Address, DatagramSocket, Io, Listener, Stream, StreamHandler } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import type { GateStatus } from '../protocol/cluster/status.ts'
+import type { PeerTransportStatus } from '../protocol/cluster/status.ts'
 import type { ClusterKeys } from './cluster-keys.ts'
 import { Dropped } from './dropped.ts'
 import { headOf, KINDS } from './seal.ts'
 import { Sealer } from './sealer.ts'
 import { logSendErrors } from './send-errors.ts'
 
-export class Gate {
+export class PeerTransport {
   readonly dropped: Dropped
   readonly #io: Io
   readonly #logger: Logger
@@ -25,7 +25,7 @@ export class Gate {
     this.dropped = new Dropped(io.clock, logger)
   }
 
-  get status(): GateStatus {
+  get status(): PeerTransportStatus {
     const { ids: keys = [], acceptsPlain = true } = this.#keys ?? {}
     return { keys, acceptsPlain, dropped: { ...this.dropped.counts } }
   }

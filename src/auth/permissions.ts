@@ -2,19 +2,19 @@
 import { createHash } from 'node:crypto'
 
 /** Each role includes the permissions of the roles before it. */
-export const RIGHTS = ['read', 'write', 'admin'] as const
-export type Right = (typeof RIGHTS)[number]
+export const ROLES = ['read', 'write', 'admin'] as const
+export type UserRole = (typeof ROLES)[number]
 
 export interface User {
   readonly name: string
-  readonly right: Right
+  readonly right: UserRole
   /** The user may only use keys with this prefix; empty allows all keys. */
   readonly prefix: string
 }
 
 /** @returns why the user's role is insufficient; null if it is sufficient. */
-export function whyNotAllowed({ name, right }: User, needed: Right): string | null {
-  if (RIGHTS.indexOf(right) >= RIGHTS.indexOf(needed)) return null
+export function whyNotAllowed({ name, right }: User, needed: UserRole): string | null {
+  if (ROLES.indexOf(right) >= ROLES.indexOf(needed)) return null
   return `this requires the role ${needed}, but user ${name} has the role ${right}`
 }
 

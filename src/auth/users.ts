@@ -4,7 +4,7 @@
  * Verifying a password hash is deliberately slow, so it runs off the event loop, one at a time.
  * The first correct password is cached, and later logins are compared with it directly.
  */
-import { fitsHash, isSamePassword } from './passwords.ts'
+import { isSamePassword, matchesHash } from './passwords.ts'
 import type { User } from './permissions.ts'
 
 /** Maximum number of distinct passwords awaiting verification for one user. */
@@ -82,7 +82,7 @@ export class Users {
   #compare(password: string, hash: string, secret: Secret): Promise<Match> {
     const compare = async (): Promise<Match> => {
       try {
-        if (secret.password !== null || !(await fitsHash(password, hash))) return 'wrong'
+        if (secret.password !== null || !(await matchesHash(password, hash))) return 'wrong'
         secret.password = password
         return 'right'
       } catch {

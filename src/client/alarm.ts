@@ -14,7 +14,7 @@ export class Alarm {
   }
 
   /** Fires the alarm at `atMs`, unless it is already set to an earlier time. */
-  ringAt(atMs: number, nowMs: number): void {
+  schedule(atMs: number, nowMs: number): void {
     if (atMs >= this.#atMs) return
     this.#timer?.cancel()
     this.#atMs = atMs

@@ -5,7 +5,7 @@ import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** The kind of process to query. Servers answer the same queries on their client port. */
-export type Whom = 'load balancer' | 'server'
+export type ProcessKind = 'load balancer' | 'server'
 
 const TIMEOUT_MS = 3_000
 const ANSWER_BYTES_MAX = 1024 * 1024
@@ -20,7 +20,7 @@ export function ask(
   io: Io,
   address: Address,
   command: string,
-  whom: Whom,
+  whom: ProcessKind,
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<string[]> {
@@ -94,7 +94,7 @@ export async function askBalancers<T>(
   addresses: readonly Address[],
   command: string,
   read: (lines: string[]) => T,
-  whom: Whom = 'load balancer',
+  whom: ProcessKind = 'load balancer',
   timeoutMs = TIMEOUT_MS,
 ): Promise<T> {
   const failures: string[] = []

@@ -23,11 +23,11 @@ export class Call {
   /** The sequence number that makes a write idempotent across attempts; null if it has none. */
   number: CallNumber | null = null
   /** Whether the call has settled. */
-  isOver = false
+  isSettled = false
   /** Attempts of a write whose outcome is unknown: they may have been applied, or may still be. */
-  openCount = 0
+  inDoubtCount = 0
   /** Attempts that may still get a reply because their connections are open. */
-  owedCount = 0
+  outstandingCount = 0
   /** When the call was last written to a connection, and how long the server took to reject it. */
   writtenMs = 0
   refusalMs = 0
@@ -54,7 +54,7 @@ export class Call {
 
   /** Whether it is a write that may have taken effect, or still may. */
   get mayHaveHappened(): boolean {
-    return this.openCount > 0
+    return this.inDoubtCount > 0
   }
 
   get isWritten(): boolean {

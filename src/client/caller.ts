@@ -16,7 +16,7 @@
  * `#backingOff` after a transient failure. One timer serves all of them.
  */
 import type { Io } from '../io/io.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import { shardMovedTo } from '../protocol/commands/migration-lines.ts'
 import { SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { Alarm } from './alarm.ts'
@@ -26,7 +26,7 @@ import type { Directory } from './directory.ts'
 import { ERROR_CODES, StoreError } from './errors.ts'
 import { errorOf, type Failure, type Refusal, refusalOf } from './failures.ts'
 import { LoginError } from './login.ts'
-import { Numbers } from './numbers.ts'
+import { WriteSequencer } from './numbers.ts'
 import { onAbort } from './on-abort.ts'
 import type { RawItem } from './reply-parser.ts'
 import { type Request, UNEXPECTED } from './requests.ts'
@@ -57,8 +57,8 @@ export class Caller {
   readonly #io: Io
   readonly #directory: Directory
   readonly #ownerOf: OwnerOf
-  readonly #shard: ShardPlace
-  readonly #numbers: Numbers
+  readonly #shard: ShardPosition
+  readonly #numbers: WriteSequencer
   readonly #servers: Servers
   readonly #alarm: Alarm
   readonly #calls = new Set<Call>()
@@ -79,13 +79,13 @@ export class Caller {
   #onClosed: (() => void) | null = null
 
   /** @param serversIo Its streams log in to servers. */
-  constructor(io: Io, serversIo: Io, directory: Directory, shard: ShardPlace, ownerOf: OwnerOf) {
+  constructor(io: Io, serversIo: Io, directory: Directory, shard: ShardPosition, ownerOf: OwnerOf) {
     this.#ownerOf = ownerOf
     this.#io = io
     this.#directory = directory
     this.#shard = shard
     this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
-    this.#numbers = new Numbers(io.clock, shard, (nowMs) => this.#refreshSoon(nowMs))
+    this.#numbers = new WriteSequencer(io.clock, shard, (nowMs) => this.#refreshSoon(nowMs))
     this.#servers = new Servers(serversIo, this.#numbers, {
       onReply: (session, ...reply) => this.#onReply(session, ...reply),
       onLateReply: (...reply) => this.#onLateReply(...reply),
@@ -148,7 +148,7 @@ export class Caller {
     this.#calls.add(call)
     this.#bytes += call.bytes
     if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
-    this.#alarm.ringAt(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
+    this.#alarm.schedule(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
     return true
   }
 
@@ -159,7 +159,7 @@ export class Caller {
   /** Applies the directory's latest reply, whichever caller requested it. */
   followDirectory(): void {
     const learned = this.#directory.newest(this.#shard)
-    if (learned) this.#servers.learn(learned)
+    if (learned) this.#servers.update(learned)
   }
 
   /** Resolves when all calls have settled. */
@@ -195,7 +195,7 @@ export class Caller {
     else this.#unsent[lane].push(call)
     if (isLocal ? session === null : !this.#servers.isLeader(session)) this.#refreshSoon(nowMs)
     if (nowMs >= this.#refreshAtMs) void this.#refresh()
-    if (!session) this.#alarm.ringAt(this.#servers.nextRetryMs(nowMs), nowMs)
+    if (!session) this.#alarm.schedule(this.#servers.nextRetryMs(nowMs), nowMs)
   }
 
   /** Fails a write that would time out before the server rejects it again. */
@@ -237,7 +237,7 @@ export class Caller {
     call.failureCount++
     call.dueMs = nowMs + backoffMs(call.failureCount, this.#io.random)
     this.#backingOff.push(call)
-    this.#alarm.ringAt(call.dueMs, nowMs)
+    this.#alarm.schedule(call.dueMs, nowMs)
     this.#refreshSoon(nowMs)
   }
 
@@ -259,8 +259,8 @@ export class Caller {
     const refusal = refusalOf(line, call.request, session.server)
     // Only writes need this accounting: a failed read has no effect.
     if (!call.request.isRead) {
-      if (refusal.code !== 'unknown' || line === SESSION_OVER) call.openCount--
-      if (refusal.code === 'notNumber') call.openCount = 0 // detected when the write was applied
+      if (refusal.code !== 'unknown' || line === SESSION_OVER) call.inDoubtCount--
+      if (refusal.code === 'notNumber') call.inDoubtCount = 0 // detected when the write was applied
       call.refusalMs = this.#io.clock.monotonicMs() - call.writtenMs
     }
     const shard = shardMovedTo(line)
@@ -278,7 +278,7 @@ export class Caller {
     const result = call.request.readReply(line, items, [])
     if (result === UNEXPECTED) {
       const { code } = refusalOf(line, call.request, '')
-      if (code !== 'unknown' || line === SESSION_OVER) call.openCount--
+      if (code !== 'unknown' || line === SESSION_OVER) call.inDoubtCount--
       return
     }
     this.#end(call)
@@ -298,8 +298,8 @@ export class Caller {
    * Resends a write with a new sequence number, unless an earlier attempt may have taken effect.
    */
   #onSessionExpired(call: Call, refusal: Refusal): void {
-    if (call.number) this.#numbers.over(call.number)
-    if (call.openCount > call.owedCount) return this.#fail(call, refusal)
+    if (call.number) this.#numbers.onSessionExpired(call.number)
+    if (call.inDoubtCount > call.outstandingCount) return this.#fail(call, refusal)
     // A slow server may still report an earlier attempt's outcome, e.g. if its shard was removed.
     if (call.mayHaveHappened) return this.#backOff(call, refusal)
     call.number = null
@@ -405,7 +405,7 @@ export class Caller {
   }
 
   #end(call: Call): void {
-    call.isOver = true
+    call.isSettled = true
     call.session?.leave(call)
     if (call.number) this.#numbers.end(call.number)
     call.forgetSignal?.()
@@ -445,14 +445,14 @@ export class Caller {
     if (this.#calls.size === 0) return
     if (nowMs >= this.#refreshAtMs) void this.#refresh()
     else nextMs = Math.min(nextMs, this.#refreshAtMs)
-    this.#alarm.ringAt(nextMs, nowMs)
+    this.#alarm.schedule(nextMs, nowMs)
   }
 
   // -------------------------------------------------------------------- finding servers
 
   #refreshSoon(nowMs: number): void {
     this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#refreshFromMs)
-    if (nowMs < this.#refreshAtMs) this.#alarm.ringAt(this.#refreshAtMs, nowMs)
+    if (nowMs < this.#refreshAtMs) this.#alarm.schedule(this.#refreshAtMs, nowMs)
     else void this.#refresh()
   }
 
@@ -463,7 +463,7 @@ export class Caller {
     this.#refreshing = refreshing
     this.#refreshAtMs = Number.POSITIVE_INFINITY
     const learned = await this.#directory
-      .learn(this.#shard, this.#servers.addresses, refreshing.signal)
+      .refresh(this.#shard, this.#servers.addresses, refreshing.signal)
       .catch((error: Error) => error)
     this.#refreshing = null
     if (this.#isClosed) return null
@@ -476,16 +476,16 @@ export class Caller {
     this.#refreshFromMs = nowMs + pauseMs
     this.#refreshAtMs = hasLeader ? nowMs + REFRESH_INTERVAL_MS : this.#refreshFromMs
     if (learned instanceof Error) this.#lastError = learned.message
-    else this.#servers.learn(learned)
+    else this.#servers.update(learned)
     this.#sendUnsent()
-    if (this.#calls.size > 0) this.#alarm.ringAt(this.#refreshAtMs, nowMs)
+    if (this.#calls.size > 0) this.#alarm.schedule(this.#refreshAtMs, nowMs)
     return learned instanceof Error ? learned : null
   }
 }
 
 /** How long to wait for the reply to an idempotent write before also sending it elsewhere. */
-function resendDelayMs({ openCount, bytes }: Call): number {
-  return STALL_MS * 2 ** (openCount - 1) + Math.floor(bytes / SLOW_BYTES_PER_MS)
+function resendDelayMs({ inDoubtCount, bytes }: Call): number {
+  return STALL_MS * 2 ** (inDoubtCount - 1) + Math.floor(bytes / SLOW_BYTES_PER_MS)
 }
 
 /**

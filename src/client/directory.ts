@@ -16,13 +16,13 @@ import {
   parseObject,
   shaped,
 } from '../protocol/cluster/shape.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
-import { ask, type Whom } from './balancer-client.ts'
+import { ask, type ProcessKind } from './balancer-client.ts'
 import { LoginError } from './login.ts'
 import { shardOf } from './placing.ts'
 
-export interface Learned {
+export interface ShardServers {
   /** The shard's servers, those most likely to respond first. */
   readonly servers: readonly Address[]
   /** Servers of other shards, in the same order. They forward requests. */
@@ -32,7 +32,7 @@ export interface Learned {
 
 interface Candidate {
   readonly address: Address
-  readonly whom: Whom
+  readonly whom: ProcessKind
   readonly io: Io
 }
 
@@ -70,7 +70,7 @@ export class Directory {
   }
 
   /** The shard's servers according to the latest reply; null before the first reply. */
-  newest(shard: ShardPlace): Learned | null {
+  newest(shard: ShardPosition): ShardServers | null {
     return this.#newest && this.#withSeeds(learnedFrom(this.#newest, shard))
   }
 
@@ -78,17 +78,21 @@ export class Directory {
    * @param known Servers to query in addition to the seed addresses.
    * @throws LoginError if a server rejects this client; otherwise an Error that lists each failure.
    */
-  learn(shard: ShardPlace, known: readonly Address[], signal: AbortSignal): Promise<Learned> {
+  refresh(
+    shard: ShardPosition,
+    known: readonly Address[],
+    signal: AbortSignal,
+  ): Promise<ShardServers> {
     const candidates = this.#candidates(known)
     return new Promise((resolve, reject) => {
       const queries = new AbortController()
       const failures: unknown[] = []
-      let fallback: Learned | null = null
+      let fallback: ShardServers | null = null
       let nextCount = 0
       let settledCount = 0
       let hedgeTimer: Timer | null = null
 
-      const finish = (learned: Learned | null) => {
+      const finish = (learned: ShardServers | null) => {
         hedgeTimer?.cancel()
         signal.removeEventListener('abort', onAbort)
         queries.abort()
@@ -133,7 +137,7 @@ export class Directory {
    * Adds the seed servers. If the addresses that members advertise are unreachable from this
    * machine, the seeds are the only route to the cluster.
    */
-  #withSeeds({ servers, others, leader }: Learned): Learned {
+  #withSeeds({ servers, others, leader }: ShardServers): ShardServers {
     const isNew = (seed: Address) => ![...servers, ...others].some((server) => isSame(server, seed))
     return { servers: [...servers, ...this.#seeds.filter(isNew)], others, leader }
   }
@@ -180,7 +184,7 @@ function readStatus([line = '']: readonly string[], whom: string, asked: Address
   return { status: status as unknown as ClusterStatus, asked }
 }
 
-function learnedFrom({ status, asked }: Answer, { index, count }: ShardPlace): Learned {
+function learnedFrom({ status, asked }: Answer, { index, count }: ShardPosition): ShardServers {
   const { members, shards = [] } = status
   const shard = shards.length === count ? shards[index] : undefined
   const { leader } = shard ?? status

@@ -29,7 +29,7 @@ export function partsOf(
 }
 
 /** @param results The results of all parts. */
-export function joined({ keys, verb }: Request, results: readonly unknown[]): unknown {
+export function mergeResults({ keys, verb }: Request, results: readonly unknown[]): unknown {
   if (keys) return inOrder(keys, results as Map<string, unknown>[])
   return verb === 'stats' ? sumsOf(results as Map<string, string>[]) : results[0]
 }

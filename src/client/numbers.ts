@@ -7,7 +7,7 @@
  * versions have no sessions; writes then carry no number.
  */
 import type { Clock } from '../io/io.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import { onceLine, SESSION_REPLY } from '../protocol/commands/session-lines.ts'
 
 /** The cluster stores outcomes for at most this many numbers past the oldest pending one. */
@@ -32,10 +32,10 @@ export interface CallNumber {
   readonly number: number
 }
 
-export class Numbers {
+export class WriteSequencer {
   /** The request line that opens a session. */
   request: string
-  readonly #shard: ShardPlace
+  readonly #shard: ShardPosition
   readonly #clock: Clock
   readonly #onRefused: (nowMs: number) => void
   #session: WriteSession | null = null
@@ -46,7 +46,7 @@ export class Numbers {
   #unnumberedUntilMs = 0
 
   /** @param onRefused Called if a server supports sessions but opens none, as after resharding. */
-  constructor(clock: Clock, shard: ShardPlace, onRefused: (nowMs: number) => void) {
+  constructor(clock: Clock, shard: ShardPosition, onRefused: (nowMs: number) => void) {
     this.#onRefused = onRefused
     this.#shard = shard
     this.request = requestFor(shard)
@@ -54,13 +54,13 @@ export class Numbers {
   }
 
   /** Whether a connection must request a session before it sends further writes. */
-  mustAsk(nowMs: number): boolean {
+  needsSession(nowMs: number): boolean {
     if (this.#session && nowMs - this.#usedMs > IDLE_MS) this.#session = null
     return this.#session === null && nowMs >= this.#unnumberedUntilMs
   }
 
   /** Handles the reply to `request`. */
-  answered(line: string): void {
+  onSessionReply(line: string): void {
     const nowMs = this.#clock.monotonicMs()
     const [word, id = ''] = line.split(' ')
     if (this.#session) return // another connection opened one first
@@ -118,12 +118,12 @@ export class Numbers {
   }
 
   /** Discards a session that the cluster no longer knows. */
-  over({ session }: CallNumber): void {
+  onSessionExpired({ session }: CallNumber): void {
     if (this.#session === session) this.#session = null
   }
 }
 
-function requestFor({ index, count }: ShardPlace): string {
+function requestFor({ index, count }: ShardPosition): string {
   return count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
 }
 

@@ -10,8 +10,8 @@
  */
 import { type Address, addressText, type Io } from '../io/io.ts'
 import { backoffMs } from './backoff.ts'
-import type { Learned } from './directory.ts'
-import type { Numbers } from './numbers.ts'
+import type { ShardServers } from './directory.ts'
+import type { WriteSequencer } from './numbers.ts'
 import type { Request } from './requests.ts'
 import { Session, type SessionOwner } from './session.ts'
 
@@ -28,7 +28,7 @@ export interface SessionsOwner {
 /** One of a server's two connections, or the time at which it may be reopened. */
 interface Lane {
   readonly address: Address
-  readonly numbers: Numbers | null
+  readonly numbers: WriteSequencer | null
   session: Session | null
   failureCount: number
   /** Whether the last connection attempt failed before it opened. */
@@ -57,7 +57,7 @@ export const STALL_MS = 1_000
 export class Servers {
   readonly #io: Io
   readonly #owner: SessionsOwner
-  readonly #numbers: Numbers
+  readonly #numbers: WriteSequencer
   /** By address, in the order in which to try them. */
   #servers = new Map<string, Server>()
   #leader: Server | null = null
@@ -67,7 +67,7 @@ export class Servers {
   readonly #sessions = new Set<Session>()
 
   /** @param io Its streams log in to servers. */
-  constructor(io: Io, numbers: Numbers, owner: SessionsOwner) {
+  constructor(io: Io, numbers: WriteSequencer, owner: SessionsOwner) {
     this.#io = io
     this.#numbers = numbers
     this.#owner = owner
@@ -93,7 +93,7 @@ export class Servers {
     )
   }
 
-  learn({ servers, others, leader }: Learned): void {
+  update({ servers, others, leader }: ShardServers): void {
     const before = this.#servers
     this.#servers = new Map()
     const own = leader ? [leader, ...servers] : servers
@@ -116,7 +116,7 @@ export class Servers {
     const { isLocal } = request
     const lane = laneOf(request)
     const preferred = (isLocal ? this.#local : this.#leader)?.[lane] ?? null
-    const own = preferred?.session?.takesCalls() ? preferred.session : null
+    const own = preferred?.session?.acceptsCalls() ? preferred.session : null
     if (own && isTrusted(preferred)) return own
     // Reconnect to a failed server in the background while another server gets the call. The failed
     // server gets calls again once it has accepted this client.
@@ -135,7 +135,7 @@ export class Servers {
     const own = this.#own.map((server) => server[name])
     const isOwnGone = own.every(({ isUnreachable }) => isUnreachable)
     const lanes = isOwnGone ? [...this.#servers.values()].map((server) => server[name]) : own
-    const open = lanes.find(({ session }) => session?.isOpen && session.takesCalls())
+    const open = lanes.find(({ session }) => session?.isOpen && session.acceptsCalls())
     if (open) return open.session
     const fresh = lanes.filter((lane) => lane.failureCount === 0)
     const opening = lanes.filter(({ session }) => session !== null)
@@ -148,7 +148,7 @@ export class Servers {
 
   /** The lane's connection, opened if needed; null if it accepts no calls or is in backoff. */
   #try(lane: Lane, nowMs: number): Session | null {
-    if (lane.session) return lane.session.takesCalls() ? lane.session : null
+    if (lane.session) return lane.session.acceptsCalls() ? lane.session : null
     if (lane.retryAtMs > nowMs) return null
     const session: Session = new Session(this.#io, lane.address, lane.numbers, {
       onOpen: () => {
@@ -188,20 +188,20 @@ export class Servers {
       if (session.isLost) continue
       const server = this.#servers.get(session.server)
       if (session.isIdle && (!server || (server.isOther && this.#isOwnOpen))) {
-        session.lose(server ? 'is not needed any more' : 'left the cluster')
+        session.abandon(server ? 'is not needed any more' : 'left the cluster')
         continue
       }
-      const sinceMs = session.isOpen ? session.silentSinceMs : session.startedMs
+      const sinceMs = session.isOpen ? session.unresponsiveSinceMs : session.startedMs
       if (sinceMs === null) continue
       const dueMs = sinceMs + (session.isOpen ? STALL_MS : CONNECT_MS)
       if (dueMs > nowMs) nextMs = Math.min(nextMs, dueMs)
       else if (!session.isOpen)
-        session.lose(`did not accept the connection within ${CONNECT_MS} ms`)
+        session.abandon(`did not accept the connection within ${CONNECT_MS} ms`)
       else {
         const isNew = !session.isStalled
         session.isStalled = true
         onStalled(session, isNew)
-        if (session.isIdle) session.lose('does not answer')
+        if (session.isIdle) session.abandon('does not answer')
       }
     }
     return nextMs
@@ -223,7 +223,7 @@ export class Servers {
   }
 
   close(): void {
-    for (const session of this.#sessions) session.lose('is not needed any more')
+    for (const session of this.#sessions) session.abandon('is not needed any more')
   }
 }
 
@@ -232,7 +232,7 @@ function isTrusted(lane: Lane | null): boolean {
   return lane !== null && (lane.failureCount === 0 || lane.session?.isOpen === true)
 }
 
-function createServer(address: Address, numbers: Numbers): Server {
+function createServer(address: Address, numbers: WriteSequencer): Server {
   const lane = { address, session: null, failureCount: 0, isUnreachable: false, retryAtMs: 0 }
   return {
     address,

@@ -15,7 +15,7 @@
 import { type Address, addressText, type Io, type Stream, TlsError } from '../io/io.ts'
 import type { Call } from './call.ts'
 import { LoginError } from './login.ts'
-import { lineOf, type Numbers } from './numbers.ts'
+import { lineOf, type WriteSequencer } from './numbers.ts'
 import { ProtocolError, type RawItem, ReplyParser } from './reply-parser.ts'
 
 export interface SessionOwner {
@@ -56,7 +56,7 @@ export class Session {
   readonly #io: Io
   readonly #owner: SessionOwner
   /** null on connections for reads. */
-  readonly #numbers: Numbers | null
+  readonly #numbers: WriteSequencer | null
   readonly #stream: Stream
   readonly #parser: ReplyParser
   /** Calls that are not written yet. */
@@ -80,7 +80,7 @@ export class Session {
   /** Whether replies are outstanding and none has come for too long. */
   isStalled = false
 
-  constructor(io: Io, address: Address, numbers: Numbers | null, owner: SessionOwner) {
+  constructor(io: Io, address: Address, numbers: WriteSequencer | null, owner: SessionOwner) {
     this.#numbers = numbers
     this.server = addressText(address)
     this.#io = io
@@ -100,12 +100,12 @@ export class Session {
         this.#progressMs = this.#io.clock.monotonicMs()
         this.#flush()
       },
-      onEnd: () => this.lose('closed the connection'),
+      onEnd: () => this.abandon('closed the connection'),
       onClose: (error) => {
         const code = error && 'code' in error ? ` (${error.code})` : ''
-        if (error instanceof LoginError) this.lose(error.message, error.isFinal)
-        else if (error instanceof TlsError) this.lose(error.message)
-        else this.lose(this.#isOpen ? `was lost${code}` : `can't be reached${code}`)
+        if (error instanceof LoginError) this.abandon(error.message, error.isFinal)
+        else if (error instanceof TlsError) this.abandon(error.message)
+        else this.abandon(this.#isOpen ? `was lost${code}` : `can't be reached${code}`)
         this.#owner.onClosed()
       },
     })
@@ -120,13 +120,13 @@ export class Session {
   }
 
   /** Whether another call may be sent here. If the session is full, `onRoom` tells when it may. */
-  takesCalls(): boolean {
+  acceptsCalls(): boolean {
     this.#wasFull = this.#sent.length - this.#head + this.#queue.length >= OUTSTANDING_MAX
     return !this.#isLost && !this.isStalled && !this.#wasFull
   }
 
   /** When the server last made progress; null if no reply is outstanding. */
-  get silentSinceMs(): number | null {
+  get unresponsiveSinceMs(): number | null {
     return this.#sent.length > this.#head ? this.#progressMs : null
   }
 
@@ -136,7 +136,7 @@ export class Session {
 
   /** Whether no call needs this connection any more. */
   get isIdle(): boolean {
-    const isAwaited = (call: Call | null | undefined) => call?.number && !call.isOver
+    const isAwaited = (call: Call | null | undefined) => call?.number && !call.isSettled
     const isOpening =
       this.#isOpeningSession &&
       this.#io.clock.monotonicMs() < this.#requestedMs + SESSION_WAIT_MS_MAX
@@ -177,13 +177,13 @@ export class Session {
   }
 
   /** Abandons the connection, and returns its calls to the owner. */
-  lose(why: string, isLoginRefused = false): void {
+  abandon(why: string, isLoginRefused = false): void {
     if (this.#isLost) return
     this.#isLost = true
     const sent = this.written()
     const unsent = this.takeUnsent()
     for (const call of sent) this.leave(call)
-    for (const call of this.#sent) if (call) call.owedCount--
+    for (const call of this.#sent) if (call) call.outstandingCount--
     this.#sent = []
     this.#head = 0
     this.#stream.destroy()
@@ -204,7 +204,7 @@ export class Session {
       return
     const nowMs = this.#io.clock.monotonicMs()
     if (this.#sent.length === this.#head) this.#progressMs = nowMs
-    if (this.#numbers?.mustAsk(nowMs)) {
+    if (this.#numbers?.needsSession(nowMs)) {
       this.#isOpeningSession = true
       this.#requestedMs = nowMs
       this.#sent.push(null)
@@ -229,10 +229,10 @@ export class Session {
       call.writtenMs = nowMs
       this.#sent.push(call)
       this.#waitingCount++
-      call.owedCount++
+      call.outstandingCount++
       bytes += call.bytes
       if (this.#numbers) {
-        call.openCount++
+        call.inDoubtCount++
         call.number ??= this.#numbers.next(nowMs)
         if (call.number) text += lineOf(call.number)
       }
@@ -264,7 +264,7 @@ export class Session {
       this.#parser.push(chunk)
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
-      this.lose(`does not speak this protocol: ${error.message}`)
+      this.abandon(`does not speak this protocol: ${error.message}`)
     }
     if (wasBlocked && !this.#isLost) this.#owner.onRoom()
   }
@@ -284,12 +284,12 @@ export class Session {
     }
     if (call === null) {
       this.#isOpeningSession = false
-      this.#numbers?.answered(line)
+      this.#numbers?.onSessionReply(line)
       return this.#scheduleFlush()
     }
-    call.owedCount--
+    call.outstandingCount--
     if (call.session !== this || call.seq !== seq) {
-      if (call.number && !call.isOver) this.#owner.onLateReply(call, line, items)
+      if (call.number && !call.isSettled) this.#owner.onLateReply(call, line, items)
       return
     }
     this.leave(call)

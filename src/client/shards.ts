@@ -4,17 +4,17 @@
  * several shards concurrently, and their results are merged (join.ts).
  */
 import type { Io } from '../io/io.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import type { Caller, OwnerOf } from './caller.ts'
 import type { Directory } from './directory.ts'
-import { failureOfAll, joined, partsOf } from './join.ts'
+import { failureOfAll, mergeResults, partsOf } from './join.ts'
 import type { Request } from './requests.ts'
 
-const UNSHARDED: ShardPlace = { index: 0, count: 1 }
+const UNSHARDED: ShardPosition = { index: 0, count: 1 }
 /** How long `stats` waits for the shard map. */
 const SHARD_MAP_WAIT_MS = 500
 
-type CreateCaller = (place: ShardPlace, ownerOf: OwnerOf) => Caller
+type CreateCaller = (place: ShardPosition, ownerOf: OwnerOf) => Caller
 
 export class ShardedCaller {
   readonly #directory: Directory
@@ -37,7 +37,7 @@ export class ShardedCaller {
     this.#unsharded = this.#create(UNSHARDED)
   }
 
-  #create(place: ShardPlace): Caller {
+  #create(place: ShardPosition): Caller {
     return this.#createCaller(place, (key, shard) => this.#ownerOf(key, shard))
   }
 
@@ -84,7 +84,7 @@ export class ShardedCaller {
     const timer = timers.after(Math.min(SHARD_MAP_WAIT_MS, timeoutMs / 2), () => late.abort())
     const known = this.#directory.newest(UNSHARDED)?.servers ?? []
     // If the query fails, the cached map may suffice.
-    await this.#directory.learn(UNSHARDED, known, late.signal).catch(() => {})
+    await this.#directory.refresh(UNSHARDED, known, late.signal).catch(() => {})
     timer.cancel()
     for (const caller of this.#all) caller.followDirectory()
     const leftMs = Math.max(1, Math.round(endMs - clock.monotonicMs()))
@@ -104,7 +104,7 @@ export class ShardedCaller {
     const results = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
     const errors = outcomes.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))
     if (errors.length > 0) throw failureOfAll(errors, results.length > 0 && !request.isRead)
-    return joined(request, results)
+    return mergeResults(request, results)
   }
 
   #callerOf(index: number, count: number): Caller {

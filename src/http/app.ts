@@ -7,7 +7,7 @@ import type { Observation } from '../admin/observation.ts'
 import { observe } from '../admin/observe.ts'
 import { overviewOf } from '../admin/overview.ts'
 import { withLogin } from '../client/login.ts'
-import { type Address, addressText, type Io, isEveryAddress, type ServerTls } from '../io/io.ts'
+import { type Address, addressText, type Io, isWildcardAddress, type ServerTls } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Balancer } from '../lb/lb.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
@@ -107,7 +107,7 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
     })
     if (front) {
       const { host, port } = front.address
-      balancer.http = isEveryAddress(host) ? { port } : { host, port }
+      balancer.http = isWildcardAddress(host) ? { port } : { host, port }
     }
     return { stop: async () => void (await Promise.all([front?.stop(), balancer.stop()])) }
   } catch (error) {
@@ -213,5 +213,5 @@ function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
 
 /** The address at which this process can connect to its own port. */
 function reachable({ host, port }: Address): Address {
-  return { host: isEveryAddress(host) ? 'localhost' : host, port }
+  return { host: isWildcardAddress(host) ? 'localhost' : host, port }
 }

@@ -57,7 +57,7 @@ function list(call: Call, options: KeyListOptions): void {
   const after = cursor ? Buffer.from(cursor, 'base64url').toString('latin1') : null
   // A cursor longer than a key cannot be sent to other shards.
   const isTooLong = after !== null && after.length > KEY_BYTES_MAX
-  if (isTooLong && store.isDivided) {
+  if (isTooLong && store.isSharded) {
     return call.fail('invalid', 'after= must be the next value of a previous page')
   }
   const isLocal = call.query.get('read') === 'local'

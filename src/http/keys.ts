@@ -107,7 +107,7 @@ class Keys {
     const isLocal = from === 'local'
     if (from !== null && !isLocal) return call.fail('invalid', 'read= takes only local')
     store.stats.requestCount++
-    const why = isLocal ? store.whyNothingHere : null
+    const why = isLocal ? store.whyNoLocalReads : null
     if (why !== null) return call.fail('notRead', why)
     const items = store.localView.itemsFor(call.parameter)
     if (items && (isLocal || store.canReadNow())) return this.#answer(call, items)

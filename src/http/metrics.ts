@@ -1,6 +1,6 @@
 /** `GET /metrics`: this process's Prometheus metrics. */
 import { PROBLEMS, type Problem } from '../admin/problems.ts'
-import type { Gate } from '../auth/peer-transport.ts'
+import type { PeerTransport } from '../auth/peer-transport.ts'
 import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
 import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
@@ -12,12 +12,12 @@ import type { Route } from './routes.ts'
 const FORMAT: Headers = ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
 
 export interface MetricsSource {
-  readonly gate: Gate
+  readonly transport: PeerTransport
   readonly statsReply: StatsReply
   /** This program's version; null if it is not known. */
   readonly version: string | null
   /** null until this server belongs to a cluster. */
-  readonly node: Replica | null
+  readonly replica: Replica | null
 }
 
 export function metricsRoute(text: () => string): Route {
@@ -25,7 +25,7 @@ export function metricsRoute(text: () => string): Route {
 }
 
 export interface BalancerFacts {
-  readonly gate: Gate
+  readonly transport: PeerTransport
   /** The servers that report to this load balancer. */
   readonly servers: readonly unknown[]
   /** null if each shard has a leader. */
@@ -34,7 +34,12 @@ export interface BalancerFacts {
   readonly shards: readonly Pick<ShardStatus, 'shard' | 'leader'>[] | undefined
 }
 
-export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: BalancerFacts): string {
+export function balancerMetricsText({
+  servers,
+  whyNoLeader,
+  shards,
+  transport,
+}: BalancerFacts): string {
   const out = new Exposition()
   out.gauge(
     'raftcached_balancer_servers',
@@ -43,7 +48,7 @@ export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: Bala
   )
   const help = 'Whether every shard has a known leader.'
   out.gauge('raftcached_balancer_has_leader', help, whyNoLeader === null)
-  writeDropped(out, gate)
+  writeDropped(out, transport)
   if (shards) {
     const leaders = shards.map(({ shard, leader }): Sample => {
       return [{ shard: String(shard) }, Number(leader !== null)]
@@ -57,24 +62,28 @@ export function balancerMetricsText({ servers, whyNoLeader, shards, gate }: Bala
 /** @param replies Reply counts of this HTTP port, by status. */
 export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, number>): string {
   const out = new Exposition()
-  const { node, version } = source
+  const { replica, version } = source
   writeMemcached(out, (words) => source.statsReply(words))
   if (version !== null) {
     const help = 'The raftcached version, as a label.'
     out.add('gauge', 'raftcached_build_info', help, [[{ version }, 1]])
   }
-  out.gauge('raftcached_leader', 'Whether this server is the leader.', node?.raft.role === 'leader')
+  out.gauge(
+    'raftcached_leader',
+    'Whether this server is the leader.',
+    replica?.raft.role === 'leader',
+  )
   out.gauge(
     'raftcached_has_leader',
     'Whether this server knows the leader.',
-    (node?.raft.leaderId ?? null) !== null,
+    (replica?.raft.leaderId ?? null) !== null,
   )
-  if (node) {
-    writeCluster(out, node)
-    writeRequests(out, node)
-    writeSpace(out, node)
+  if (replica) {
+    writeCluster(out, replica)
+    writeRequests(out, replica)
+    writeSpace(out, replica)
   }
-  writeDropped(out, source.gate)
+  writeDropped(out, source.transport)
   const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
   out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status code.', codes)
   return out.text
@@ -90,17 +99,17 @@ export function problemMetricsText(problems: readonly Problem[]): string {
   return out.text
 }
 
-function writeDropped(out: Exposition, { dropped: { counts } }: Gate): void {
+function writeDropped(out: Exposition, { dropped: { counts } }: PeerTransport): void {
   const reasons = Object.keys(DROP_REASONS) as DropReason[]
   const samples = reasons.map((reason): Sample => [{ reason }, counts[reason] ?? 0])
   const help = 'Datagrams and streams dropped on the peer port.'
   out.add('counter', 'raftcached_dropped_total', help, samples)
 }
 
-function writeCluster(out: Exposition, node: Replica): void {
-  const { raft } = node
-  const { leaderCount } = node.info
-  const { members } = node.info.status()
+function writeCluster(out: Exposition, replica: Replica): void {
+  const { raft } = replica
+  const { leaderCount } = replica.info
+  const { members } = replica.info.status()
   const { shard } = raft.config
   if (shard) {
     const help = 'The shard of this server, as a label. Sharded clusters only.'
@@ -127,14 +136,14 @@ function writeCluster(out: Exposition, node: Replica): void {
   )
 }
 
-function writeRequests(out: Exposition, { tally, info }: Replica): void {
+function writeRequests(out: Exposition, { metrics, info }: Replica): void {
   out.histogram(
     'raftcached_write_seconds',
     "Latency of writes by this server's clients, from arrival to outcome.",
-    tally.writeTimes,
+    metrics.writeTimes,
   )
   out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)
-  const reasons = Object.entries(tally.refused) as [RefusalReason, number][]
+  const reasons = Object.entries(metrics.refused) as [RefusalReason, number][]
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])
   const help = 'Rejected requests, and writes with an unknown outcome.'
   out.add('counter', 'raftcached_refused_total', help, refused)

@@ -1,5 +1,5 @@
 /** Finds the route for a path. Pure. */
-import type { Right } from '../auth/permissions.ts'
+import type { UserRole } from '../auth/permissions.ts'
 import type { Call } from './call.ts'
 
 export interface Route {
@@ -12,7 +12,7 @@ export interface Route {
   /** Whether the route is available without a login. */
   readonly isOpen?: boolean
   /** The required role; by default `read` for `GET` and `write` for other methods. */
-  readonly needs?: Right
+  readonly needs?: UserRole
   readonly handle: (call: Call) => void
 }
 

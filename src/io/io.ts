@@ -315,6 +315,6 @@ export interface Stream {
 }
 
 /** Whether this is the wildcard address, which a server can listen on but no client can dial. */
-export function isEveryAddress(host: string): boolean {
+export function isWildcardAddress(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }

@@ -264,7 +264,7 @@ export function certificatesIn(pem: string | Buffer): X509Certificate[] {
 }
 
 /** Whether a private key matches the first certificate; null if either cannot be parsed. */
-export function fitsKey(cert: Buffer, key: Buffer): boolean | null {
+export function matchesKey(cert: Buffer, key: Buffer): boolean | null {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))
   } catch {

@@ -8,7 +8,7 @@
 import { addressText } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
-import type { Life } from './duplicate-servers.ts'
+import type { Incarnation } from './duplicate-servers.ts'
 
 interface Facts {
   readonly cluster: string
@@ -50,11 +50,11 @@ export function adviceOnShard(shard: number): string {
 
 /** What to do when some servers have the cluster's data, but have had no leader for a while. */
 export function adviceOnLeader(facts: Facts): string {
-  return `${strangersIn(facts)}; start the servers that are missing, and if the data of most voters is lost see "store recover --help"`
+  return `${describeForeignServers(facts)}; start the servers that are missing, and if the data of most voters is lost see "store recover --help"`
 }
 
 /** A message suffix that lists servers of other clusters; empty if there are none. */
-export function strangersIn({ cluster, reports }: Facts): string {
+export function describeForeignServers({ cluster, reports }: Facts): string {
   const others = foreignServers(cluster, reports)
   return others.length === 0 ? '' : `; ${listed(others)} of another cluster`
 }
@@ -85,11 +85,11 @@ export function refusalOfForeign({ cluster, directory }: Report, ours: string): 
   return `it belongs to cluster ${theirs}, this load balancer to ${ours}: give it a load balancer of its own, or ${away}`
 }
 
-export function refusalOfDuplicate({ report, copyOf }: Life): string {
+export function refusalOfDuplicate({ report, copyOf }: Incarnation): string {
   return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
 }
 
 /** A process's address and data directory. */
-export function locationOf({ from, report: { directory } }: Life): string {
+export function locationOf({ from, report: { directory } }: Incarnation): string {
   return `${addressText(from)}${directory ? `, ${directory}` : ''}`
 }

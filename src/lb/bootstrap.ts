@@ -13,7 +13,7 @@
  */
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster/cluster-id.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import { SINCE } from '../protocol/cluster/versions.ts'
 import type { Registry } from './registry.ts'
 
@@ -32,7 +32,7 @@ export interface BootstrapOptions {
   readonly record: ClusterRecord | null
   readonly createClusterId: () => string
   /** Undefined in an unsharded cluster. */
-  readonly shard?: () => ShardPlace | undefined
+  readonly shard?: () => ShardPosition | undefined
   /** Whether a new group has a replication factor of one. */
   readonly isSingle?: () => boolean
 }
@@ -86,7 +86,7 @@ export class Bootstrap {
   }
 
   /** The chosen server joined another shard before it was asked to bootstrap, so another one may. */
-  founderGone(): void {
+  bootstrapperGone(): void {
     this.#isBootstrapperGone = true
   }
 
@@ -110,7 +110,7 @@ export class Bootstrap {
    */
   tick(nowMs: number, mayForm: boolean): Save[] | null {
     if (!this.#record) {
-      const formedBy = mayForm ? this.founder(nowMs) : null
+      const formedBy = mayForm ? this.chooseBootstrapper(nowMs) : null
       if (formedBy === null) return []
       return this.#save({ cluster: this.#options.createClusterId(), formedBy })
     }
@@ -123,7 +123,7 @@ export class Bootstrap {
   }
 
   /** The server that should bootstrap the cluster; null if it is too early, or a cluster exists. */
-  founder(nowMs: number): string | null {
+  chooseBootstrapper(nowMs: number): string | null {
     // If any server belongs to a cluster, even a dead one, that cluster exists.
     if (this.#record || this.#registry.reports.some(({ cluster }) => cluster !== null)) return null
     const known = this.#registry.live(nowMs)

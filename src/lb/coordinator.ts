@@ -14,7 +14,7 @@ import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { MemberStatus } from '../protocol/cluster/status.ts'
 import { refusalOfDuplicate, refusalOfForeign } from './advice.ts'
 import { Bootstrap, type BootstrapOptions, type ClusterRecord, type Save } from './bootstrap.ts'
-import type { Life } from './duplicate-servers.ts'
+import type { Incarnation } from './duplicate-servers.ts'
 import { type DetectorTiming, FailureDetector } from './failure-detector.ts'
 import { Registry, type Send } from './registry.ts'
 import { memberStatuses, type StatusOptions, whyNoLeader } from './status.ts'
@@ -161,7 +161,7 @@ export class Coordinator {
     }
   }
 
-  #refuseDuplicate(life: Life, place: number): Send {
+  #refuseDuplicate(life: Incarnation, place: number): Send {
     const { cluster } = this
     const refusal = { refused: refusalOfDuplicate(life), copy: life.name }
     const message = { type: 'registered', cluster, servers: [], place, ...refusal } as const

@@ -11,21 +11,21 @@
  * because the other process has the data that the suspended one missed.
  */
 import type { Address } from '../io/io.ts'
-import { LIVES_MAX, type Report } from '../protocol/cluster/balancer.ts'
+import { INCARNATIONS_MAX, type Report } from '../protocol/cluster/balancer.ts'
 
 /** One process. `name` is its incarnation ID, which reports serialize as `life`. */
-export interface Life {
+export interface Incarnation {
   readonly name: string
   readonly from: Address
   readonly report: Report
   readonly heardMs: number
   readonly sinceMs: number
   /** The process whose data this one has copied; null if it is not a copy. */
-  readonly copyOf: Life | null
+  readonly copyOf: Incarnation | null
 }
 
 export class DuplicateServers {
-  readonly #incarnations = new Map<string, Life>()
+  readonly #incarnations = new Map<string, Incarnation>()
   readonly #forgetMs: number
 
   /** @param forgetMs How long an unresponsive process is remembered. */
@@ -34,14 +34,14 @@ export class DuplicateServers {
   }
 
   /** Records a report. @returns its sender; null if that version reports no incarnation ID. */
-  hear(nowMs: number, report: Report, from: Address): Life | null {
+  record(nowMs: number, report: Report, from: Address): Incarnation | null {
     for (const [name, { heardMs }] of this.#incarnations) {
       if (nowMs - heardMs > this.#forgetMs) this.#incarnations.delete(name)
     }
     const { life: name, runsMs = 0 } = report
     if (name === undefined) return null
     const known = this.#incarnations.get(name)
-    if (!known && this.#incarnations.size >= LIVES_MAX) return null
+    if (!known && this.#incarnations.size >= INCARNATIONS_MAX) return null
     const sinceMs = nowMs - runsMs
     const heard = { name, from, report, heardMs: nowMs, sinceMs, copyOf: known?.copyOf ?? null }
     this.#incarnations.set(name, heard)
@@ -61,7 +61,7 @@ export class DuplicateServers {
   }
 
   /** A process that runs on a copy of the data and has reported recently, if any. */
-  copy(nowMs: number): Life | null {
+  copy(nowMs: number): Incarnation | null {
     const copies = [...this.#incarnations.values()].filter(
       ({ copyOf, heardMs }) => copyOf && nowMs - heardMs <= this.#forgetMs,
     )
@@ -70,11 +70,12 @@ export class DuplicateServers {
 }
 
 /** Whether the two processes report each other. */
-function ranConcurrently(a: Life, b: Life): boolean {
-  const echoes = (one: Life, other: Life) => one.report.others?.includes(other.name) ?? false
+function ranConcurrently(a: Incarnation, b: Incarnation): boolean {
+  const echoes = (one: Incarnation, other: Incarnation) =>
+    one.report.others?.includes(other.name) ?? false
   return a !== b && echoes(a, b) && echoes(b, a)
 }
 
-function isLater(a: Life, b: Life): boolean {
+function isLater(a: Incarnation, b: Incarnation): boolean {
   return a.sinceMs === b.sinceMs ? a.name > b.name : a.sinceMs > b.sinceMs
 }

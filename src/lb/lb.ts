@@ -13,7 +13,7 @@
  */
 
 import type { ClusterKeys } from '../auth/cluster-keys.ts'
-import { Gate } from '../auth/peer-transport.ts'
+import { PeerTransport } from '../auth/peer-transport.ts'
 import { tlsStatusOf } from '../auth/tls-mode.ts'
 import {
   type Address,
@@ -81,7 +81,7 @@ export interface BalancerOptions {
 export class Balancer {
   /** This process's HTTP address. Servers receive it, and accept its web page's requests. */
   http: BalancerHttp | undefined
-  readonly gate: Gate
+  readonly transport: PeerTransport
   readonly #options: BalancerOptions
   readonly #shards: ShardCoordinators
   readonly #lock: Lock
@@ -99,7 +99,7 @@ export class Balancer {
 
   private constructor(options: BalancerOptions, shards: ShardCoordinators, lock: Lock) {
     this.#options = options
-    this.gate = new Gate(options.io, options.logger, options.keys)
+    this.transport = new PeerTransport(options.io, options.logger, options.keys)
     this.#shards = shards
     this.#lock = lock
     this.#leaderlessSinceMs = this.#nowMs
@@ -169,10 +169,10 @@ export class Balancer {
   async #listen(): Promise<void> {
     const { server } = this.#options
     await this.#clients.listen()
-    this.#socket = await this.gate.bindDatagrams(server, (bytes, from) => {
+    this.#socket = await this.transport.bindDatagrams(server, (bytes, from) => {
       const message = decodeToBalancer(bytes)
       if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from))
-      else this.gate.dropped.add('foreign', from)
+      else this.transport.dropped.add('foreign', from)
     })
     this.#arm()
   }
@@ -306,7 +306,12 @@ export class Balancer {
   get #status(): ClusterStatus {
     const { tls, io, unusedDataPorts } = this.#options
     const access = tlsStatusOf(tls, io.clock)
-    return { ...this.#shards.status(this.#nowMs), gate: this.gate.status, access, unusedDataPorts }
+    return {
+      ...this.#shards.status(this.#nowMs),
+      gate: this.transport.status,
+      access,
+      unusedDataPorts,
+    }
   }
 
   /** @returns null if no server is available. */

@@ -9,7 +9,7 @@ export interface NewServer {
   readonly id: string
   readonly zone: string
   /** Whether rebalancing moved it. It then joins a short shard in any zone, to avoid flapping. */
-  readonly isReleased?: boolean
+  readonly isRebalanced?: boolean
 }
 
 /** @param shards For each shard, the zones of its members. */
@@ -20,9 +20,9 @@ export function placementOf(
   const zonesOf = shards.map((zones) => [...zones])
   const placed = new Map<string, number>()
   const inOrder = [...servers].sort((a, b) => compare(a.zone, b.zone) || compare(a.id, b.id))
-  for (const { id, zone, isReleased } of inOrder) {
+  for (const { id, zone, isRebalanced } of inOrder) {
     const sameCount = (zones: readonly string[]) => zones.filter((other) => other === zone).length
-    const sizeMax = isReleased ? tooFew(zonesOf) : Number.POSITIVE_INFINITY
+    const sizeMax = isRebalanced ? tooFew(zonesOf) : Number.POSITIVE_INFINITY
     const open = [...zonesOf.entries()].filter(([, zones]) => zones.length <= sizeMax)
     open.sort(([, a], [, b]) => sameCount(a) - sameCount(b) || a.length - b.length)
     const best = open[0]?.[0] ?? 0

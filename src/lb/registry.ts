@@ -1,7 +1,7 @@
 /** The servers of one shard that report to a load balancer, and which of them leads. Pure. */
 import type { Address } from '../io/io.ts'
 import { type Report, SERVERS_MAX, type ToServer } from '../protocol/cluster/balancer.ts'
-import { DuplicateServers, type Life } from './duplicate-servers.ts'
+import { DuplicateServers, type Incarnation } from './duplicate-servers.ts'
 
 export interface RegistryTiming {
   /** How long a leader may be unresponsive before an election is considered. */
@@ -84,11 +84,11 @@ export class Registry {
    * Records a report, unless it comes from a duplicate of a running server.
    * @returns the server or the duplicate; null if the registry is full.
    */
-  record(nowMs: number, report: Report, from: Address): Server | Life | null {
+  record(nowMs: number, report: Report, from: Address): Server | Incarnation | null {
     const known = this.#servers.get(report.id)
     if (!known && this.#servers.size >= SERVERS_MAX && !this.#evictDead(nowMs)) return null
     const lives = known?.lives ?? new DuplicateServers(this.#timing.deadMs)
-    const life = lives.hear(nowMs, report, from)
+    const life = lives.record(nowMs, report, from)
     if (life?.copyOf) return life
     if (!known) {
       const requests = { perSecond: 0, count: report.requestCount, sinceMs: nowMs }

@@ -6,7 +6,7 @@
  * bootstrapped again. From then on the cluster itself reports its shard count and groups.
  */
 import type { Address } from '../io/io.ts'
-import type { Division, Neighbour, Report, ToBalancer } from '../protocol/cluster/balancer.ts'
+import type { Neighbour, Report, ReshardingPlan, ToBalancer } from '../protocol/cluster/balancer.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import {
   clusterOfGroup,
@@ -51,7 +51,7 @@ export class ShardCoordinators {
   /** When each group of a resharding plan began to bootstrap. */
   readonly #formingMs = new Map<number, number>()
   /** The cluster's latest resharding plan. */
-  #plan: Division | null = null
+  #plan: ReshardingPlan | null = null
   /** The id that a new cluster gets. */
   #newId: string | null = null
   /** The last tick at which no server was running. */
@@ -164,7 +164,7 @@ export class ShardCoordinators {
     for (const [index, coordinator] of this.#coordinators.entries()) {
       if (index === shard) continue
       coordinator.registry.forget(server.id)
-      if (coordinator.record?.formedBy === server.id) coordinator.bootstrap.founderGone()
+      if (coordinator.record?.formedBy === server.id) coordinator.bootstrap.bootstrapperGone()
     }
     return [...learned, ...(this.#coordinators[shard]?.receive(nowMs, message, from) ?? [])]
   }
@@ -255,7 +255,7 @@ export class ShardCoordinators {
       const isHeard = others.some((each) => each.cluster !== null || each.id === record?.formedBy)
       return isHeard || !record ? zones : ['', ...zones]
     })
-    const server = { id, zone: zone ?? sip, isReleased: was !== undefined }
+    const server = { id, zone: zone ?? sip, isRebalanced: was !== undefined }
     const shard = placementOf([server], zones).get(id) ?? 0
     this.#placed.set(id, shard)
     return shard
@@ -265,7 +265,7 @@ export class ShardCoordinators {
   #spread(nowMs: number): void {
     const live = this.first.registry.liveReports(nowMs)
     const needed = this.count * this.first.bootstrap.serversNeeded
-    if (live.length < needed || this.first.bootstrap.founder(nowMs) === null) return
+    if (live.length < needed || this.first.bootstrap.chooseBootstrapper(nowMs) === null) return
     const servers = live.map(({ id, zone, sip }) => ({ id, zone: zone ?? sip }))
     const empty = this.#coordinators.map(() => [])
     this.#placed = placementOf(servers, empty)
@@ -311,7 +311,8 @@ export class ShardCoordinators {
       if (this.count > 1) this.#spread(nowMs)
     }
     const mayForm =
-      this.#plan !== null || coordinators.every((each) => each.bootstrap.founder(nowMs) !== null)
+      this.#plan !== null ||
+      coordinators.every((each) => each.bootstrap.chooseBootstrapper(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
   }
 

@@ -3,11 +3,17 @@
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { NOT_MEMBER, noted } from '../protocol/cluster/conditions.ts'
-import type { ShardPlace } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import { lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
-import { adviceOnData, adviceOnLeader, adviceOnShard, locationOf, strangersIn } from './advice.ts'
+import {
+  adviceOnData,
+  adviceOnLeader,
+  adviceOnShard,
+  describeForeignServers,
+  locationOf,
+} from './advice.ts'
 import type { Bootstrap } from './bootstrap.ts'
-import type { Life } from './duplicate-servers.ts'
+import type { Incarnation } from './duplicate-servers.ts'
 import type { FailureDetector } from './failure-detector.ts'
 import type { Registry } from './registry.ts'
 
@@ -20,7 +26,7 @@ export interface ShardState {
 export interface StatusOptions {
   /** The load balancer's data directory, for messages. */
   readonly directory: string
-  readonly shard?: () => ShardPlace | undefined
+  readonly shard?: () => ShardPosition | undefined
   /** Whether this shard has been bootstrapped, and servers of other shards have their data. */
   readonly isPartOfLiveCluster?: (nowMs: number) => boolean
 }
@@ -59,7 +65,7 @@ export function memberStatuses({ registry, bootstrap }: ShardState, nowMs: numbe
 function statusOf(
   report: Report,
   members: Report['members'],
-  copy: Life | null,
+  copy: Incarnation | null,
 ): Omit<MemberStatus, 'lastHeardMsAgo' | 'alive'> {
   const { id, cip, cport, sip, sport, cluster, role, voter, waits } = report
   const { term, lastTerm, lastIndex, commitIndex, appliedIndex } = report
@@ -110,7 +116,7 @@ export function whyNoLeader(state: ShardState, options: StatusOptions, nowMs: nu
   if (unconfirmed) return `server ${unconfirmed.id} ${unconfirmed.waits}`
   const voters = members.filter(({ voter }) => voter)
   const goneMs = Math.round(nowMs - detector.leaderlessSinceMs)
-  if (lack !== null) return `none for ${goneMs} ms, ${lack}${strangersIn(facts)}`
+  if (lack !== null) return `none for ${goneMs} ms, ${lack}${describeForeignServers(facts)}`
   const search = detector.candidate
     ? `server ${detector.candidate} was asked to campaign`
     : 'polling the servers for their log positions'

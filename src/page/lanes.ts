@@ -1,6 +1,6 @@
 /** Renders the leader history as a timeline lane per server, and as text. Pure. */
 import type { Period } from './history.ts'
-import type { Reign, ServerRow, Shard } from './snapshot.ts'
+import type { LeadershipPeriod, ServerRow, Shard } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { countText, percent, spanText, timeText } from './words.ts'
 
@@ -9,7 +9,11 @@ const LABEL_SHARE = 0.22
 /** The minimum width of a bar. */
 const SHARE_MIN = 0.005
 
-export function lane(server: ServerRow, leaders: readonly Reign[], period: Period): Tree {
+export function lane(
+  server: ServerRow,
+  leaders: readonly LeadershipPeriod[],
+  period: Period,
+): Tree {
   const { nowMs, placeOf } = period
   const bar = (kind: string, height: number, fromMs: number, untilMs = nowMs) => {
     const end = placeOf(untilMs)

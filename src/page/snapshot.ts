@@ -14,7 +14,7 @@ export interface Snapshot {
   readonly verdict: Verdict
   /** An unsharded cluster has one entry. */
   readonly shards: readonly Shard[]
-  readonly move: Move | null
+  readonly move: Migration | null
   readonly requests: readonly Second[]
   readonly events: readonly ClusterEvent[]
 }
@@ -51,14 +51,14 @@ export interface Shard {
   readonly items: number | null
   readonly ranges: readonly Range[]
   /** The leader history, oldest first; `reigns` is its serialized name. */
-  readonly reigns: readonly Reign[]
+  readonly reigns: readonly LeadershipPeriod[]
   readonly servers: readonly ServerRow[]
 }
 
 /** The first and the last hash. */
 export type Range = readonly [first: number, last: number]
 
-export interface Reign {
+export interface LeadershipPeriod {
   readonly term: number
   readonly leader: string
   readonly fromMs: number
@@ -96,7 +96,7 @@ export interface Gauge {
   readonly isNear: boolean
 }
 
-export interface Move {
+export interface Migration {
   readonly text: string
   readonly isStopped: boolean
   /** The target shard count; 0 if no server reported it. */

@@ -2,8 +2,13 @@
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
-import { VoteDamagedError, VoteFile } from './log/vote-file.ts'
-import { type Arrival, arrive, settle, UNSETTLED } from './relocation/fingerprint.ts'
+import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
+import {
+  type Arrival,
+  checkLocation,
+  UNSETTLED,
+  writeFingerprint,
+} from './relocation/fingerprint.ts'
 
 interface Place {
   readonly io: Io
@@ -20,7 +25,7 @@ export async function identify(
 ): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
   const { io, logger, directory } = options
   const identity = await loadIdentity(io.disk, directory, io.random)
-  const arrival = await arrive(io, directory)
+  const arrival = await checkLocation(io, directory)
   const renewed = async (why: string) => {
     const identity = await renew(options)
     logger.warn({}, `${why}; starting as new server ${identity.serverId}`)
@@ -35,7 +40,7 @@ export async function identify(
     await file.close()
     return { identity, arrival }
   } catch (error) {
-    if (!(error instanceof VoteDamagedError)) throw error
+    if (!(error instanceof VoteCorruptError)) throw error
     return renewed(
       `${error.message}: server ${identity.serverId} may have cast a vote that is now lost`,
     )
@@ -61,6 +66,6 @@ export async function forget(
 ): Promise<Identity> {
   const renewed = { serverId, clusterId: null }
   await saveIdentity(io.disk, directory, renewed)
-  await settle(io, directory, UNSETTLED)
+  await writeFingerprint(io, directory, UNSETTLED)
   return renewed
 }

@@ -3,11 +3,11 @@
  * bootstraps a cluster when a load balancer tells it to. Until then, requests wait and time out.
  */
 
-import type { Gate } from '../auth/peer-transport.ts'
+import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
-import { clusterOfGroup, type ShardPlace, shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import { clusterOfGroup, type ShardPosition, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
@@ -19,22 +19,22 @@ import type { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import {
   BalancerLink,
-  type Founding,
+  type BootstrapParams,
   type HeardBalancer,
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
-import { Twins } from './peers/duplicates.ts'
-import type { Release, ShardNews, ShardView } from './peers/peer-messages.ts'
+import { Duplicates } from './peers/duplicates.ts'
+import type { Release, ShardGossip, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
-import { Sense } from './peers/validate.ts'
+import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
 import { furthest, NO_ENTRY } from './raft/term-runs.ts'
 import type { EntryId } from './raft/types.ts'
 import { ConfirmedMoves } from './relocation/confirmed-moves.ts'
-import { type Arrival, doubt, settle } from './relocation/fingerprint.ts'
+import { type Arrival, markSuperseded, writeFingerprint } from './relocation/fingerprint.ts'
 import { type Confirmed, Presence } from './relocation/presence.ts'
-import { type Beginning, createLog } from './replica/open.ts'
+import { createLog, type InitialState } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
 import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
@@ -64,7 +64,7 @@ export interface Found {
 }
 
 export interface MemberOptions extends ServerOptions {
-  readonly gate: Gate
+  readonly transport: PeerTransport
   readonly gateway: ClientGateway
   readonly clients: Clients
   readonly admission: Admission
@@ -84,8 +84,8 @@ export class Member {
   readonly #peers: Peers
   readonly #link: BalancerLink
   readonly #presence: Presence
-  readonly #duplicates: Twins
-  #validator = new Sense()
+  readonly #duplicates: Duplicates
+  #validator = new MessageValidator()
   /** null until this server belongs to a cluster. */
   #confirmedMoves: ConfirmedMoves | null = null
   #identity: Identity
@@ -129,11 +129,11 @@ export class Member {
     this.#gateway = options.gateway
     this.#clients = options.clients
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
-    const duplicates = new Twins(electionTimeoutMs)
+    const duplicates = new Duplicates(electionTimeoutMs)
     this.#duplicates = duplicates
     const speaker = { ...this.#self, protocol, admits: () => options.admission.admits }
     this.#peers = new Peers(options, options.peer, speaker, duplicates, {
-      onHello: ({ from, admits }) => options.admission.hear(from, admits),
+      onHello: ({ from, admits }) => options.admission.onHello(from, admits),
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
       onMessage: (message) => {
@@ -162,7 +162,7 @@ export class Member {
       life: this.#peers.life,
       protocol,
       electionTimeoutMs,
-      twins: duplicates,
+      duplicates,
       send: (notice, to) => this.#peers.sendNotice(notice, to),
       position: () => {
         if (!this.#replica) return null
@@ -172,9 +172,9 @@ export class Member {
       registered: () => this.#registeredNow,
       onStillWaiting: () => this.#link.register(),
       onReplaced: (id, address) => this.#peers.replaced(id, address),
-      onTwin: (id, life, address) => this.#peers.stopTwin(id, life, address),
+      onDuplicate: (id, life, address) => this.#peers.stopDuplicate(id, life, address),
       remember: async () => this.#confirmedMoves?.save(),
-      onTold: () => this.#updateReplica(),
+      onAnnounced: () => this.#updateReplica(),
       onSuperseded: (why) => this.#exitAsCopy(why),
     })
     this.#link = new BalancerLink({
@@ -207,7 +207,7 @@ export class Member {
     return this.#identity.clusterId
   }
 
-  get node(): Replica | null {
+  get replica(): Replica | null {
     return this.#replica
   }
 
@@ -262,7 +262,7 @@ export class Member {
     }
   }
 
-  get whyNoNode(): string {
+  get whyNoReplica(): string {
     if (this.#identity.clusterId === null) {
       return (
         this.#link.waits ??
@@ -276,7 +276,7 @@ export class Member {
   // ---------------------------------------------------------------- cluster
 
   /** Joins `cluster`, or bootstraps it if `bootstrap` is set. Does nothing if already a member. */
-  #join(cluster: string, bootstrap: Founding | null, place?: ShardPlace): void {
+  #join(cluster: string, bootstrap: BootstrapParams | null, place?: ShardPosition): void {
     // A server that stopped between joining and bootstrapping a cluster starts over. A server
     // without data may follow its cluster into a recovery that happened before it had any.
     const isOther = this.#identity.clusterId !== cluster
@@ -291,12 +291,16 @@ export class Member {
 
   get #isEmpty(): boolean {
     const log = this.#replica?.raft.log
-    return log?.lastIndex === 0 && !log.isOwing
+    return log?.lastIndex === 0 && !log.needsRepair
   }
 
-  async #open(cluster: string, bootstrap: Founding | null, told?: ShardPlace): Promise<void> {
+  async #open(
+    cluster: string,
+    bootstrap: BootstrapParams | null,
+    told?: ShardPosition,
+  ): Promise<void> {
     const { io, directory, logger, requestTimeoutMs, onLeave, onFailure } = this.#options
-    const { timing, membership, segmentBytes, snapshotPieceBytes, scrubIntervalMs } = this.#options
+    const { timing, membership, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#options
     const { limits, slowness, protocol } = this.#options
     const { serverId, clusterId } = this.#identity
     const isMember = clusterId === cluster
@@ -306,7 +310,7 @@ export class Member {
     if (this.#replica) {
       const replica = this.#replica
       this.#replica = null
-      this.#gateway.node = null
+      this.#gateway.replica = null
       this.#setShards(null)
       await replica.stop()
     }
@@ -329,7 +333,7 @@ export class Member {
     }
     this.#confirmedMoves = await ConfirmedMoves.open(io, directory, cluster, this.#duplicates)
     // Stay out of the cluster until it is certain that no other process has this server ID.
-    if (this.#arrival.why !== null) this.#peers.standApart(cluster, GROUP)
+    if (this.#arrival.why !== null) this.#peers.quarantine(cluster, GROUP)
     const replica = await Replica.open(
       {
         io,
@@ -342,16 +346,16 @@ export class Member {
         ...(timing ? { timing } : {}),
         ...(membership ? { membership } : {}),
         ...(segmentBytes ? { segmentBytes } : {}),
-        ...(snapshotPieceBytes ? { snapshotPieceBytes } : {}),
+        ...(snapshotChunkBytes ? { snapshotChunkBytes } : {}),
         ...(scrubIntervalMs ? { scrubIntervalMs } : {}),
         ...(limits ? { limits } : {}),
         ...(slowness ? { slowness } : {}),
         ...(protocol ? { protocol } : {}),
         protocolOf: (id) => this.#peers.protocolOf(id),
-        onFound: (found) => this.#confirm(found),
+        onRecovered: (found) => this.#confirm(found),
         send: (message) => this.#peers.send(message),
         flush: () => this.#peers.flush(),
-        hasAllLeft: () => this.#peers.isDrained,
+        isDrained: () => this.#peers.isDrained,
         onLeave,
         onRelease: (message) => this.#onRelease(message),
         onAnswered: () => this.#clients.flushes.runIfMany(),
@@ -363,7 +367,7 @@ export class Member {
     )
     if (this.#isStopped) return replica.stop()
     if (this.#confirmed) {
-      await settle(io, directory, this.#confirmed)
+      await writeFingerprint(io, directory, this.#confirmed)
       this.#arrival = { why: null, settlement: this.#confirmed }
       this.#confirmed = null
     }
@@ -371,20 +375,20 @@ export class Member {
     this.#presence.settledMs = settledMs
     this.#replica = replica
     this.#isLoading = false
-    this.#validator = new Sense()
+    this.#validator = new MessageValidator()
     this.#findShards(replica)
-    this.#gateway.node = replica
+    this.#gateway.replica = replica
     replica.proposer.memoryLimitBytes = this.#gateway.memoryLimitBytes
     this.#peers.join(cluster, GROUP, settledMs)
     this.#updateReplica()
     replica.start()
     this.#announce()
     this.#options.admission.join({
-      node: replica,
+      replica,
       shards: () => this.#shards,
       greet: (id) => this.#peers.greet(id),
     })
-    this.#gateway.answerEarly()
+    this.#gateway.resumeWaiting()
     this.#link.register()
   }
 
@@ -397,7 +401,7 @@ export class Member {
   }
 
   /** Learns of sharding from gossip: this server may lag, or be recovered from older data. */
-  #learnOfShards({ views }: ShardNews): void {
+  #learnOfShards({ views }: ShardGossip): void {
     const group = this.#identity.clusterId
     const count = newestPlan(views.map(({ state }) => state))?.groups.length ?? 1
     const isOurs = views[0] && clusterOfGroup(views[0].group) === clusterOfGroup(group ?? '')
@@ -409,7 +413,7 @@ export class Member {
   #createShards(
     replica: Replica,
     group: string,
-    place: ShardPlace,
+    place: ShardPosition,
     views: readonly ShardView[],
   ): ShardRouter {
     const { io, directory, requestTimeoutMs } = this.#options
@@ -476,7 +480,7 @@ export class Member {
     else {
       this.#holding = null
       gateway.isHolding = false
-      gateway.answerEarly()
+      gateway.resumeWaiting()
     }
   }
 
@@ -505,17 +509,17 @@ export class Member {
     }
     const late = io.timers.after(DOUBT_MS, end)
     if (this.#arrival.why !== null) return end()
-    void doubt(io, directory, this.#arrival.settlement).then(end, end)
+    void markSuperseded(io, directory, this.#arrival.settlement).then(end, end)
   }
 
   /** If the data may be a copy, waits until peers confirm this process as the real server. */
-  async #confirm({ hardState, raftLog }: Beginning): Promise<Beginning> {
+  async #confirm({ hardState, raftLog }: InitialState): Promise<InitialState> {
     const { why, settlement } = this.#arrival
     const { base = NO_ENTRY, termRuns, lastIndex, configs } = raftLog
-    const withRepairTarget = (owed: EntryId) => {
-      return { ...raftLog, owed: furthest(raftLog.owed ?? NO_ENTRY, owed) }
+    const withRepairTarget = (repairTarget: EntryId) => {
+      return { ...raftLog, repairTarget: furthest(raftLog.repairTarget ?? NO_ENTRY, repairTarget) }
     }
-    if (why === null) return { hardState, raftLog: withRepairTarget(settlement.owed) }
+    if (why === null) return { hardState, raftLog: withRepairTarget(settlement.repairTarget) }
     if (this.#isStopped) return { hardState, raftLog } // nothing would end the wait
     const last = { term: termRuns.at(-1)?.term ?? base.term, index: lastIndex }
     const members = configs.at(-1)?.config.members ?? []
@@ -530,8 +534,8 @@ export class Member {
     this.#confirmed = await this.#presence.confirm(why, position, settlement.settledMs)
     if (!this.#confirmed) return { hardState, raftLog } // the server is stopping
     // The original may have voted in that term. A vote for itself prevents a second vote.
-    const { term, owed } = this.#confirmed
-    return { hardState: { term, vote: this.id }, raftLog: withRepairTarget(owed) }
+    const { term, repairTarget } = this.#confirmed
+    return { hardState: { term, vote: this.id }, raftLog: withRepairTarget(repairTarget) }
   }
 
   #setRegistered(servers: readonly Registration[]): void {
@@ -548,7 +552,7 @@ export class Member {
 
   #updateReplica(): void {
     if (!this.#replica) return
-    this.#replica.members.setRegistered(this.#presence.withTold(this.#registeredNow))
+    this.#replica.members.setRegistered(this.#presence.withAnnounced(this.#registeredNow))
     this.#setAddresses(this.#replica)
   }
 

@@ -29,7 +29,7 @@ export interface ServerOptions {
   readonly timing?: RaftTiming
   readonly membership?: MembershipRules
   readonly segmentBytes?: number
-  readonly snapshotPieceBytes?: number
+  readonly snapshotChunkBytes?: number
   readonly scrubIntervalMs?: number
   /** The peer protocol version. Set an older one to test an upgrade. */
   readonly protocol?: number

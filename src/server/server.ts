@@ -2,7 +2,7 @@
  * A server: its data directory, its client port, and its cluster identity (member.ts). The port
  * opens at once. Clients stay connected when the server moves to another shard under a new ID.
  */
-import { Gate } from '../auth/peer-transport.ts'
+import { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, type Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
@@ -26,7 +26,7 @@ export class Server {
   readonly #options: ServerOptions
   readonly #lock: Lock
   readonly #gateway: ClientGateway
-  readonly #transport: Gate
+  readonly #transport: PeerTransport
   readonly #clients: Clients
   readonly #admission: Admission
   #member: Member
@@ -43,9 +43,9 @@ export class Server {
     this.#lock = lock
     const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
-    this.#transport = new Gate(io, options.logger, options.keys)
+    this.#transport = new PeerTransport(io, options.logger, options.keys)
     this.#gateway = new ClientGateway({
-      gate: this.#transport,
+      transport: this.#transport,
       io,
       logger: options.logger,
       version: options.version ?? null,
@@ -65,7 +65,7 @@ export class Server {
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
       balancersNow: () => this.#member.balancersNow,
-      whyNoNode: () => this.#member.whyNoNode,
+      whyNoReplica: () => this.#member.whyNoReplica,
       connectionCount: () => this.#clients.count,
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
@@ -76,7 +76,7 @@ export class Server {
       this.#gateway,
     )
     admission.onChange = () =>
-      admission.isServing ? this.#gateway.answerEarly() : this.#clients.destroy()
+      admission.isServing ? this.#gateway.resumeWaiting() : this.#clients.destroy()
     this.#member = this.#createMember(found)
   }
 
@@ -111,7 +111,7 @@ export class Server {
   #createMember(found: Found, joins?: number, before: MemberOptions['before'] = null): Member {
     const options = {
       ...this.#options,
-      gate: this.#transport,
+      transport: this.#transport,
       gateway: this.#gateway,
       clients: this.#clients,
       admission: this.#admission,
@@ -136,8 +136,8 @@ export class Server {
     return this.#gateway
   }
 
-  get node(): Replica | null {
-    return this.#member.node
+  get replica(): Replica | null {
+    return this.#member.replica
   }
 
   /** null in an unsharded cluster. */
@@ -188,7 +188,7 @@ export class Server {
     const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
     this.#gateway.leave()
-    before.node?.keystore.abandon()
+    before.replica?.keystore.abandon()
     await before.stop()
     await before.close()
     if (this.#isStopped) return
@@ -207,9 +207,9 @@ export class Server {
     this.#isStopped = true
     await this.#clients.close()
     await this.#moving
-    await this.#member.node?.admin.transferVote()
+    await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
-    await this.#member.node?.admin.handOver()
+    await this.#member.replica?.admin.transferLeadership()
     await Promise.all([this.#clients.drain(), this.drainOthers()])
     await this.#member.stop()
     this.#clients.destroy()

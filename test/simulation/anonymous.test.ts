@@ -89,7 +89,7 @@ test('a leader that rejects all clients transfers leadership', async () => {
   restart(three[0])
   await cluster.pass(2_000)
   for (let tries = 0; tries < 20 && cluster.leader !== three[0]; tries++) {
-    if (tries % 2 === 0) three[0].node?.admin.campaign()
+    if (tries % 2 === 0) three[0].replica?.admin.campaign()
     cluster.leader?.kill(200)
     await cluster.pass(1_000)
   }

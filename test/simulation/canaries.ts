@@ -205,7 +205,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-still-written',
     what: 'a shard accepts writes for keys that have migrated away',
-    edits: [['server/replica/proposer.js', '!takesHash(shard, hash, epoch)', 'false']],
+    edits: [['server/replica/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
   },
   {
     name: 'move-still-read',
@@ -524,7 +524,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/raft/raft-log.js',
-        'return isUpToDate(id, furthest(this.last, this.owed));',
+        'return isUpToDate(id, furthest(this.last, this.repairTarget));',
         'return true;',
       ],
     ],
@@ -575,7 +575,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/log/log-store.js',
-        'this.#repairTarget = scanned.owed;',
+        'this.#repairTarget = scanned.repairTarget;',
         'this.#repairTarget = NO_ENTRY;',
       ],
     ],

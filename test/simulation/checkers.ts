@@ -85,19 +85,19 @@ export class Checkers {
   }
 
   /** Call after each event, for each running member. */
-  check(server: ServerProcess, node: Replica): void {
+  check(server: ServerProcess, replica: Replica): void {
     const { host } = server
     // Installing a snapshot replaces the state machine.
-    if (!this.#watched.has(node.machine)) {
-      this.#watch(host, node)
-      this.#lastReplicas.set(server, node)
+    if (!this.#watched.has(replica.machine)) {
+      this.#watch(host, replica)
+      this.#lastReplicas.set(server, replica)
     }
-    if (server.isDamaged && !node.raft.log.isOwing) server.isDamaged = false
-    if (node.raft.role === 'leader') {
-      this.#checkLeader(host, node)
-      this.#checkProgress(host, node)
-      this.#checkLease(host, node)
-    } else this.#leading.delete(node)
+    if (server.isCorrupt && !replica.raft.log.needsRepair) server.isCorrupt = false
+    if (replica.raft.role === 'leader') {
+      this.#checkLeader(host, replica)
+      this.#checkProgress(host, replica)
+      this.#checkLease(host, replica)
+    } else this.#leading.delete(replica)
   }
 
   /** Call for every vote that is sent. */
@@ -129,13 +129,13 @@ export class Checkers {
    * A leader commits by counting only entries of its own term (thesis 3.6.2), and
    * appends a configuration only after the one before it is committed (4.1).
    */
-  #checkProgress(host: Host, node: Replica): void {
-    const { log, term } = node.raft
+  #checkProgress(host: Host, replica: Replica): void {
+    const { log, term } = replica.raft
     const { commitIndex } = log
     const configIndex = log.config?.index ?? 0
-    const before = this.#leading.get(node)
+    const before = this.#leading.get(replica)
     if (!before) {
-      this.#leading.set(node, { configIndex, commitIndex })
+      this.#leading.set(replica, { configIndex, commitIndex })
       return
     }
     if (commitIndex > before.commitIndex && log.termAt(commitIndex) !== term) {
@@ -155,33 +155,33 @@ export class Checkers {
   }
 
   /** While a lease is valid, no later term has a leader, and local reads are not stale. */
-  #checkLease(host: Host, node: Replica): void {
-    const { raft, machine } = node
+  #checkLease(host: Host, replica: Replica): void {
+    const { raft, machine } = replica
     if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
     this.leaseCount++
-    for (const { node: other } of this.#members) {
+    for (const { replica: other } of this.#members) {
       if (other?.raft.role !== 'leader' || other.raft.term <= raft.term) continue
       const leaders = `${host.name} in term ${raft.term}, ${other.raft.id} in ${other.raft.term}`
       fail('nobody leads beside a lease', leaders)
     }
-    if (node.canReadNow() && machine.appliedIndex < this.#appliedIndex) {
+    if (replica.canReadNow() && machine.appliedIndex < this.#appliedIndex) {
       const indexes = `${host.name} would read at ${machine.appliedIndex} of ${this.#appliedIndex}`
       fail('a lease serves what is newest', indexes)
     }
   }
 
-  #watch(host: Host, node: Replica): void {
-    const { machine } = node
+  #watch(host: Host, replica: Replica): void {
+    const { machine } = replica
     this.#watched.add(machine)
-    if ((this.#items.get(node) ?? machine.items) !== machine.items) {
+    if ((this.#items.get(replica) ?? machine.items) !== machine.items) {
       fail('a snapshot is loaded into the memory of the old items', host.name)
     }
-    this.#items.set(node, machine.items)
+    this.#items.set(replica, machine.items)
     this.#checkDigest(host, machine)
     const apply = machine.apply.bind(machine)
     machine.apply = (entry, onReply) => {
       const hasNumbered = entry.memory.subarray(entry.bodyStart, entry.end).includes('once ')
-      let lastSequence = machine.appliedPlace
+      let lastSequence = machine.appliedSequence
       let isAscending = true
       const reply = apply(entry, (reply, place) => {
         // A duplicate command keeps its original sequence number.
@@ -194,10 +194,10 @@ export class Checkers {
       })
       // Defer a violation: the replica would treat an exception as its own failure.
       try {
-        if (!isAscending || lastSequence > machine.appliedPlace) {
+        if (!isAscending || lastSequence > machine.appliedSequence) {
           fail('every command has its own sequence number', `${host.name}, entry ${entry.index}`)
         }
-        this.#applied(host, node, entry as LogEntry)
+        this.#applied(host, replica, entry as LogEntry)
       } catch (error) {
         this.#pending ??= error
       }
@@ -205,21 +205,23 @@ export class Checkers {
     }
   }
 
-  #applied(host: Host, node: Replica, entry: LogEntry): void {
+  #applied(host: Host, replica: Replica, entry: LogEntry): void {
     const { index } = entry
     this.#appliedIndex = Math.max(this.#appliedIndex, index)
     const record = entry.record.toString('latin1')
     const known = this.#committed.get(index)
     if (known === undefined) {
-      this.#checkDurable(node, entry)
+      this.#checkDurable(replica, entry)
       this.#checkCompleteness(entry)
       this.#checkTime(entry)
       this.#checkMembership(entry)
-      if (entry.config) this.#ownership.applied(this.group ?? '', node.machine)
+      if (entry.config) this.#ownership.applied(this.group ?? '', replica.machine)
       this.#committed.set(index, {
         record,
         digest:
-          node.machine.config.shard && index % DIGEST_EVERY !== 0 ? null : digestOf(node.machine),
+          replica.machine.config.shard && index % DIGEST_EVERY !== 0
+            ? null
+            : digestOf(replica.machine),
         timeMs: entry.timeMs,
       })
       return
@@ -227,7 +229,7 @@ export class Checkers {
     if (known.record !== record) {
       fail('committed entries never change', `${host.name} applies ${record} after ${known.record}`)
     }
-    this.#checkDigest(host, node.machine)
+    this.#checkDigest(host, replica.machine)
   }
 
   #checkDigest(host: Host, machine: StateMachine): void {
@@ -245,20 +247,20 @@ export class Checkers {
   }
 
   /** An entry must be durable on a majority of the voters when it is first applied. */
-  #checkDurable(node: Replica, entry: LogEntry): void {
+  #checkDurable(replica: Replica, entry: LogEntry): void {
     const holders = new Set<string | null>()
-    for (const { host, id, isDamaged, lostIds, group } of this.#servers) {
+    for (const { host, id, isCorrupt, lostIds, group } of this.#servers) {
       for (const lost of lostIds) holders.add(lost)
       if (group !== null && group !== this.group) continue
       // Data that was corrupted later was durable when it was acknowledged.
-      if (isDamaged || host.disk.hasDurably(`${DATA}/groups`, entry.record)) holders.add(id)
+      if (isCorrupt || host.disk.hasDurably(`${DATA}/groups`, entry.record)) holders.add(id)
     }
     const isMajority = (config: Config | undefined) => {
       const voters = voterIds(config ?? EMPTY_CONFIG)
       return voters.filter((id) => holders.has(id)).length > voters.length / 2
     }
     // A configuration takes effect when the leader appends it, so any of these may have applied.
-    const { log } = node.raft
+    const { log } = replica.raft
     const before = [this.#lastConfig?.config, log.configAt(entry.index), log.config?.config]
     if (before.some(isMajority)) return
     // A server may learn the commit index before the configuration that committed it.
@@ -269,7 +271,7 @@ export class Checkers {
     if (!between.some(isMajority)) {
       const names = [...holders].join(' ') || 'nobody'
       const voters = voterIds(log.config?.config ?? EMPTY_CONFIG).join(' ')
-      const what = `${entry.index} applied by ${node.raft.id}, held by ${names}, voters ${voters}`
+      const what = `${entry.index} applied by ${replica.raft.id}, held by ${names}, voters ${voters}`
       fail('durable on a majority', what)
     }
   }
@@ -290,11 +292,11 @@ export class Checkers {
       const holds = last.index >= entry.index && isHeld
       const config = log.configAt(last.index)
       // A server cannot campaign until it has durably reached its repair target.
-      const needsRepair = !isUpToDate(last, log.owed)
+      const needsRepair = !isUpToDate(last, log.repairTarget)
       if (holds || needsRepair || !voterIds(config).includes(id)) continue
       const votesFor = (voter: string) => {
         const their = logs.get(voter)
-        return their ? isUpToDate(last, furthest(their.last, their.raft.log.owed)) : false
+        return their ? isUpToDate(last, furthest(their.last, their.raft.log.repairTarget)) : false
       }
       if (isQuorum(config, votesFor)) {
         const position = `its log ends at ${last.index} of term ${last.term}`
@@ -317,14 +319,16 @@ export class Checkers {
 
   /** After the faults, all replicas must have the same state. */
   checkConverged(): void {
-    const digests = this.#members.flatMap(({ node }) => (node ? [digestOf(node.machine)] : []))
+    const digests = this.#members.flatMap(({ replica }) =>
+      replica ? [digestOf(replica.machine)] : [],
+    )
     if (new Set(digests).size > 1)
       fail('equal keystores at equal index', `${this.group} in the end`)
-    for (const { node, host } of this.#members) {
-      if (!node) continue
-      this.#checkDigest(host, node.machine)
-      for (const [key] of node.machine.items) {
-        if (!node.hasHash(hashOf(key))) fail('one shard has a key', `${host.name}: ${key}`)
+    for (const { replica, host } of this.#members) {
+      if (!replica) continue
+      this.#checkDigest(host, replica.machine)
+      for (const [key] of replica.machine.items) {
+        if (!replica.hasHash(hashOf(key))) fail('one shard has a key', `${host.name}: ${key}`)
       }
     }
   }
@@ -332,9 +336,9 @@ export class Checkers {
   /** Summarizes the members for the report of a failed run. */
   describe(): string {
     return this.#members
-      .map(({ host, node, lastFailure }) => {
-        if (!node) return `${host.name} down ${lastFailure}`
-        const { raft, machine } = node
+      .map(({ host, replica, lastFailure }) => {
+        if (!replica) return `${host.name} down ${lastFailure}`
+        const { raft, machine } = replica
         const { log } = raft
         return `${host.name} ${raft.id} ${raft.role} term ${raft.term} last ${log.lastIndex} commit ${log.commitIndex} applied ${machine.appliedIndex} leader ${raft.leaderId}`
       })

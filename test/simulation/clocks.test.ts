@@ -111,7 +111,7 @@ test('a backup records the time of the majority, even if a follower with a wrong
   const follower = cluster.servers.find((server) => server !== cluster.leader)
   follower?.host.setWallClock(-8 * HOUR_MS)
   await cluster.pass(3_000)
-  void follower?.node?.keystore.writeNow()
+  void follower?.replica?.keystore.writeNow()
   await cluster.pass(1_000)
   const disk = follower?.host.disk as MemoryDisk
   const header = await readKeystore(disk, `${DATA}/groups/0/keystore`, () => {})

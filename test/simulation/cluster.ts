@@ -22,13 +22,13 @@ export const DATA = 'data'
 export const REQUEST_TIMEOUT_MS = 2_000
 
 /** Slower than the defaults, in the same proportions, so that a simulated minute costs less CPU. */
-const TIMING: Omit<RaftTiming, 'gatherBytes'> = {
+const TIMING: Omit<RaftTiming, 'batchBytes'> = {
   heartbeatMs: 400,
   electionTimeoutMs: 1_200,
   quorumTimeoutMs: 2_000,
   campaignTimeoutMs: 300,
   closedLeaderDelayMs: 80,
-  roundPatienceMs: 20,
+  roundTimeoutMs: 20,
   commitDelayMs: 4,
 }
 
@@ -127,7 +127,7 @@ export abstract class Process {
       this.world.trace(this.host.name, () => `${message} ${JSON.stringify(fields)}`)
     const warn = (fields: object, message: string) => {
       say(fields, message)
-      if (message.includes(DROP_REASONS.senseless)) this.network.senseless ??= message
+      if (message.includes(DROP_REASONS.senseless)) this.network.invalidMessage ??= message
     }
     return { info: say, warn, error: say }
   }
@@ -140,14 +140,14 @@ export interface Settings {
   readonly evictAfterMs: number
   /** Small segments cause frequent compaction and snapshot transfers. */
   readonly segmentBytes: number
-  readonly snapshotPieceBytes: number
+  readonly snapshotChunkBytes: number
   readonly scrubIntervalMs: number
   /** Fraction of servers that use `oldProtocol` until they are upgraded. */
   readonly oldRatio: number
   readonly oldProtocol: number
   readonly limits: Limits
   /** See RaftTiming; a small value makes appends overlap. */
-  readonly gatherBytes: number
+  readonly batchBytes: number
   /** Overrides the client memory limit. */
   readonly clientMemoryBytes?: number
   /** By default, each host is its own zone. */
@@ -161,7 +161,7 @@ export class ServerProcess extends Process {
   /** Whether the last exit happened while it was a member, rather than during startup. */
   wasMember = false
   /** Its data is corrupt and not yet repaired. */
-  isDamaged = false
+  isCorrupt = false
   /** Server IDs that this process had earlier. */
   readonly lostIds = new Set<string>()
   /** A duplicate process that was started from a copy of its disk. */
@@ -208,8 +208,8 @@ export class ServerProcess extends Process {
     return shardOfGroup(this.group ?? '')
   }
 
-  get node(): Replica | null {
-    return this.host.isUp ? (this.server?.node ?? null) : null
+  get replica(): Replica | null {
+    return this.host.isUp ? (this.server?.replica ?? null) : null
   }
 
   /** Restarts an old-version server as the current version. */
@@ -253,7 +253,7 @@ export class ServerProcess extends Process {
   /** Replaces its disk with an earlier copy, losing all later writes. */
   restoreCopy(copied: MemoryDisk, downMs: number): void {
     this.world.trace(this.host.name, () => 'gets a copy of its disk')
-    this.isDamaged = true
+    this.isCorrupt = true
     this.kill(downMs)
     this.host.disk = copied
   }
@@ -261,8 +261,8 @@ export class ServerProcess extends Process {
   async start(io: ReturnType<Host['boot']>, onFailure: (error: Error) => void): Promise<void> {
     const { name } = this.host
     const { epoch } = this.host
-    const { evictAfterMs, segmentBytes, snapshotPieceBytes, scrubIntervalMs } = this.#settings
-    const { limits, oldProtocol, gatherBytes, requestTimeoutMs, slowness } = this.#settings
+    const { evictAfterMs, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#settings
+    const { limits, oldProtocol, batchBytes, requestTimeoutMs, slowness } = this.#settings
     const { clientMemoryBytes } = this.#settings
     const zone = this.#settings.zoneOf?.(name)
     const server = await Server.start({
@@ -276,12 +276,12 @@ export class ServerProcess extends Process {
       advertiseSip: name,
       balancers: this.#balancerHosts.map((host) => ({ host, port: BALANCER_PORT })),
       requestTimeoutMs,
-      timing: { ...TIMING, gatherBytes },
+      timing: { ...TIMING, batchBytes },
       membership: { evictAfterMs, votersMax: 5 },
       ...(this.#isOld ? { protocol: oldProtocol } : {}),
       ...(clientMemoryBytes === undefined ? {} : { clientMemoryBytes }),
       ...(zone === undefined ? {} : { zone }),
-      ...{ segmentBytes, snapshotPieceBytes, scrubIntervalMs },
+      ...{ segmentBytes, snapshotChunkBytes, scrubIntervalMs },
       limits,
       slowness,
       onLeave: () => this.stopCleanly(this.world.between(100, 3_000)),
@@ -308,7 +308,7 @@ export class ServerProcess extends Process {
   }
 
   stopped(): void {
-    this.wasMember = this.server?.node != null
+    this.wasMember = this.server?.replica != null
     this.server = null
   }
 

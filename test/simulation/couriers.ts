@@ -26,19 +26,19 @@ export class Couriers {
   /** Call after each event, to intercept the replicas of restarted servers. */
   check(): void {
     for (const server of this.#servers) {
-      if (server.node && !this.#known.has(server.node)) this.#takeOver(server, server.node)
+      if (server.replica && !this.#known.has(server.replica)) this.#takeOver(server, server.replica)
     }
   }
 
-  #takeOver(server: ServerProcess, node: Replica): void {
+  #takeOver(server: ServerProcess, replica: Replica): void {
     const world = this.#world
-    this.#known.add(node)
-    const receive = node.receive.bind(node)
+    this.#known.add(replica)
+    const receive = replica.receive.bind(replica)
     const comeLate = (message: PeerMessage) =>
       world.after(world.between(...LATE_MS), () => {
-        if (server.node === node && server.host.isUp) receive(message)
+        if (server.replica === replica && server.host.isUp) receive(message)
       })
-    node.receive = (message) => {
+    replica.receive = (message) => {
       if (message.type !== 'forward' || !message.session || this.isStopped) return receive(message)
       if (world.chance(LATE_RATIO)) return comeLate(withOwnBytes(message))
       // Only the original should get a reply, so the duplicate has an unknown sender.

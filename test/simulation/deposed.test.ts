@@ -5,8 +5,8 @@ import { SmallCluster } from './small-cluster.ts'
 
 /** Asks the leader that is awake, and again when that has had its effect. */
 async function change(cluster: SmallCluster, request: string): Promise<string> {
-  const leader = cluster.servers.find(({ host, node }) => {
-    return !host.isPaused && node?.raft.role === 'leader'
+  const leader = cluster.servers.find(({ host, replica }) => {
+    return !host.isPaused && replica?.raft.role === 'leader'
   })
   await cluster.ask(`${request}\r\n`, leader, 'end\r\n')
   await cluster.pass(200)

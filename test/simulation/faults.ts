@@ -317,7 +317,7 @@ export class Faults {
   }
 
   #onLeader(what: (server: ServerProcess) => void): boolean {
-    const leaders = this.#servers.filter(({ node }) => node?.raft.role === 'leader')
+    const leaders = this.#servers.filter(({ replica }) => replica?.raft.role === 'leader')
     const [first] = leaders
     if (first) what(leaders.length === 1 ? first : this.#world.pick(leaders))
     return first !== undefined
@@ -525,7 +525,7 @@ export class Faults {
    */
   #mayLoseOne(group: string | null): boolean {
     const servers = this.#servers.filter((each) => each.group === group)
-    const configs = servers.map(({ node }) => node?.raft.config ?? EMPTY_CONFIG)
+    const configs = servers.map(({ replica }) => replica?.raft.config ?? EMPTY_CONFIG)
     const isComplete = configs.some(({ members }) => members.length >= servers.length)
     const voterCount = Math.min(...configs.map((config) => voterIds(config).length))
     const lostCount = lostCountOf(servers)
@@ -539,7 +539,7 @@ export class Faults {
 
   /** Picks a server; returns it only if it may safely lose its data. */
   #losable(): ServerProcess | null {
-    const sound = this.#servers.filter(({ isDamaged }) => !isDamaged)
+    const sound = this.#servers.filter(({ isCorrupt }) => !isCorrupt)
     const server = sound.length === 0 ? null : this.#world.pick(sound)
     return server && this.#mayLoseOne(server.group) ? server : null
   }
@@ -559,7 +559,7 @@ export class Faults {
     const offset = this.#world.integer(0, end - 1)
     this.#world.trace('!', () => `a bit of ${server.host.name} ${path} at ${offset}`)
     disk.flipBit(path, offset, this.#world.integer(0, 7))
-    server.isDamaged = true
+    server.isCorrupt = true
     server.kill(this.#downMs())
     return true
   }
@@ -579,11 +579,11 @@ export class Faults {
     }
     const { id } = this.#world.pick(this.#servers)
     this.#removalUntilMs = this.#world.nowMs + REMOVAL_MS
-    return this.#onLeader(({ node }) => {
-      if (id !== null) node?.admin.remove(id)
+    return this.#onLeader(({ replica }) => {
+      if (id !== null) replica?.admin.remove(id)
       this.#world.after(1_000, () => {
-        const leader = this.#servers.find((server) => server.node?.raft.role === 'leader')
-        if (id !== null) leader?.node?.admin.remove(id)
+        const leader = this.#servers.find((server) => server.replica?.raft.role === 'leader')
+        if (id !== null) leader?.replica?.admin.remove(id)
       })
     })
   }
@@ -592,21 +592,21 @@ export class Faults {
   #changeReadMode(): boolean {
     if (!this.#hasLeases) return false
     this.#later(() => this.#askForLeases())
-    return this.#onLeader(({ node }) => node?.admin.changeReadMode('quorum'))
+    return this.#onLeader(({ replica }) => replica?.admin.changeReadMode('quorum'))
   }
 
   /** Enables lease reads, retrying until that succeeds. */
   #askForLeases(): void {
     let isDone = this.#isStopped
-    this.#onLeader(({ node }) => {
-      isDone ||= node?.admin.changeReadMode('lease').isDone ?? false
+    this.#onLeader(({ replica }) => {
+      isDone ||= replica?.admin.changeReadMode('lease').isDone ?? false
     })
     if (!isDone) this.#world.after(300, () => this.#askForLeases())
   }
 
   /** Replaces a load balancer and its disk; the servers register with the new one. */
   #replaceBalancer(): boolean {
-    const joined = this.#servers.filter(({ node }) => (node?.raft.log.lastIndex ?? 0) > 0)
+    const joined = this.#servers.filter(({ replica }) => (replica?.raft.log.lastIndex ?? 0) > 0)
     if (joined.length < this.#servers.length) return false
     return this.#onBalancer((balancer) => {
       balancer.kill(this.#downMs())
@@ -619,9 +619,9 @@ export class Faults {
 function lostCountOf(servers: readonly ServerProcess[]): number {
   const running = new Set(servers.map(({ id }) => id))
   const isGone = (id: string) => !running.has(id)
-  const configs = servers.map(({ node }) => node?.raft.config ?? EMPTY_CONFIG)
+  const configs = servers.map(({ replica }) => replica?.raft.config ?? EMPTY_CONFIG)
   const goneCount = Math.max(0, ...configs.map((config) => voterIds(config).filter(isGone).length))
-  return goneCount + servers.filter(({ isDamaged }) => isDamaged).length
+  return goneCount + servers.filter(({ isCorrupt }) => isCorrupt).length
 }
 
 function bothWays(host: Host, others: readonly Process[]): [from: string, to: string][] {

@@ -23,7 +23,7 @@ async function writeTimes(clientCount: number, where: 'leader' | 'followers'): P
         times.push(world.nowMs - startMs)
         world.after(world.between(0.05, 0.15), write)
       }
-      servers[at % servers.length]?.node?.write(SET, waiterOf(client, done))
+      servers[at % servers.length]?.replica?.write(SET, waiterOf(client, done))
     }
     write()
   }

@@ -67,7 +67,7 @@ export function drawHardware(world: World): Hardware {
 }
 
 /** Enlarges the disks enough that no write is refused. */
-export function withRoom(hardware: Hardware): Hardware {
+export function withEnoughSpace(hardware: Hardware): Hardware {
   return { ...hardware, diskBytes: Math.max(hardware.diskBytes, ENOUGH_BYTES) }
 }
 

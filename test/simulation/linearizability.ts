@@ -21,7 +21,7 @@ import {
   step,
   vanish,
 } from './model.ts'
-import { Owed } from './owed.ts'
+import { PendingReplies } from './pending-replies.ts'
 import { ReachableNumbers } from './reachable-numbers.ts'
 import { Shown } from './shown.ts'
 
@@ -115,7 +115,7 @@ class Search {
   /** Interchangeable operations of unknown outcome have the same class. */
   readonly #classes: readonly string[]
   readonly #shown: Shown
-  readonly #pendingReplies: Owed
+  readonly #pendingReplies: PendingReplies
   readonly #done: Uint8Array
   readonly #seen = new Set<string>()
   readonly #stack: Level[] = []
@@ -132,7 +132,7 @@ class Search {
     this.#entries = entries
     this.#previous = previousOf(entries)
     this.#shown = new Shown(entries)
-    this.#pendingReplies = new Owed(entries)
+    this.#pendingReplies = new PendingReplies(entries)
     this.#classes = entries.map(({ operation }) => this.#shown.classOf(operation))
     this.#done = new Uint8Array(entries.length)
     this.#left = entries.filter(({ reply }) => reply !== undefined).length

@@ -32,7 +32,7 @@ export class Load {
 
   #connect(): void {
     const world = this.#world
-    const leader = this.#servers.find(({ node }) => node?.raft.role === 'leader')
+    const leader = this.#servers.find(({ replica }) => replica?.raft.role === 'leader')
     const { host } = leader ?? world.pick(this.#servers)
     let pending = 0
     let lastReplyMs = world.nowMs

@@ -182,7 +182,7 @@ function describe(results: readonly SimulationResult[]): string {
   return [
     `${sum} faults: ${faults.join(', ')}`,
     `${total.operationCount} operations checked: ${total.storedCount} stored, ${total.refusedCount} refused, ${total.unknownCount} of unknown outcome; ${events} events, ${Math.round((100 * leases) / events)} % under a lease`,
-    `${results.reduce((sum, { pieceCount }) => sum + pieceCount, 0)} batches migrated between shards`,
+    `${results.reduce((sum, { batchCount }) => sum + batchCount, 0)} batches migrated between shards`,
     `at least ${operationsMin} operations and ${faultsMin} faults per seed`,
   ].join('\n')
 }

@@ -84,7 +84,7 @@ export class SimNetwork {
   /** null if the cluster has no key. */
   keyring: Keyring | null = null
   /** The first log line in which a process rejected a peer's message as invalid. */
-  senseless: string | null = null
+  invalidMessage: string | null = null
   /** Whether DNS is unavailable. */
   areNamesSilent: () => boolean = () => false
   bufferedBytesMax = 0

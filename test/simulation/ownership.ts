@@ -13,7 +13,7 @@ import {
 } from '../../src/protocol/cluster/hash-ranges.ts'
 import {
   groupsOf,
-  hasHash,
+  ownsHash,
   rangesOf,
   type ShardState,
 } from '../../src/protocol/cluster/shard-map.ts'
@@ -50,8 +50,8 @@ export class Ownership {
   /** The highest sequence number of each lost group that has not recovered its ranges yet. */
   readonly #lostSequences = new Map<string, number>()
   /** Number of batches imported. */
-  takenCount = 0
-  onTaken = (_source: string, _target: string, _isFirst: boolean) => {}
+  importedCount = 0
+  onImported = (_source: string, _target: string, _isFirst: boolean) => {}
   readonly #trace: (line: () => string) => void
 
   constructor(trace: (line: () => string) => void = () => {}) {
@@ -61,7 +61,7 @@ export class Ownership {
   /** Call after a configuration is applied. @returns whether this is its first application. */
   applied(group: string, machine: StateMachine): boolean {
     const origin = originOf(group)
-    const { configIndex: index, appliedPlace: place } = machine
+    const { configIndex: index, appliedSequence: place } = machine
     const { shard: state } = machine.config
     const before = this.#known.get(origin)
     if (!state || index <= (before?.index ?? 0)) return false
@@ -82,8 +82,8 @@ export class Ownership {
       if (batch.to !== origin || taken[source]?.id !== batch.id) continue
       this.#batches.delete(source)
       if (!taken[source].isTaken) continue
-      this.takenCount++
-      this.onTaken(source, origin, before !== undefined && rangesOf(before.state).length === 0)
+      this.importedCount++
+      this.onImported(source, origin, before !== undefined && rangesOf(before.state).length === 0)
       if (index === machine.appliedIndex) checkArrived(batch, machine)
     }
     if (outgoing && outgoing.id !== before?.state.moves?.gift?.id) {
@@ -137,7 +137,8 @@ export class Ownership {
     const states = [...this.#known.values()].map(({ state }) => state)
     const migrating = [...this.#batches.values()].map(({ range }) => range)
     return (hash) =>
-      !states.some((state) => hasHash(state, hash)) && !migrating.some((range) => isIn(range, hash))
+      !states.some((state) => ownsHash(state, hash)) &&
+      !migrating.some((range) => isIn(range, hash))
   }
 
   hasEnded(group: string | null): boolean {
@@ -192,7 +193,7 @@ function itemsIn(machine: StateMachine, range: HashRange): Batch['items'] {
 function checkArrived(batch: Batch, machine: StateMachine): void {
   const wrong = (what: string) =>
     fail('imported items equal exported items', `batch ${batch.id}: ${what}`)
-  if (machine.appliedPlace < batch.place) fail('CAS uniques only grow', `batch ${batch.id}`)
+  if (machine.appliedSequence < batch.place) fail('CAS uniques only grow', `batch ${batch.id}`)
   const left: Batch['items'] = machine.flushes.done > batch.flush ? new Map() : batch.items
   const came = itemsIn(machine, batch.range)
   for (const [key, { text, leftMs }] of came) {

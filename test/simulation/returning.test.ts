@@ -5,7 +5,7 @@ import { Load } from './load.ts'
 import { SmallCluster } from './small-cluster.ts'
 
 test('a follower that needs a snapshot catches up while writes continue', async () => {
-  const cluster = new SmallCluster(() => {}, { segmentBytes: 4_000, snapshotPieceBytes: 100 })
+  const cluster = new SmallCluster(() => {}, { segmentBytes: 4_000, snapshotChunkBytes: 100 })
   await cluster.settle()
   const load = new Load(cluster.world, cluster.network, 'load', cluster.servers, 200)
   await cluster.pass(1_000)
@@ -13,8 +13,8 @@ test('a follower that needs a snapshot catches up while writes continue', async 
   follower?.kill(2_000)
   await cluster.pass(1_990)
   const lag = () => {
-    const leader = cluster.leader?.node?.raft.log.commitIndex ?? Number.POSITIVE_INFINITY
-    return leader - (follower?.node?.machine.appliedIndex ?? 0)
+    const leader = cluster.leader?.replica?.raft.log.commitIndex ?? Number.POSITIVE_INFINITY
+    return leader - (follower?.replica?.machine.appliedIndex ?? 0)
   }
   expect(lag()).toBeGreaterThan(300)
   const startMs = cluster.world.nowMs
@@ -31,7 +31,7 @@ test('a follower on a slow link catches up, where that takes three times the wri
   const lane = new ClientState()
   const set = Buffer.from(`set k 0 0 20000\r\n${'x'.repeat(20_000)}\r\n`)
   const write = () =>
-    cluster.leader?.node?.write(
+    cluster.leader?.replica?.write(
       set,
       waiterOf(lane, () => {}),
     )
@@ -46,8 +46,8 @@ test('a follower on a slow link catches up, where that takes three times the wri
     write()
     await cluster.pass(600)
   }
-  const leaderIndex = cluster.leader?.node?.raft.log.lastIndex ?? 0
-  expect(leaderIndex - (follower.node?.raft.log.lastIndex ?? 0)).toBeLessThan(5)
+  const leaderIndex = cluster.leader?.replica?.raft.log.lastIndex ?? 0
+  expect(leaderIndex - (follower.replica?.raft.log.lastIndex ?? 0)).toBeLessThan(5)
 })
 
 test('large writes are throttled for a returning follower, but none times out', async () => {
@@ -58,7 +58,7 @@ test('large writes are throttled for a returning follower, but none times out', 
   const set = Buffer.from(`set k 0 0 500000\r\n${'x'.repeat(500_000)}\r\n`)
   const outcomes: string[] = []
   const write = (server = cluster.leader) =>
-    server?.node?.write(
+    server?.replica?.write(
       set,
       waiterOf(new ClientState(), ({ kind }) => outcomes.push(kind)),
     )
@@ -82,7 +82,7 @@ test('a new server that lacks a few large entries is not promoted yet', async ()
   const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, evictAfterMs: 4_000 })
   await cluster.settle()
   const follower = cluster.servers.find((server) => server !== cluster.leader)
-  const node = cluster.leader?.node
+  const node = cluster.leader?.replica
   if (!follower || !node) throw new Error('three expected')
   const set = Buffer.from(`set k 0 0 1000000\r\n${'x'.repeat(1_000_000)}\r\n`)
   for (let count = 0; count < 40; count++) {
@@ -99,5 +99,5 @@ test('a new server that lacks a few large entries is not promoted yet', async ()
     node.raft.config.members.some(({ id, voter }) => voter && id === follower.id && id !== oldId)
   await cluster.world.runUntil(cluster.world.nowMs + 40_000, hasVote)
   expect(hasVote()).toBe(true)
-  expect(node.raft.log.lastIndex - (follower.node?.raft.log.lastIndex ?? 0)).toBeLessThan(20)
+  expect(node.raft.log.lastIndex - (follower.replica?.raft.log.lastIndex ?? 0)).toBeLessThan(20)
 })

@@ -12,8 +12,8 @@ const SET = 'set k 0 0 1\r\nx\r\n'
 async function start(count: number, settings: Partial<Settings> = {}) {
   const cluster = new SmallCluster(() => {}, settings, 1, 1, count)
   await cluster.pass(8_000)
-  const rank = ({ node }: ServerProcess) =>
-    node?.raft.role === 'leader' ? 0 : node?.raft.isVoter ? 1 : 2
+  const rank = ({ replica }: ServerProcess) =>
+    replica?.raft.role === 'leader' ? 0 : replica?.raft.isVoter ? 1 : 2
   const servers = cluster.servers.toSorted((a, b) => rank(a) - rank(b))
   expect(servers.map(rank)).toEqual([0, 1, 1, 1, 1, 2, 2, 2].slice(0, count))
   return { cluster, servers }
@@ -31,7 +31,7 @@ async function stop(cluster: SmallCluster, servers: ServerProcess[], downMs = FO
 }
 
 function votersOf({ leader }: SmallCluster): string[] {
-  return leader?.node ? voterIds(leader.node.raft.config) : []
+  return leader?.replica ? voterIds(leader.replica.raft.config) : []
 }
 
 const SCALINGS = [

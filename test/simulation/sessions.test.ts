@@ -37,7 +37,7 @@ class Counter {
       this.count++
       this.#cluster.world.after(this.#cluster.world.between(0.1, 5), () => this.next())
     }
-    this.#server.node?.write(Buffer.from(command), waiterOf(this.#client, done))
+    this.#server.replica?.write(Buffer.from(command), waiterOf(this.#client, done))
   }
 }
 
@@ -63,7 +63,7 @@ test('sessions survive leaders that die while followers forward to them', {
     for (const { key, count, errors } of counters) {
       expect(errors).toEqual([])
       expect(count).toBeGreaterThan(100)
-      const machine = (cluster.leader as ServerProcess).node?.machine
+      const machine = (cluster.leader as ServerProcess).replica?.machine
       expect(machine?.get(key)?.value.toString()).toBe(String(Math.ceil(count / 2)))
       const pieces = Array.from({ length: Math.floor(count / 2) }, (_, at) => `${2 * at + 1};`)
       expect(machine?.get(`${key}-list`)?.value.toString()).toBe(pieces.join(''))

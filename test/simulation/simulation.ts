@@ -29,7 +29,7 @@ import {
   GOOD_HARDWARE,
   type Hardware,
   SEGMENT_BYTES_MAX,
-  withRoom,
+  withEnoughSpace,
 } from './hardware.ts'
 import { Host } from './host.ts'
 import { Keyring } from './keyring.ts'
@@ -91,7 +91,7 @@ export interface SimulationResult {
   readonly stats: ClientStats
   readonly serverCount: number
   /** Number of batches migrated between shards. */
-  readonly pieceCount: number
+  readonly batchCount: number
   readonly eventCount: number
   /** Number of events at which a lease was valid. */
   readonly leaseCount: number
@@ -175,11 +175,11 @@ class Simulation {
       evictAfterMs: moreRequestMs > 0 ? 30_000 : world.pick([4_000, 8_000, 30_000]),
       segmentBytes: world.pick([1_000, 4_000, 16_000, SEGMENT_BYTES_MAX]),
       // A large snapshot in tiny chunks would take longer than a run.
-      snapshotPieceBytes: world.pick(isMuch ? [10_000, 100_000] : [100, 1_000, 100_000]),
+      snapshotChunkBytes: world.pick(isMuch ? [10_000, 100_000] : [100, 1_000, 100_000]),
       oldRatio: !isSharded && world.chance(0.2) ? 0.5 : 0,
       oldProtocol: world.pick(RELEASED_PROTOCOLS),
       scrubIntervalMs: world.pick([1_000, 10_000, 1_000_000]),
-      gatherBytes: world.pick([0, 500, 256 * 1024]),
+      batchBytes: world.pick([0, 500, 256 * 1024]),
     }
     this.#servers = Array.from(
       { length: serverCount },
@@ -270,8 +270,8 @@ class Simulation {
       const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
-      const { senseless } = this.#network
-      if (senseless) fail('no valid message is rejected', senseless)
+      const { invalidMessage } = this.#network
+      if (invalidMessage) fail('no valid message is rejected', invalidMessage)
       if (overrun) fail('the disk reserve is never used up', overrun.host.name)
       if (this.#unexpected) fail('no process ends by itself', this.#unexpected)
     }
@@ -295,7 +295,7 @@ class Simulation {
       faults: this.#faults.counts,
       stats: this.#stats,
       serverCount: this.#servers.length,
-      pieceCount: this.#ownership.takenCount,
+      batchCount: this.#ownership.importedCount,
       eventCount: this.#world.eventCount,
       leaseCount: this.#checkers.reduce((sum, { leaseCount }) => sum + leaseCount, 0),
       simulatedMs: this.#world.nowMs,
@@ -323,7 +323,8 @@ class Simulation {
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
     world.trace('!', () => 'faults stop')
-    for (const { host } of this.#servers) equip(host, this.#network, withRoom(this.#hardware))
+    for (const { host } of this.#servers)
+      equip(host, this.#network, withEnoughSpace(this.#hardware))
     this.#checkWaits()
     this.#emptyOrphans()
     await this.#heal()
@@ -339,12 +340,12 @@ class Simulation {
   #check(): void {
     for (const each of this.#checkers) each.checkPending()
     for (const server of this.#servers) {
-      const { group, node } = server
-      if (!node) continue
+      const { group, replica } = server
+      if (!replica) continue
       const known = this.#checkers.find((each) => each.group === group)
       const checkers = known ?? new Checkers(this.#servers, group, this.#ownership)
       if (!known) this.#checkers.push(checkers)
-      checkers.check(server, node)
+      checkers.check(server, replica)
     }
   }
 
@@ -354,12 +355,12 @@ class Simulation {
     if (!original) return
     const { copy, id } = original
     this.#copiedIds.add(id)
-    if (!copy?.node) return
+    if (!copy?.replica) return
     original.copy = null
     // The original has joined a shard as another server, which that shard may need.
     if (id !== copy.id && original.group !== null) return copy.retire()
     this.#world.trace('!', () => `${copy.host.name} is the server from now on`)
-    copy.isDamaged = true
+    copy.isCorrupt = true
     this.#servers[this.#servers.indexOf(original)] = copy
     // If the original has a new disk, it is an unknown server by now, so retire it at once.
     const lastsMs = original.id === copy.id ? this.#world.between(0, 8_000) : 0
@@ -385,7 +386,7 @@ class Simulation {
   /** A copied directory of a retired shard cannot be confirmed, so the operator erases it. */
   #emptyOrphans(): void {
     for (const each of this.#servers) {
-      const isWaiting = !each.node && each.server?.report().waits !== undefined
+      const isWaiting = !each.replica && each.server?.report().waits !== undefined
       if (isWaiting && this.#ownership.hasEnded(each.group)) each.swapDisk(100)
     }
     this.#world.after(1_000, () => this.#emptyOrphans())
@@ -427,13 +428,13 @@ class Simulation {
   /** Slow disks and slow links alone must not cause an election. */
   async #checkLeaderStays(): Promise<void> {
     const world = this.#world
-    const terms = () => this.#servers.map(({ node }) => node?.raft.term ?? 0)
+    const terms = () => this.#servers.map(({ replica }) => replica?.raft.term ?? 0)
     /** The highest term per group, since servers may still change groups. */
     const highest = () => {
       const found = new Map<string, number>()
-      for (const { server, node } of this.#servers) {
+      for (const { server, replica } of this.#servers) {
         const group = server?.group ?? ''
-        found.set(group, Math.max(found.get(group) ?? 0, node?.raft.term ?? 0))
+        found.set(group, Math.max(found.get(group) ?? 0, replica?.raft.term ?? 0))
       }
       return found
     }
@@ -456,12 +457,12 @@ class Simulation {
   }
 
   #isLevel(live: readonly ServerProcess[]): boolean {
-    const leader = live.find(({ node }) => node?.raft.role === 'leader')?.node
-    if (!leader || live.some(({ node }) => !node)) return false
+    const leader = live.find(({ replica }) => replica?.raft.role === 'leader')?.replica
+    if (!leader || live.some(({ replica }) => !replica)) return false
     // A group retired without a leader keeps its last batch until it learns of the import.
     if (leader.machine.config.shard?.moves?.gift) return false
     const { commitIndex, lastIndex } = leader.raft.log
-    const isLevel = live.every(({ node }) => node?.machine.appliedIndex === commitIndex)
+    const isLevel = live.every(({ replica }) => replica?.machine.appliedIndex === commitIndex)
     return isLevel && commitIndex === lastIndex
   }
 

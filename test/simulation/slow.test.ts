@@ -14,7 +14,7 @@ async function started(): Promise<SmallCluster> {
 }
 
 function termOf(cluster: SmallCluster): number {
-  return Math.max(...cluster.servers.map(({ node }) => node?.raft.term ?? 0))
+  return Math.max(...cluster.servers.map(({ replica }) => replica?.raft.term ?? 0))
 }
 
 function slowDisks(cluster: SmallCluster, ms: number): void {
@@ -31,7 +31,7 @@ function set(cluster: SmallCluster, valueBytes: number): { kind: string; tookMs:
     result.tookMs = world.nowMs - startMs
   }
   const command = `set k 0 0 ${valueBytes}\r\n${'v'.repeat(valueBytes)}\r\n`
-  leader?.node?.write(Buffer.from(command), waiterOf(new ClientState(), done))
+  leader?.replica?.write(Buffer.from(command), waiterOf(new ClientState(), done))
   return result
 }
 

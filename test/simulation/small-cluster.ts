@@ -21,11 +21,11 @@ export const SETTINGS: Settings = {
   slowness: SLOWNESS,
   evictAfterMs: 30_000,
   segmentBytes: 1_000_000,
-  snapshotPieceBytes: 100_000,
+  snapshotChunkBytes: 100_000,
   scrubIntervalMs: 1_000_000,
   oldRatio: 0,
   oldProtocol: 6,
-  gatherBytes: 256 * 1024,
+  batchBytes: 256 * 1024,
 }
 
 /** One client's connection. */
@@ -98,18 +98,18 @@ export class SmallCluster {
   }
 
   get leader(): ServerProcess | null {
-    return this.servers.find(({ node }) => node?.raft.role === 'leader') ?? null
+    return this.servers.find(({ replica }) => replica?.raft.role === 'leader') ?? null
   }
 
   /** The servers of each shard. */
   get shards(): readonly (readonly ServerProcess[])[] {
     return Array.from({ length: this.balancer.shards }, (_, shard) =>
-      this.servers.filter((server) => server.node && server.shard === shard),
+      this.servers.filter((server) => server.replica && server.shard === shard),
     )
   }
 
   leaderOf(shard: number): ServerProcess | null {
-    return this.shards[shard]?.find(({ node }) => node?.raft.role === 'leader') ?? null
+    return this.shards[shard]?.find(({ replica }) => replica?.raft.role === 'leader') ?? null
   }
 
   pass(ms: number): Promise<void> {
@@ -120,7 +120,7 @@ export class SmallCluster {
   async settle(): Promise<void> {
     const isSettled = () =>
       this.shards.every((_, shard) => {
-        const members = this.leaderOf(shard)?.node?.raft.config.members ?? []
+        const members = this.leaderOf(shard)?.replica?.raft.config.members ?? []
         return members.filter(({ voter }) => voter).length === 3
       })
     await this.world.runUntil(this.world.nowMs + 20_000, isSettled)

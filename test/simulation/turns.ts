@@ -30,15 +30,15 @@ export class Turns {
   /** Call after each event. */
   check(): void {
     for (const server of this.#servers) {
-      const { node } = server
-      if (!node) continue
-      const { raft } = node
+      const { replica } = server
+      if (!replica) continue
+      const { raft } = replica
       const { log, term, role } = raft
       const { lastIndex } = log
-      const seen = this.#seen.get(node)
+      const seen = this.#seen.get(replica)
       if (!seen) {
         const configIndex = log.config?.index ?? 0
-        this.#seen.set(node, { term, role, lastIndex, lastTerm: log.last.term, configIndex })
+        this.#seen.set(replica, { term, role, lastIndex, lastTerm: log.last.term, configIndex })
         continue
       }
       if (seen.term !== term) {

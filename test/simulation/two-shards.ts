@@ -11,7 +11,7 @@ export class TwoShards extends SmallCluster {
   /** The servers of a shard, its leader first. */
   shard(index: number): ServerProcess[] {
     const own = this.servers.filter(({ shard }) => shard === index)
-    const isLeader = ({ node }: ServerProcess) => node?.raft.role === 'leader'
+    const isLeader = ({ replica }: ServerProcess) => replica?.raft.role === 'leader'
     return [...own.filter(isLeader), ...own.filter((server) => !isLeader(server))]
   }
 
@@ -19,7 +19,7 @@ export class TwoShards extends SmallCluster {
   override async settle(): Promise<void> {
     const isSettled = () =>
       [0, 1].every((index) => {
-        const { role, config } = this.shard(index)[0]?.node?.raft ?? {}
+        const { role, config } = this.shard(index)[0]?.replica?.raft ?? {}
         return role === 'leader' && config?.members.filter(({ voter }) => voter).length === 3
       })
     await this.world.runUntil(this.world.nowMs + 30_000, isSettled)

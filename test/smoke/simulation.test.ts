@@ -8,5 +8,5 @@ test('a cluster under simulated faults keeps every invariant', async () => {
 
 test('so does a cluster that migrates keys between shards', async () => {
   const [result] = await cleanResults(8, 1)
-  expect(result?.pieceCount).toBeGreaterThan(0)
+  expect(result?.batchCount).toBeGreaterThan(0)
 })

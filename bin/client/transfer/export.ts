@@ -16,7 +16,7 @@ import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { escapeJson } from '../../../src/protocol/printable.ts'
 import type { Item } from '../../../src/server/keystore/item-store.ts'
 import {
-  KeystoreDamagedError,
+  KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
   readKeystoreHeader,
@@ -154,7 +154,7 @@ function badBackup(path: string): (error: unknown) => never {
     if (error instanceof Error && 'code' in error) {
       throw new FileError(`${path} can't be read (${error.code})`)
     }
-    if (!(error instanceof KeystoreDamagedError)) throw error
+    if (!(error instanceof KeystoreCorruptError)) throw error
     throw new FileError(`${path}: ${error.message}: remove it to start over`)
   }
 }

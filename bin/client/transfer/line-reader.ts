@@ -31,7 +31,7 @@ export interface FileLine {
 }
 
 /** The end of a previously read item, where reading resumes. */
-export interface Place {
+export interface ReadPosition {
   readonly offset: number
   readonly lines: number
 }
@@ -68,7 +68,7 @@ function tooLong(number: number): LineError {
 }
 
 /** @throws LineError if a line is too long. */
-export async function* readLines(file: ReadFile, place: Place): AsyncGenerator<FileLine> {
+export async function* readLines(file: ReadFile, place: ReadPosition): AsyncGenerator<FileLine> {
   let { offset: at, lines } = place
   /** The chunks of a line whose end has not been read yet. */
   let partial: Buffer[] = []
@@ -107,7 +107,7 @@ export async function* readLines(file: ReadFile, place: Place): AsyncGenerator<F
  */
 export async function* readObjects(
   file: ReadFile,
-  place: Place,
+  place: ReadPosition,
   layout: Exclude<Layout, 'lines'>,
 ): AsyncGenerator<FileLine> {
   let { offset: at, lines } = place

@@ -13,12 +13,12 @@
  */
 
 import { HASH_START, isHash } from '../../../src/auth/passwords.ts'
-import { RIGHTS } from '../../../src/auth/permissions.ts'
+import { ROLES } from '../../../src/auth/permissions.ts'
 import type { Account } from '../../../src/auth/users.ts'
 import type { Login } from '../../../src/client/login.ts'
 import type { Disk } from '../../../src/io/io.ts'
 import { bytesOf, textOf } from '../../../src/protocol/latin1.ts'
-import { linesOf, readSecretFile, saysNothing } from './secret-file.ts'
+import { isBlankOrComment, linesOf, readSecretFile } from './secret-file.ts'
 
 export const HEADER = 'users 2'
 
@@ -53,7 +53,7 @@ export function parseAuthFile(bytes: Buffer, path: string, warn: Warn = () => {}
   const names = new Set<string>()
   const warnings: string[] = []
   const accounts = lines.flatMap((line, at) => {
-    if (at === header || saysNothing(line)) return []
+    if (at === header || isBlankOrComment(line)) return []
     const where = `${path}: line ${at + 1}`
     const account = header === -1 ? parseLogin(line, where) : parseAccount(line, where)
     const { name } = account
@@ -71,7 +71,7 @@ export function parseAuthFile(bytes: Buffer, path: string, warn: Warn = () => {}
 
 /** @returns the header's index, or -1. Only comments and blank lines may precede it. */
 export function findHeader(lines: readonly string[]): number {
-  const first = lines.findIndex((line) => !saysNothing(line))
+  const first = lines.findIndex((line) => !isBlankOrComment(line))
   return lines[first]?.trim().replace(/\s+/, ' ') === HEADER ? first : -1
 }
 
@@ -117,8 +117,8 @@ export function parseAccount(line: string, where: string): Account {
   if (name === undefined || keys === undefined || secret === undefined) {
     throw new Error(`${where} must have four fields: user (without a colon), role, keys, password`)
   }
-  const right = RIGHTS.find((each) => each === word)
-  if (!right) throw new Error(`${where}: the role must be one of ${RIGHTS.join(', ')}`)
+  const right = ROLES.find((each) => each === word)
+  if (!right) throw new Error(`${where}: the role must be one of ${ROLES.join(', ')}`)
   if (keys.indexOf('*') !== keys.length - 1) {
     throw new Error(`${where}: keys are * for all, or a prefix with one * at its end`)
   }

@@ -1,7 +1,7 @@
 /** The cluster key file, as `store keygen` writes it: one key per line, and `#` comments. */
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { Disk, Io } from '../../../src/io/io.ts'
-import { changeSecretFile, linesOf, readSecretFile, saysNothing } from './secret-file.ts'
+import { changeSecretFile, isBlankOrComment, linesOf, readSecretFile } from './secret-file.ts'
 
 const KEY_BYTES = 32
 /** Keys must be long, because one recorded datagram allows an offline brute-force attack. */
@@ -21,7 +21,7 @@ export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
 
 export function parseKeyFile(bytes: Buffer, path: string): string[] {
   const keys = linesOf(bytes, path).flatMap((line, at) => {
-    if (saysNothing(line)) return []
+    if (isBlankOrComment(line)) return []
     const why = whyInvalid(line.trim())
     if (why === null) return line.trim()
     throw new Error(`${path}: line ${at + 1} is not a key: ${why}; create one with store keygen`)

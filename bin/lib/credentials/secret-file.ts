@@ -67,7 +67,7 @@ export function linesOf(bytes: Buffer, path: string): string[] {
 }
 
 /** Whether a line is blank or a comment. */
-export function saysNothing(line: string): boolean {
+export function isBlankOrComment(line: string): boolean {
   return /^\s*(#|$)/.test(line)
 }
 

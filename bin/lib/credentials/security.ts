@@ -19,7 +19,7 @@ export interface KeyFlags {
   readonly acceptPlain?: boolean
 }
 
-export interface GuardFlags extends KeyFlags, TlsFlags {
+export interface SecurityFlags extends KeyFlags, TlsFlags {
   readonly tlsOptional?: boolean
 }
 
@@ -35,7 +35,7 @@ export function addKeyFlags(command: Command): Command {
     )
 }
 
-export function addGuardFlags(command: Command): Command {
+export function addSecurityFlags(command: Command): Command {
   return addKeyFlags(command)
     .option('--tls-cert <path>', 'certificate that enables TLS for clients and HTTP (PEM)')
     .option('--tls-key <path>', 'private key for --tls-cert')
@@ -77,7 +77,7 @@ export interface WatchedTls {
   readonly io: Io
 }
 
-export async function watchTls(io: Io, logger: Logger, flags: GuardFlags): Promise<WatchedTls> {
+export async function watchTls(io: Io, logger: Logger, flags: SecurityFlags): Promise<WatchedTls> {
   const { tlsCert = '', tlsKey = '', tlsOptional: acceptsPlain = false } = flags
   const paths = tlsPaths(flags)
   if (paths.length === 0 && !acceptsPlain) return { tls: undefined, io }

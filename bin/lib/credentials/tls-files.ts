@@ -1,6 +1,6 @@
 /** Reads and validates PEM certificates and private keys. */
 import type { Certificates, ClientTls, Disk } from '../../../src/io/io.ts'
-import { certificatesIn, contextFor, fitsKey } from '../../../src/io/tls.ts'
+import { certificatesIn, contextFor, matchesKey } from '../../../src/io/tls.ts'
 import { readSecretFile } from './secret-file.ts'
 
 export interface TlsFlags {
@@ -21,7 +21,7 @@ export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Cer
   }
   const cert = await readPem(disk, tlsCert, '--tls-cert')
   const key = await readSecretFile(disk, tlsKey, '--tls-key')
-  const fits = fitsKey(cert, key)
+  const fits = matchesKey(cert, key)
   if (fits === null) throw new Error(`${tlsKey} has no private key in PEM without a passphrase`)
   if (!fits) throw new Error(`${tlsKey} is not the key of the first certificate in ${tlsCert}`)
   const expiresMs = Math.min(...certificatesIn(cert).map(({ validTo }) => Date.parse(validTo)))

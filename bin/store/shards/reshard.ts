@@ -3,16 +3,16 @@ import { changeFirstShard, changeShardOf, fetchShards } from '../../../src/admin
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { reshardingStage } from '../../../src/admin/legacy-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
-import { describeMove, divideKeys } from '../../../src/admin/reshard.ts'
+import { describeResharding, reshardCluster } from '../../../src/admin/reshard.ts'
 
 /** The minimum interval between progress lines that differ only in the percentage. */
 const PROGRESS_MS = 2_000
 
 /** @throws Error with the reason why resharding did not complete. */
 export async function reshard(cluster: Cluster, count: number, timeoutMs: number): Promise<void> {
-  say(describeMove(await observe(cluster, new Map()), count))
+  say(describeResharding(await observe(cluster, new Map()), count))
   let [printedMs, printed] = [0, '']
-  await divideKeys(cluster, count, timeoutMs, (why) => {
+  await reshardCluster(cluster, count, timeoutMs, (why) => {
     const nowMs = cluster.io.clock.monotonicMs()
     const stage = reshardingStage(why)
     if (stage === printed && nowMs - printedMs < PROGRESS_MS) return

@@ -17,7 +17,7 @@ import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { LoginError } from '../../../src/client/login.ts'
 import { printableJson } from '../../../src/protocol/printable.ts'
 import { printing, printProgress } from '../../lib/output.ts'
-import { drawScreen, type Look } from '../../lib/status-screen.ts'
+import { drawScreen, type ScreenOptions } from '../../lib/status-screen.ts'
 
 const REFRESH_MS = 1_000
 const COLUMNS = 80
@@ -56,7 +56,7 @@ function describe(observation: Observation, { json }: StatusFlags): string {
 }
 
 /** Node enables colours on a terminal unless NO_COLOR is set, and elsewhere with FORCE_COLOR. */
-function lookOf(): Look {
+function lookOf(): ScreenOptions {
   return {
     columns: process.stdout.isTTY ? process.stdout.columns || COLUMNS : COLUMNS,
     paint: (style, text) => styleText(style, text, { stream: process.stdout }),

@@ -17,7 +17,7 @@ import { overviewOf } from '../../../src/admin/overview.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
-import { type ClusterFlags, clusterWith, readWayIn } from '../../lib/cluster-flags.ts'
+import { type ClusterFlags, clusterWith, readCredentials } from '../../lib/cluster-flags.ts'
 import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
 import { environmentWithout } from '../../lib/environment.ts'
 import { LossyOutput } from '../../lib/lossy-output.ts'
@@ -25,16 +25,16 @@ import { exit, onStopSignal } from '../../lib/signals.ts'
 import { describeStatus } from '../../lib/status-screen.ts'
 import type { UpOptions } from './options.ts'
 import { pagePortOf } from './page-address.ts'
-import { divisionOf, votersMaxOf } from './shard-plan.ts'
+import { layoutOf, votersMaxOf } from './shard-plan.ts'
 import { type MemberOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
 import {
-  describeDivision,
+  describeLayout,
   describeMembers,
   describeProgress,
   examples,
   greeting,
-  hereOf,
+  localHostOf,
 } from './text.ts'
 import { unusedDataPorts } from './unused-data.ts'
 
@@ -53,7 +53,7 @@ const POLL_MS = 1_000
 export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
 
 export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
-  divisionOf(options) // validates the flags before anything is created
+  layoutOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
@@ -63,7 +63,7 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
   )
   const print = (text: string) => output.write(`${text}\n`)
   const view = isatty(1) && isatty(2) ? await createView(io, options, print) : null
-  if (!view) for (const line of describeDivision(options)) print(line)
+  if (!view) for (const line of describeLayout(options)) print(line)
   const unused = await unusedDataPorts(io.disk, options)
   if (unused.length > 0) print(`Note: ${describeUnusedData(unused)}.`)
   let end = () => {}
@@ -77,7 +77,7 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
       const child = forkMember(command, args, view !== null)
       return view?.follow(name, child) ?? child
     },
-    say: (text) => (view ? view.news.tell(text) : print(text)),
+    say: (text) => (view ? view.events.reportProblem(text) : print(text)),
     restart: options.restart,
     onFailure() {
       process.exitCode = 1
@@ -124,7 +124,7 @@ async function awaitReady(
   view: TerminalView | null,
   pagePort: number | null,
 ): Promise<void> {
-  const mayLogIn = await readWayIn(io.disk, loginFlags(options)).then(
+  const mayLogIn = await readCredentials(io.disk, loginFlags(options)).then(
     () => true,
     () => false,
   )
@@ -141,13 +141,13 @@ async function awaitReady(
     if (supervisor.isStopping) return
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
-      view?.news.becomeReady()
+      view?.events.becomeReady()
       return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`)
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
       supervisor.becomeReady()
-      view?.news.becomeReady(false)
+      view?.events.becomeReady(false)
       const rest = view ? `\n${examples(options, true, mayLogIn, pagePort)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
       return print(isStarted ? failure : 'not all have started yet')
@@ -165,12 +165,12 @@ async function watch(
   io: Io,
   supervisor: Supervisor,
   options: UpOptions,
-  { news }: TerminalView,
+  { events }: TerminalView,
 ): Promise<void> {
   while (!supervisor.isStopping) {
     const status = await askBalancer(io, options)
-    const isWell = news.isTroubled && status !== null && (await isHealthy(io, status, options))
-    if (!supervisor.isStopping) news.see(status, isWell)
+    const isWell = events.hasProblem && status !== null && (await isHealthy(io, status, options))
+    if (!supervisor.isStopping) events.handleStatus(status, isWell)
     await delay(POLL_MS)
   }
 }
@@ -180,7 +180,7 @@ async function isHealthy(io: Io, status: ClusterStatus, options: UpOptions): Pro
   if (!isComplete(status, options)) return false
   const flags = loginFlags(options)
   // If the auth file has only hashes, this process can't log in to fetch the servers' statistics.
-  const wayIn = await readWayIn(io.disk, flags).catch(() => null)
+  const wayIn = await readCredentials(io.disk, flags).catch(() => null)
   const cluster = clusterWith(io, flags, wayIn ?? { login: null, tls: null })
   const observation = await observe(cluster).catch(() => null)
   if (observation === null) return false
@@ -188,7 +188,7 @@ async function isHealthy(io: Io, status: ClusterStatus, options: UpOptions): Pro
 }
 
 function loginFlags({ cip, lbcport, authFile }: UpOptions): ClusterFlags {
-  return { lbip: hereOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
+  return { lbip: localHostOf(cip), lbport: lbcport, ...(authFile ? { authFile } : {}) }
 }
 
 function askBalancer(
@@ -196,7 +196,7 @@ function askBalancer(
   { cip, lbcport }: UpOptions,
   onFailure = (_: Error) => {},
 ): Promise<ClusterStatus | null> {
-  return fetchStatus(io, [{ host: hereOf(cip), port: lbcport }]).catch((error) => {
+  return fetchStatus(io, [{ host: localHostOf(cip), port: lbcport }]).catch((error) => {
     onFailure(error)
     return null
   })
@@ -218,7 +218,7 @@ function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOp
   const { maxConnections, clientMemory, idleTimeout, enableShutdown, verbose, socket } = options
   const { authFile, allowAnonymous, hport, lbhport = hport === 0 ? 0 : undefined } = options
   const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = options
-  const { shards, copies } = divisionOf(options)
+  const { shards, copies } = layoutOf(options)
   const member = (name: string, command: string, flags: FlagValues): MemberOptions => {
     const security = { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional }
     const all = { cip, ...flags, data: `${data}/${name}`, ...security }

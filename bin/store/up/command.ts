@@ -2,7 +2,7 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { warnAbout } from '../../lib/cluster-flags.ts'
-import { addGuardFlags } from '../../lib/credentials/security.ts'
+import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
   parseCount,
@@ -20,7 +20,7 @@ import type { UpOptions } from './options.ts'
 
 export function register(program: Command): void {
   addClientsFlags(
-    addGuardFlags(program.command('up')),
+    addSecurityFlags(program.command('up')),
     "Unix socket for the first server's clients; the second server uses <path>.2, and so on",
   )
     .description('run a local cluster in the foreground: a load balancer and servers')

@@ -12,7 +12,7 @@ const CHARACTERS_MAX = 240
 /** Failed checks in a row before a server is reported. A restart, reported already, fails fewer. */
 const FAILED_CHECKS_MAX = 5
 
-export interface ClusterNewsOptions {
+export interface ClusterEventsOptions {
   readonly say: (text: string) => void
   readonly monotonicMs: () => number
 }
@@ -40,8 +40,8 @@ interface Leadership {
   leaderlessMs: number | null
 }
 
-export class ClusterNews {
-  readonly #options: ClusterNewsOptions
+export class ClusterEvents {
+  readonly #options: ClusterEventsOptions
   #isReady = false
   #isTroubled = false
   readonly #leaderships = new Map<number | undefined, Leadership>()
@@ -54,12 +54,12 @@ export class ClusterNews {
   /** The number of consecutive checks that each server has failed. */
   readonly #failedChecks = new Map<string, number>()
 
-  constructor(options: ClusterNewsOptions) {
+  constructor(options: ClusterEventsOptions) {
     this.#options = options
   }
 
   /** Whether a problem has been reported, and the return to health has not. */
-  get isTroubled(): boolean {
+  get hasProblem(): boolean {
     return this.#isTroubled
   }
 
@@ -70,13 +70,13 @@ export class ClusterNews {
   }
 
   /** Reports a problem with a process. */
-  tell(text: string): void {
+  reportProblem(text: string): void {
     this.#isTroubled = true
     this.#options.say(text)
   }
 
   /** @param text A line of the member's log, or plain text if it could not start. */
-  hear(member: string, text: string): void {
+  handleLine(member: string, text: string): void {
     const line = readLogLine(text)
     if (!line) return this.#handleText(member, text)
     if (line.role !== undefined) this.#handleRole(member, line)
@@ -103,7 +103,7 @@ export class ClusterNews {
    * @param status The load balancer's reply to a check; null if there was none.
    * @param isWell Whether the check found no problems.
    */
-  see(status: ClusterStatus | null, isWell: boolean): void {
+  handleStatus(status: ClusterStatus | null, isWell: boolean): void {
     const { say } = this.#options
     for (const { id, alive, cport } of status?.members.filter(isMember) ?? []) {
       const failures = alive === false ? (this.#failedChecks.get(id) ?? 0) + 1 : 0

@@ -1,8 +1,8 @@
 /** The flags of `store up`. */
-import type { GuardFlags } from '../../lib/credentials/security.ts'
+import type { SecurityFlags } from '../../lib/credentials/security.ts'
 import type { ClientsFlags } from '../../lib/service-flags.ts'
 
-export interface UpOptions extends GuardFlags, ClientsFlags {
+export interface UpOptions extends SecurityFlags, ClientsFlags {
   readonly servers: number
   readonly shards?: number
   /** The replication factor, from `--replicas` or `--copies`. */

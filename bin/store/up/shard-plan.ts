@@ -1,7 +1,7 @@
 /** How `store up` divides its servers into shards. Pure. */
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-map.ts'
 
-export interface Division {
+export interface ShardLayout {
   readonly shards: number
   /** The replication factor. Additional servers in a shard are standbys. */
   readonly copies: number
@@ -23,7 +23,7 @@ export function votersMaxOf({ copies }: Wanted): number | null {
 }
 
 /** @throws Error if there are too few servers for the requested layout. */
-export function divisionOf({ servers, shards, copies }: Wanted): Division {
+export function layoutOf({ servers, shards, copies }: Wanted): ShardLayout {
   const count = shards ?? (copies === undefined ? 1 : Math.floor(servers / copies))
   const each = copies ?? Math.floor(servers / count)
   if (count < 1 || servers < count * each || each < 1) {
@@ -42,7 +42,7 @@ export function divisionOf({ servers, shards, copies }: Wanted): Division {
 }
 
 /** Describes a shard's fault tolerance. */
-export function describeSafety({ copies }: Division): string {
+export function describeSafety({ copies }: ShardLayout): string {
   if (copies === 1) {
     return 'each key is on one server, and there is no failover: when it fails, its keys can be used again only once it is back'
   }

@@ -4,7 +4,7 @@ import split2 from 'split2'
 import type { Clock } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { createReadable } from '../../lib/readable-log.ts'
-import { ClusterNews } from './events.ts'
+import { ClusterEvents } from './events.ts'
 import { LogFile } from './log-file.ts'
 
 /** A longer log line is dropped, so that a member cannot exhaust this process's memory. */
@@ -24,14 +24,14 @@ export class TerminalView {
   readonly #logs = new Map<string, LogFile>()
   /** A promise for each process, which resolves when all of its log has been read. */
   readonly #reading = new Set<Promise<void>>()
-  readonly news: ClusterNews
+  readonly events: ClusterEvents
 
   constructor(clock: Clock, directory: string, print: (text: string) => void) {
     this.#clock = clock
     this.#directory = directory
     this.#print = print
     const say = (text: string) => this.say(text)
-    this.news = new ClusterNews({ say, monotonicMs: () => clock.monotonicMs() })
+    this.events = new ClusterEvents({ say, monotonicMs: () => clock.monotonicMs() })
   }
 
   /** Prints a line with the local time of day, as in the logs. */
@@ -48,13 +48,13 @@ export class TerminalView {
     const lines = child.stderr.pipe(split2(LINE_LIMIT))
     lines.on('data', (line: string) => {
       log.write(readable(line))
-      this.news.hear(name, line)
+      this.events.handleLine(name, line)
     })
     const reading = new Promise<void>((resolve) => lines.once('close', resolve))
     this.#reading.add(reading)
     void reading.then(() => this.#reading.delete(reading))
-    child.once('message', () => this.news.handleStart(name)) // STARTED is its only message
-    child.once('exit', () => this.news.handleEnd(name))
+    child.once('message', () => this.events.handleStart(name)) // STARTED is its only message
+    child.once('exit', () => this.events.handleEnd(name))
     return child
   }
 

@@ -1,22 +1,22 @@
 /** The messages of `store up`: a description of the cluster, and commands to try. */
 
 import { resolve } from 'node:path'
-import { addressText, isEveryAddress } from '../../../src/io/io.ts'
+import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { commandLineOf, quoted } from '../../lib/command-line.ts'
 import type { UpOptions } from './options.ts'
-import { describeSafety, divisionOf } from './shard-plan.ts'
+import { describeSafety, layoutOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {
   const { servers, data } = options
   const start = `Starting a cluster: ${servers} servers and a load balancer, data and logs in ${resolve(data)}`
-  return [start, ...describeDivision(options)].join('\n')
+  return [start, ...describeLayout(options)].join('\n')
 }
 
 /** One line on the shard layout and its fault tolerance; none unless flags chose the layout. */
-export function describeDivision(options: UpOptions): string[] {
+export function describeLayout(options: UpOptions): string[] {
   if (options.shards === undefined && options.copies === undefined) return []
-  const division = divisionOf(options)
+  const division = layoutOf(options)
   const { shards } = division
   const safety = describeSafety(division)
   const parts = shards === 1 ? '' : `${shards} shards, each with a part of the keys. `
@@ -74,7 +74,7 @@ export function examples(
   pagePort: number | null = null,
 ): string {
   const { data, cip, cport, lbcport, authFile } = options
-  const host = hereOf(cip)
+  const host = localHostOf(cip)
   const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
   const login = `${authFile === undefined ? '' : ` --auth-file ${file}`}${tlsFlags(options)}`
   const flags = [
@@ -107,7 +107,7 @@ export function examples(
 /** How to reach the cluster from other machines. */
 function elsewhere(options: UpOptions): string[] {
   const { cip, advertiseCip, servers, cport, lbcport, authFile } = options
-  if (!isEveryAddress(cip)) return []
+  if (!isWildcardAddress(cip)) return []
   const where = advertiseCip ?? 'any address of this one'
   const ports = `ports ${cport} to ${cport + servers - 1}, and ${lbcport}`
   const who =
@@ -118,6 +118,6 @@ function elsewhere(options: UpOptions): string[] {
 }
 
 /** The host at which this machine reaches a server that listens on `cip`. */
-export function hereOf(cip: string): string {
-  return isEveryAddress(cip) ? '127.0.0.1' : cip
+export function localHostOf(cip: string): string {
+  return isWildcardAddress(cip) ? '127.0.0.1' : cip
 }

@@ -7,10 +7,10 @@ import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../../adm
 import type { Cluster } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
-import { handOver } from '../../admin/transfer-leadership.ts'
+import { transferLeadership } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
-import { equalFirsts, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import { equalBoundaries, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import type { Call } from '../call.ts'
 import type { Failure } from '../failures.ts'
@@ -107,7 +107,7 @@ async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions):
   const quiet = () => {}
   switch (change.name) {
     case 'hand-over':
-      return handOver(cluster, change.server, TIMEOUT_MS, quiet)
+      return transferLeadership(cluster, change.server, TIMEOUT_MS, quiet)
     case 'remove':
       await changeShardOf(
         cluster,
@@ -125,7 +125,7 @@ async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions):
       const ask = async () => {
         const why = await askFirstShard(cluster, `shard-count ${change.count}`)
         const { isHeld = true, firsts = [] } = plan() ?? {}
-        return !isHeld && `${firsts}` === `${equalFirsts(change.count)}` ? null : why
+        return !isHeld && `${firsts}` === `${equalBoundaries(change.count)}` ? null : why
       }
       await waitUntil(cluster, ask, TIMEOUT_MS, quiet)
       return 'resharding has started; keys migrate in the background'

@@ -26,13 +26,13 @@ export function fileRoutes(
     if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
     const others = addresses(call).filter((address) => ADDRESS.test(address))
     const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
-    replyPacked(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
+    replyCompressed(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
   }
   const file = (call: Call) => {
     const text = files.get(call.parameter)
     const type = TYPES[extname(call.parameter)]
     if (text === undefined || !type) return call.fail('notFound', 'the page has no such file')
-    replyPacked(call, type, text)
+    replyCompressed(call, type, text)
   }
   return [
     { method: 'GET', path: '/', isOpen: true, handle: page },
@@ -61,7 +61,12 @@ export function policyFor(addresses: readonly string[]): string {
 }
 
 /** Replies with text, compressed if the client accepts gzip. */
-export function replyPacked(call: Call, type: string, text: string, headers: Headers = []): void {
+export function replyCompressed(
+  call: Call,
+  type: string,
+  text: string,
+  headers: Headers = [],
+): void {
   const all = ['Content-Type', `${type}; charset=utf-8`, ...headers]
   const packed = gzipIfAccepted(text, call.header('accept-encoding'))
   if (packed) call.reply(200, [...all, 'Content-Encoding', 'gzip'], packed)

@@ -4,19 +4,22 @@
  * A gap runs from the last message of one leader to the first message of the next. Both ends are
  * read from the same server's clock, so clock skew does not affect it.
  */
-import type { Reign } from '../../page/snapshot.ts'
-import { REIGNS_MAX, type SeenReign } from '../../protocol/cluster/recent.ts'
+import type { LeadershipPeriod } from '../../page/snapshot.ts'
+import { LEADER_PERIODS_MAX, type ReportedLeaderPeriod } from '../../protocol/cluster/recent.ts'
 
 export interface Witness {
   readonly id: string
   /** When the server replied. */
   readonly atMs: number
   /** The server's leader history, under its serialized name. */
-  readonly reigns: readonly SeenReign[]
+  readonly reigns: readonly ReportedLeaderPeriod[]
 }
 
 /** @param present The current leader. */
-export function reignsOf(witnesses: readonly Witness[], present: string | null): Reign[] {
+export function mergeLeaderHistories(
+  witnesses: readonly Witness[],
+  present: string | null,
+): LeadershipPeriod[] {
   const sightings = witnesses.flatMap(({ id, atMs, reigns }) =>
     reigns.map((period, at) => ({ ...period, id, atMs, before: reigns[at - 1] })),
   )
@@ -42,10 +45,10 @@ export function reignsOf(witnesses: readonly Witness[], present: string | null):
       ...(gap && !isSure ? { seenBy: gap.id } : {}),
     }
   })
-  const ended = all.map((period, at): Reign => {
+  const ended = all.map((period, at): LeadershipPeriod => {
     const next = all[at + 1]
     if (!next) return period.leader === present ? { ...period, untilMs: null } : period
     return { ...period, untilMs: Math.min(period.untilMs, next.fromMs - (next.gapMs ?? 0)) }
   })
-  return ended.slice(-REIGNS_MAX)
+  return ended.slice(-LEADER_PERIODS_MAX)
 }

@@ -5,7 +5,7 @@
  * It expires eventually, because another program may reuse the address.
  */
 
-import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
+import { type Address, addressText, isWildcardAddress } from '../../io/io.ts'
 import type { Report } from '../../protocol/cluster/balancer.ts'
 import type { HeardBalancer } from '../../server/peers/balancer-link.ts'
 
@@ -40,7 +40,7 @@ export class Origins {
 
 /** A process that reports `0.0.0.0`, as under `store up`, runs on the queried host. */
 export function seenFrom(asked: string, addresses: readonly Address[]): Address[] {
-  return addresses.map(({ host, port }) => ({ host: isEveryAddress(host) ? asked : host, port }))
+  return addresses.map(({ host, port }) => ({ host: isWildcardAddress(host) ? asked : host, port }))
 }
 
 /** The HTTP addresses of servers. */
@@ -49,7 +49,7 @@ export function httpOf(servers: readonly Pick<Report, 'cip' | 'hport'>[]): Addre
 }
 
 /** The HTTP addresses of all servers, in any shard, that load balancers have reported. */
-export function serversToldBy(balancers: readonly HeardBalancer[]): Address[] {
+export function serversReportedBy(balancers: readonly HeardBalancer[]): Address[] {
   return httpOf(
     balancers.flatMap(({ said }) => [...(said?.servers ?? []), ...(said?.neighbours ?? [])]),
   )

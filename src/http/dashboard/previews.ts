@@ -2,10 +2,10 @@
 
 import { isDiskFull, mayBeStuck } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
-import { movingIn } from '../../admin/observation.ts'
+import { migrationProgress } from '../../admin/observation.ts'
 import { faultsOf, isMember, votesOf } from '../../admin/observed-shard.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
-import { describeMove } from '../../admin/reshard.ts'
+import { describeResharding } from '../../admin/reshard.ts'
 import { describeVotes } from '../../admin/roles.ts'
 import { addressText } from '../../io/io.ts'
 import type { Preview } from '../../page/snapshot.ts'
@@ -117,7 +117,7 @@ function resharding(count: number, observation: Observation): Effects {
   if (live < needed) {
     return `${count} shards need ${needed} servers, and ${live} answer: start ${needed - live} more.`
   }
-  const lines = describeMove(observation, count).split(/\n */)
+  const lines = describeResharding(observation, count).split(/\n */)
   const isFragile = !isSingle && live < 3 * count
   return [
     ...lines.map((line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`),
@@ -132,7 +132,7 @@ function resharding(count: number, observation: Observation): Effects {
 }
 
 function stopping(observation: Observation): Effects {
-  if (movingIn(observation) === null) return 'No migration is in progress.'
+  if (migrationProgress(observation) === null) return 'No migration is in progress.'
   return [
     'The batch in flight completes; then the migration stops.',
     'Keys that have moved stay where they are, and all can be used. Shards may be unequal.',

@@ -37,8 +37,8 @@ export function keepRecord(
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
       ...seconds.last(isAll ? SECONDS_MAX : INCREMENT_S, nowMs),
-      refusals: server.node?.tally.recentRefusals(nowMs) ?? [],
-      reigns: server.node?.info.reigns.asOf(nowMs) ?? [],
+      refusals: server.replica?.metrics.recentRefusals(nowMs) ?? [],
+      reigns: server.replica?.info.leaderHistory.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
       silentBalancers: silent.map(({ address }) => addressText(address)),
       plan: planOf(server),
@@ -57,15 +57,15 @@ export function planOf({ shards }: Server): Recent['plan'] {
   return plan && { number: plan.number, firsts: plan.firsts, isHeld: plan.isHeld }
 }
 
-function countersOf({ gateway, node }: Server): Counters {
+function countersOf({ gateway, replica }: Server): Counters {
   const counts: Readonly<Record<string, number>> = gateway.stats.counts
   const sum = (names: readonly string[]) =>
     names.reduce((all, name) => all + (counts[name] ?? 0), 0)
   return {
     reads: sum(READS),
     writes: sum(WRITES),
-    refused: { ...node?.tally.refused },
-    syncs: [...(node?.info.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
-    syncS: node?.info.logSyncTimes.sumS ?? 0,
+    refused: { ...replica?.metrics.refused },
+    syncs: [...(replica?.info.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
+    syncS: replica?.info.logSyncTimes.sumS ?? 0,
   }
 }

@@ -1,9 +1,9 @@
 /** Assembles the web page's routes for a server or a load balancer. */
 
-import { ofNewVersion } from '../../admin/ask-leader.ts'
+import { withEndMarker } from '../../admin/ask-leader.ts'
 import type { Cluster } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
-import { wantsLogin } from '../../admin/observation.ts'
+import { isLoginRequired } from '../../admin/observation.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
 import { ask } from '../../client/balancer-client.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
@@ -17,10 +17,10 @@ import type { EventLog } from '../events.ts'
 import type { Route } from '../routes.ts'
 import { shared } from '../shared.ts'
 import { changeRoutes } from './changes.ts'
-import { fileRoutes, type PageFiles, replyPacked } from './files.ts'
-import { httpOf, httpOfBalancers, Origins, seenFrom, serversToldBy } from './origins.ts'
+import { fileRoutes, type PageFiles, replyCompressed } from './files.ts'
+import { httpOf, httpOfBalancers, Origins, seenFrom, serversReportedBy } from './origins.ts'
 import { keepRecord, planOf, recentEvents } from './record.ts'
-import { snapshotOf, type Told } from './snapshot.ts'
+import { type ServerHistory, snapshotOf } from './snapshot.ts'
 
 /** How long a snapshot is cached for all open pages. */
 const SHARED_MS = 500
@@ -49,7 +49,7 @@ interface PageHost {
 export function pageOfServer(server: Server, parts: PageParts) {
   const { io, events } = parts
   const origins = new Origins()
-  const servers = () => serversToldBy(server.balancers)
+  const servers = () => serversReportedBy(server.balancers)
   const look = () => {
     const balancers = httpOfBalancers(server.balancers, server.clientHosts[0] ?? '')
     origins.see([...servers(), ...balancers], io.clock.monotonicMs())
@@ -60,7 +60,8 @@ export function pageOfServer(server: Server, parts: PageParts) {
     return origins.all(names, asked)
   }
   const { gateway } = server
-  const hasMoved = () => (gateway.isDivided && !gateway.node) || server.report().was !== undefined
+  const hasMoved = () =>
+    (gateway.isSharded && !gateway.replica) || server.report().was !== undefined
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
     ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
@@ -115,7 +116,7 @@ export function pageRoutes(
         access,
         addresses: addresses(call),
       }
-      replyPacked(call, 'application/json', JSON.stringify(whole))
+      replyCompressed(call, 'application/json', JSON.stringify(whole))
     } catch (error) {
       call.fail('notRead', (error as Error).message)
     }
@@ -132,13 +133,17 @@ function lacksVoters(observation: Observation): boolean {
 
 function accessOf({ user }: Call, observation: Observation): Access {
   if (user) return { right: user.right, prefix: textOf(user.prefix) }
-  if (wantsLogin(observation)) return { right: 'login', prefix: '' }
+  if (isLoginRequired(observation)) return { right: 'login', prefix: '' }
   return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }
 }
 
 /** Queries the servers that just replied, omitting any that has since failed or is too old. */
-async function askRecords(io: Io, observation: Observation, isAll: boolean): Promise<Told[]> {
-  const request = ofNewVersion(isAll ? 'stats recent all' : 'stats recent')
+async function askRecords(
+  io: Io,
+  observation: Observation,
+  isAll: boolean,
+): Promise<ServerHistory[]> {
+  const request = withEndMarker(isAll ? 'stats recent all' : 'stats recent')
   const members = overviewOf(observation).members.filter(({ id }) => observation.told.has(id))
   const records = members.map(async ({ id, cip: host, cport: port }) => {
     const lines = await ask(io, { host, port }, request, 'server', TIMEOUT_MS).catch(() => [])

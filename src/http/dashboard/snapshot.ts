@@ -2,7 +2,7 @@
 
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
 import type { Observation } from '../../admin/observation.ts'
-import { isUnresponsive, movingIn } from '../../admin/observation.ts'
+import { isUnresponsive, migrationProgress } from '../../admin/observation.ts'
 import {
   isFarBehind,
   isLagReliable,
@@ -12,10 +12,17 @@ import {
 import { overviewOf, type ShardOverview, shardsOf } from '../../admin/overview.ts'
 import { describeVotes, roleOf } from '../../admin/roles.ts'
 import { addressText } from '../../io/io.ts'
-import type { ClusterEvent, Move, Second, ServerRow, Shard, Snapshot } from '../../page/snapshot.ts'
+import type {
+  ClusterEvent,
+  Migration,
+  Second,
+  ServerRow,
+  Shard,
+  Snapshot,
+} from '../../page/snapshot.ts'
 import { HASHES, overlap } from '../../protocol/cluster/hash-ranges.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
-import { reignsOf } from './leader-history.ts'
+import { mergeLeaderHistories } from './leader-history.ts'
 import { verdictOf } from './verdict.ts'
 
 /** The limit for all servers combined. */
@@ -24,21 +31,21 @@ const EVENTS_MAX = 300
 const COUNTED_MS = 500
 
 /** A server's `stats recent` reply, and when it arrived. */
-export interface Told extends Recent {
+export interface ServerHistory extends Recent {
   readonly id: string
   readonly address: string
   readonly atMs: number
 }
 
-export interface Heard {
+export interface SnapshotInput {
   readonly atMs: number
   readonly observation: Observation
-  readonly records: readonly Told[]
+  readonly records: readonly ServerHistory[]
   /** The load balancer's own events, if a load balancer builds the snapshot. */
   readonly ownEvents: readonly ClusterEvent[]
 }
 
-export function snapshotOf(heard: Heard): Omit<Snapshot, 'from' | 'access' | 'addresses'> {
+export function snapshotOf(heard: SnapshotInput): Omit<Snapshot, 'from' | 'access' | 'addresses'> {
   const { atMs, observation, records, ownEvents } = heard
   const { cluster, members } = overviewOf(observation)
   const shards = shardsOf(observation)
@@ -56,7 +63,11 @@ export function snapshotOf(heard: Heard): Omit<Snapshot, 'from' | 'access' | 'ad
   }
 }
 
-function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: Heard): Shard {
+function shardOf(
+  known: ShardOverview,
+  all: readonly MemberOverview[],
+  heard: SnapshotInput,
+): Shard {
   const { shard, leader, ranges, membership } = known
   const members = all.filter(({ id }) => known.members.includes(id))
   // A non-member may report the terms of another cluster.
@@ -64,7 +75,7 @@ function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: He
     members.some((one) => one.id === id && isMember(one)),
   )
   const sinceMs = heard.atMs - 1_000 * SECONDS_MAX
-  const history = reignsOf(witnesses, leader)
+  const history = mergeLeaderHistories(witnesses, leader)
   return {
     ...{ shard, leader, ranges },
     membership: `${describeVotes(known)}${membership === null ? '' : `; ${membership}`}`,
@@ -76,7 +87,7 @@ function shardOf(known: ShardOverview, all: readonly MemberOverview[], heard: He
   }
 }
 
-function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): ServerRow {
+function rowOf(member: MemberOverview, { atMs, observation, records }: SnapshotInput): ServerRow {
   const { id, cip, cport, uptimeS, lastHeardMsAgo, readsPerSecond, writesPerSecond } = member
   const syncUs = records.find((record) => record.id === id)?.syncUs ?? null
   const isSilent = isMember(member) && isUnresponsive(member, observation)
@@ -99,7 +110,10 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: Heard): S
   }
 }
 
-function moveOf(shards: readonly ShardOverview[], { observation, records }: Heard): Move | null {
+function moveOf(
+  shards: readonly ShardOverview[],
+  { observation, records }: SnapshotInput,
+): Migration | null {
   const [plan] = records.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.number - a.number)
   const { firsts = [], isHeld = false } = plan ?? {}
   const parts = shards.flatMap(({ shard: from, ranges }) =>
@@ -109,14 +123,14 @@ function moveOf(shards: readonly ShardOverview[], { observation, records }: Hear
       return moving.flatMap((range) => (range ? [{ range, from, to }] : []))
     }),
   )
-  const text = movingIn(observation)
+  const text = migrationProgress(observation)
   if (text !== null) return { text, isStopped: false, count: firsts.length, parts }
   return isHeld && parts.length > 0
     ? { text: 'reshard again to resume it', isStopped: true, count: firsts.length, parts }
     : null
 }
 
-function requestsOf({ atMs: nowMs, records }: Heard): Second[] {
+function requestsOf({ atMs: nowMs, records }: SnapshotInput): Second[] {
   const seconds = new Map<number, Second>()
   for (const { atMs, countedMsAgo, requests } of records) {
     const lastS = Math.round((atMs - countedMsAgo) / 1_000)

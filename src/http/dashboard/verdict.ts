@@ -1,7 +1,7 @@
 /** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
 import { listed } from '../../admin/format.ts'
 import { isDiskFull } from '../../admin/gauges.ts'
-import { movingIn, type Observation, wantsLogin } from '../../admin/observation.ts'
+import { isLoginRequired, migrationProgress, type Observation } from '../../admin/observation.ts'
 import {
   faultsOf,
   isFarBehind,
@@ -38,11 +38,11 @@ function sentenceOf(problems: readonly Problem[], observation: Observation): str
   }
   if (worst?.severity === 'critical') return `${worst.summary}: ${worst.impact}.`
   // Memory may be full, for example, which a load balancer cannot see.
-  if (wantsLogin(observation)) {
+  if (isLoginRequired(observation)) {
     return `${worst?.summary ?? 'All servers answer'}; log in to see whether all requests are served.`
   }
   const well =
-    movingIn(observation) === null
+    migrationProgress(observation) === null
       ? 'The cluster is healthy'
       : 'The cluster is healthy and migrating keys'
   return `${worst?.summary ?? well}; ${worst?.impact ?? 'reads and writes continue'}.`

@@ -3,7 +3,7 @@
  * is enough to find every peer and load balancer. Pure.
  */
 
-import { type Address, addressText, isEveryAddress } from '../../io/io.ts'
+import { type Address, addressText, isWildcardAddress } from '../../io/io.ts'
 
 /** A node's ports step down from its HTTP port, or up if that would reach privileged ports. */
 const STEP = 1_000
@@ -11,7 +11,7 @@ const LOWEST_PORT = 1_024
 /** The first nodes of the view, up to this many, also run a load balancer. */
 const BALANCERS_MAX = 3
 
-export interface NodePlaces {
+export interface NodeAddresses {
   readonly http: Address
   /** For memcached clients. */
   readonly client: Address
@@ -21,7 +21,7 @@ export interface NodePlaces {
   readonly balancerServer: Address
 }
 
-export function placesOf(http: Address): NodePlaces {
+export function nodeAddressesOf(http: Address): NodeAddresses {
   const { host, port } = http
   const step = port - 4 * STEP >= LOWEST_PORT ? -STEP : STEP
   return {
@@ -39,7 +39,7 @@ export function socketAddressOf(server: { cip: string; cport: number; sport: num
 }
 
 export interface NodePlan {
-  readonly self: NodePlaces
+  readonly self: NodeAddresses
   /** The socket addresses of all nodes, in order. */
   readonly view: readonly string[]
   /** Where servers find the load balancers. */
@@ -53,10 +53,10 @@ export interface NodePlan {
  */
 export function planOf(self: Address, nodes: readonly Address[], shardCount?: number): NodePlan {
   const own = addressText(self)
-  const byAddress = new Map(nodes.map((node) => [addressText(node), placesOf(node)]))
+  const byAddress = new Map(nodes.map((node) => [addressText(node), nodeAddressesOf(node)]))
   const view = [...byAddress.keys()]
-  const places = [...byAddress.set(own, placesOf(self)).values()]
-  const everywhere = places.find(({ http }) => isEveryAddress(http.host))
+  const places = [...byAddress.set(own, nodeAddressesOf(self)).values()]
+  const everywhere = places.find(({ http }) => isWildcardAddress(http.host))
   if (everywhere) {
     const { host } = everywhere.http
     throw new Error(`other nodes can't reach ${host}: give each node an address of its own`)
@@ -70,7 +70,7 @@ export function planOf(self: Address, nodes: readonly Address[], shardCount?: nu
   }
   const first = view.slice(0, BALANCERS_MAX)
   return {
-    self: placesOf(self),
+    self: nodeAddressesOf(self),
     view,
     balancers: places.slice(0, first.length).map(({ balancerServer }) => balancerServer),
     hasBalancer: first.includes(own),
@@ -78,7 +78,7 @@ export function planOf(self: Address, nodes: readonly Address[], shardCount?: nu
 }
 
 /** The HTTP ports of nodes on one host must not be a small multiple of 1000 apart. */
-function refuseClashes(places: readonly NodePlaces[]): void {
+function refuseClashes(places: readonly NodeAddresses[]): void {
   const users = new Map<string, string>()
   for (const node of places) {
     const name = addressText(node.http)

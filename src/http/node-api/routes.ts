@@ -15,7 +15,7 @@ export interface LiveNode {
   readonly shard: number
 }
 
-export interface Sight {
+export interface ClusterView {
   /** In the order of the view. */
   readonly nodes: readonly LiveNode[]
   /** The key count of each shard; null for a shard without a leader. */
@@ -26,7 +26,7 @@ export interface Sight {
 export interface NodeCluster {
   /** The address of this node. */
   readonly self: string
-  look(): Promise<Sight>
+  look(): Promise<ClusterView>
   /** @returns false if the node is in the view already. */
   add(address: string): Promise<boolean>
   /** @returns false if the node is not in the view. */
@@ -36,7 +36,7 @@ export interface NodeCluster {
 export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl): Route[] {
   const shards = '/key-value-store-shard'
   const view = '/key-value-store-view'
-  const get = (path: string, handle: (call: Call, sight: Sight) => void): Route => ({
+  const get = (path: string, handle: (call: Call, sight: ClusterView) => void): Route => ({
     method: 'GET',
     path,
     handle: (call) =>
@@ -63,7 +63,7 @@ export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl
   ]
 }
 
-async function seeing(cluster: NodeCluster, handle: (sight: Sight) => void): Promise<void> {
+async function seeing(cluster: NodeCluster, handle: (sight: ClusterView) => void): Promise<void> {
   handle(await cluster.look())
 }
 
@@ -73,12 +73,12 @@ function addressesOf(nodes: readonly LiveNode[]): string {
 
 // ---------------------------------------------------------------- shards
 
-function answerShards(call: Call, { keyCounts }: Sight): void {
+function answerShards(call: Call, { keyCounts }: ClusterView): void {
   const message = 'Shard IDs retrieved successfully'
   answer(call, 200, { message, 'shard-ids': [...keyCounts.keys()].join() })
 }
 
-function answerOwnShard(call: Call, { nodes }: Sight, self: string): void {
+function answerOwnShard(call: Call, { nodes }: ClusterView, self: string): void {
   const own = nodes.find(({ address }) => address === self)
   if (!own) return refuse(call, 503, 'This node has not joined a shard yet')
   const message = 'Shard ID of the node retrieved successfully'
@@ -86,14 +86,14 @@ function answerOwnShard(call: Call, { nodes }: Sight, self: string): void {
 }
 
 /** The shard named in the path; null, after replying with 404, if it does not exist. */
-function shardIn(call: Call, { keyCounts }: Sight): number | null {
+function shardIn(call: Call, { keyCounts }: ClusterView): number | null {
   const shard = keyCounts.findIndex((_, index) => `${index}` === call.parameter)
   if (shard !== -1) return shard
   refuse(call, 404, 'Shard ID does not exist')
   return null
 }
 
-function answerMembers(call: Call, sight: Sight): void {
+function answerMembers(call: Call, sight: ClusterView): void {
   const shard = shardIn(call, sight)
   if (shard === null) return
   const members = addressesOf(sight.nodes.filter((node) => node.shard === shard))
@@ -101,7 +101,7 @@ function answerMembers(call: Call, sight: Sight): void {
   answer(call, 200, { message, 'shard-id-members': members })
 }
 
-function answerKeyCount(call: Call, sight: Sight): void {
+function answerKeyCount(call: Call, sight: ClusterView): void {
   const shard = shardIn(call, sight)
   if (shard === null) return
   const count = sight.keyCounts[shard] ?? null
@@ -149,7 +149,7 @@ async function runResharding(
 
 // ---------------------------------------------------------------- the view
 
-function answerView(call: Call, { nodes }: Sight): void {
+function answerView(call: Call, { nodes }: ClusterView): void {
   answer(call, 200, { message: 'View retrieved successfully', view: addressesOf(nodes) })
 }
 

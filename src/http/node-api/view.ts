@@ -10,13 +10,13 @@ import { explain } from '../../admin/explain.ts'
 import { observe } from '../../admin/observe.ts'
 import { isMember } from '../../admin/observed-shard.ts'
 import { type Overview, overviewOf } from '../../admin/overview.ts'
-import { divideKeys } from '../../admin/reshard.ts'
+import { reshardCluster } from '../../admin/reshard.ts'
 import { addressText, type Io, sleep } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ShardControl } from '../../server/shards/control.ts'
 import { shared } from '../shared.ts'
 import { type NodePlan, socketAddressOf } from './ports.ts'
-import type { NodeCluster, Sight } from './routes.ts'
+import type { ClusterView, NodeCluster } from './routes.ts'
 
 /** The error that a node returns while its server is stopped. */
 export const DELETED =
@@ -62,9 +62,9 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
     })
   }
 
-  async look(): Promise<Sight> {
+  async look(): Promise<ClusterView> {
     const overview = await this.#look()
-    const sight = sightOf(overview, this.#options.plan.view)
+    const sight = clusterViewOf(overview, this.#options.plan.view)
     for (const { address } of sight.nodes) {
       if (this.#seen.size < SEEN_MAX) this.#seen.add(address)
     }
@@ -111,7 +111,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
 
   async reshard(count: number): Promise<string | null> {
     const say = (line: string) => this.#options.logger.info({}, `resharding: ${line}`)
-    return divideKeys(this.#cluster, count, RESHARD_MS, say).then(() => null, explain)
+    return reshardCluster(this.#cluster, count, RESHARD_MS, say).then(() => null, explain)
   }
 
   async addMember(address: string, shard: number): Promise<string | null> {
@@ -160,7 +160,10 @@ function askToBegin(address: string): void {
   }).catch(() => {})
 }
 
-export function sightOf({ members, leader, shards }: Overview, view: readonly string[]): Sight {
+export function clusterViewOf(
+  { members, leader, shards }: Overview,
+  view: readonly string[],
+): ClusterView {
   const rank = (address: string) => {
     const place = view.indexOf(address)
     return place === -1 ? view.length : place

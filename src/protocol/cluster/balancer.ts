@@ -31,7 +31,7 @@ import {
   type Shape,
   shaped,
 } from './shape.ts'
-import { ENDED_MAX, SHARDS_MAX, type ShardPlace } from './shard-map.ts'
+import { ENDED_MAX, SHARDS_MAX, type ShardPosition } from './shard-map.ts'
 import {
   type ClientAccess,
   isClientAccess,
@@ -83,7 +83,7 @@ export interface Report extends ServerAddress {
   /** The hash ranges that its shard owns; absent while the shard has its initial range. */
   readonly ranges?: readonly HashRange[] | undefined
   /** The latest resharding plan known to the server, if any. */
-  readonly division?: Division | undefined
+  readonly division?: ReshardingPlan | undefined
   /** Its load balancers that do not support shards, as `host:port`. */
   readonly olderBalancers?: readonly string[] | undefined
   /** The peer protocol version (versions.ts); absent before version 3. */
@@ -98,7 +98,7 @@ export interface Report extends ServerAddress {
 }
 
 /** The part of a `Plan` (shard-map.ts) that load balancers need. */
-export interface Division {
+export interface ReshardingPlan {
   /** The plan with the highest number wins. */
   readonly number: number
   /** The target number of shards that own keys. */
@@ -162,7 +162,7 @@ export type ToServer =
       /** Why a new server must not join yet. Old versions ignore this and join. */
       readonly waits?: string | undefined
       /** The server's current or assigned shard; absent in an unsharded cluster. */
-      readonly shard?: ShardPlace | undefined
+      readonly shard?: ShardPosition | undefined
       /** Servers of the other shards; absent if the load balancer does not support shards. */
       readonly neighbours?: readonly Neighbour[] | undefined
       /** The load balancer's HTTP address; has no host if it listens on all addresses. */
@@ -178,7 +178,7 @@ export type ToServer =
       /** Echoes `place` from `register`. */
       readonly place?: number | undefined
       /** The new group's shard; absent in an unsharded cluster. */
-      readonly shard?: ShardPlace | undefined
+      readonly shard?: ShardPosition | undefined
       /** Bootstrap with a replication factor of 1. */
       readonly isSingle?: boolean | undefined
     }
@@ -191,7 +191,7 @@ export const SERVERS_MAX = 64
 /** The maximum length of a zone name. That datagram contains one per server. */
 export const ZONE_LENGTH_MAX = 100
 /** The maximum number of processes tracked per server ID. */
-export const LIVES_MAX = 8
+export const INCARNATIONS_MAX = 8
 /** The maximum number of load balancers listed in a report. */
 export const BALANCERS_MAX = 8
 
@@ -224,7 +224,7 @@ const REPORT: Shape = {
   commitIndex: isCount,
   appliedIndex: isCount,
   life: optional(isName),
-  others: optional(listOf(isName, LIVES_MAX)),
+  others: optional(listOf(isName, INCARNATIONS_MAX)),
   runsMs: optional(isCount),
   directory: optional(isText),
   waits: optional(isText),
@@ -272,7 +272,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
     ),
     place: isCount,
     refused: optional(isText),
-    others: optional(listOf(isName, LIVES_MAX)),
+    others: optional(listOf(isName, INCARNATIONS_MAX)),
     copy: optional(isName),
     waits: optional(isText),
     shard: optional(shaped(SHARD)),

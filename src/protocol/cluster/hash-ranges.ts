@@ -57,7 +57,7 @@ export function difference(
 }
 
 /** @returns the union of `ranges` and `added`, sorted, with adjacent ranges merged. */
-export function withPiece(ranges: readonly HashRange[], added: HashRange): HashRange[] {
+export function withRange(ranges: readonly HashRange[], added: HashRange): HashRange[] {
   const all = [...without(ranges, added), added].sort((a, b) => a[0] - b[0])
   const joined: [number, number][] = []
   for (const [first, last] of all) {

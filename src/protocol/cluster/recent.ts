@@ -12,7 +12,7 @@ import {
 } from './shape.ts'
 import { SHARDS_MAX } from './shard-map.ts'
 
-export const REIGNS_MAX = 32
+export const LEADER_PERIODS_MAX = 32
 export const SECONDS_MAX = 15 * 60
 export const EVENTS_MAX = 100
 const NAMES_MAX = 64
@@ -20,7 +20,7 @@ const START = 'STAT recent '
 
 export interface Recent {
   /** Leader history. Like all property names here, `reigns` is part of the JSON format. */
-  readonly reigns: readonly SeenReign[]
+  readonly reigns: readonly ReportedLeaderPeriod[]
   /** One entry per second, newest last. */
   readonly requests: readonly Requests[]
   /** When the newest second ended. */
@@ -43,7 +43,7 @@ export interface Recent {
 export type Requests = readonly [reads: number, writes: number, errors: number]
 
 /** A leadership period, as observed by this server. */
-export interface SeenReign {
+export interface ReportedLeaderPeriod {
   readonly term: number
   readonly leader: string
   readonly firstMsAgo: number
@@ -65,7 +65,7 @@ const orNull =
 const SHAPE = {
   reigns: listOf(
     shaped({ term: isCount, leader: isName, firstMsAgo: isCount, lastMsAgo: isCount }),
-    REIGNS_MAX,
+    LEADER_PERIODS_MAX,
   ),
   requests: listOf(listOf(isCount, 3), SECONDS_MAX),
   countedMsAgo: isCount,

@@ -17,20 +17,20 @@ import { hashOf } from '../key-hash.ts'
 import { HASHES, type HashRange, isIn } from './hash-ranges.ts'
 
 /** A shard's index and the total shard count. */
-export interface ShardPlace {
+export interface ShardPosition {
   readonly index: number
   readonly count: number
 }
 
 /** Only the owner's log is authoritative for a hash range; what other shards know is a hint. */
-export interface ShardState extends ShardPlace {
+export interface ShardState extends ShardPosition {
   /** Absent until the first migration; until then the shard owns its equal share. */
-  readonly moves?: Moves | undefined
+  readonly moves?: MigrationState | undefined
   /** Server count left after an operator moved a server out. Not rebalanced until the next plan. */
   readonly serversMin?: number | undefined
 }
 
-export interface Moves {
+export interface MigrationState {
   /** Increases with each range change. If two shards claim a hash, the higher epoch wins. */
   readonly epoch: number
   readonly ranges: readonly HashRange[]
@@ -41,9 +41,9 @@ export interface Moves {
   /** The epoch since which the shard has continuously owned all its other ranges. */
   readonly since: number
   /** `gift` is the serialized name of the outgoing migration. Items stay until imported. */
-  readonly gift: Gift | null
+  readonly gift: OutgoingMigration | null
   /** The outcome of the last migration from each source shard, by original group ID. */
-  readonly taken: Readonly<Record<string, Taken>>
+  readonly taken: Readonly<Record<string, MigrationOutcome>>
   /** Offset for command sequence numbers; keeps new CAS uniques above those of imported items. */
   readonly firstPlace: number
   readonly plan: Plan | null
@@ -57,7 +57,7 @@ export interface Moves {
 }
 
 /** A hash range that is migrating to another shard. */
-export interface Gift {
+export interface OutgoingMigration {
   /** The source shard's epoch when the migration started. */
   readonly id: number
   readonly range: HashRange
@@ -65,7 +65,7 @@ export interface Gift {
   readonly to: string
 }
 
-export interface Taken {
+export interface MigrationOutcome {
   readonly id: number
   /** Whether the target accepted the range. If not, it returns to the source. */
   readonly isTaken: boolean
@@ -98,23 +98,23 @@ export interface PlanSettings {
 }
 
 /** The settings that a shard inherits from its first plan; none for the initial shards. */
-export function firstSettings(before: ShardState, next: ShardState): PlanSettings {
+export function initialSettings(before: ShardState, next: ShardState): PlanSettings {
   const { plan, had } = before.moves ?? {}
   return plan === null && had?.length === 0 ? (next.moves?.plan?.settings ?? {}) : {}
 }
 
 /** The state of a new group. Shards added after the cluster's bootstrap start without keys. */
-export function foundedState(groupId: string, position: ShardPlace): ShardState {
+export function bootstrapState(groupId: string, position: ShardPosition): ShardState {
   const isLater = GROUP_ID.exec(groupId)?.[3] !== undefined
   return isLater ? { ...position, moves: NO_KEYS } : position
 }
 
-const NO_KEYS: Moves = {
+const NO_KEYS: MigrationState = {
   ...{ epoch: 0, ranges: [], had: [], returned: null, since: 0 },
   ...{ gift: null, taken: {}, firstPlace: 0, plan: null },
 }
 
-export function movesOf(state: ShardState): Moves {
+export function migrationStateOf(state: ShardState): MigrationState {
   if (state.moves) return state.moves
   const ranges = rangesOf(state)
   return { ...NO_KEYS, ranges, had: ranges }
@@ -133,7 +133,7 @@ export function rangesOf(state: ShardState): readonly HashRange[] {
   return moves ? moves.ranges : [rangeOf(state)]
 }
 
-export function hasHash(state: ShardState, hash: number): boolean {
+export function ownsHash(state: ShardState, hash: number): boolean {
   const { moves } = state
   if (!moves) return shardOfHash(hash, state.count) === state.index
   if (moves.isUnsure) return false
@@ -146,8 +146,8 @@ export function hasHash(state: ShardState, hash: number): boolean {
  * migrated away and back since then: earlier requests may have been rejected in between, and their
  * retries would be applied after this one.
  */
-export function takesHash(state: ShardState, hash: number, epoch: number): boolean {
-  if (!hasHash(state, hash)) return false
+export function acceptsHash(state: ShardState, hash: number, epoch: number): boolean {
+  if (!ownsHash(state, hash)) return false
   const { moves } = state
   if (!moves || epoch === Number.POSITIVE_INFINITY) return true
   const { returned, since } = moves
@@ -171,13 +171,13 @@ export function shardOfKey(key: string, count: number): number {
 }
 
 /** A shard's equal share of the hash space. */
-export function rangeOf({ index, count }: ShardPlace): HashRange {
+export function rangeOf({ index, count }: ShardPosition): HashRange {
   const firstOf = (shard: number) => Math.ceil((shard * HASHES) / count)
   return [firstOf(index), firstOf(index + 1) - 1]
 }
 
 /** Splits the hash space equally. @returns the first hash of each range (`Plan.firsts`). */
-export function equalFirsts(count: number): number[] {
+export function equalBoundaries(count: number): number[] {
   return Array.from({ length: count }, (_, index) => rangeOf({ index, count })[0])
 }
 

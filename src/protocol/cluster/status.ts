@@ -38,7 +38,7 @@ export interface ClusterStatus {
   /** Conditions observed by the responding process; absent in old versions. */
   readonly conditions?: readonly HealthCondition[]
   /** The responding process's peer transport; absent in old versions. */
-  readonly gate?: GateStatus
+  readonly gate?: PeerTransportStatus
   /** The responding process's client security requirements; absent in old versions. */
   readonly access?: ClientAccess
 }
@@ -74,7 +74,7 @@ export const DROP_REASONS = {
 export type DropReason = keyof typeof DROP_REASONS
 
 /** How a process authenticates its traffic with servers and load balancers. */
-export interface GateStatus {
+export interface PeerTransportStatus {
   /** The IDs of the accepted cluster keys. The first key is used for sending. */
   readonly keys: readonly string[]
   readonly acceptsPlain: boolean

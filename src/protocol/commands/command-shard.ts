@@ -9,18 +9,18 @@ const LF = 10
 const BASE64 = Buffer.from(' base64\r\n')
 
 /** The shard that owns a hash, a shard by its index, or all shards (null). */
-export type CommandGoal =
+export type CommandRoute =
   | { readonly hash: number }
   | { readonly shard: number }
   | { readonly shard: null }
 
-const TO_ALL: CommandGoal = { shard: null }
+const TO_ALL: CommandRoute = { shard: null }
 
 /**
  * An idempotent write goes to its session's shard, which knows whether it was already applied. An
  * `open` goes to the shard that it names, and a `flush_all` to all shards.
  */
-export function goalOf(command: Buffer): CommandGoal {
+export function routeOfCommand(command: Buffer): CommandRoute {
   if (isOnceAt(command, 0)) {
     const { session, end } = readOnce(command, 0)
     return hasKey(command, end) ? { shard: shardOfSession(session) } : TO_ALL

@@ -22,12 +22,12 @@ export const MOVED_REPLY = 'MOVED'
  * The reply to an idempotent write whose key has migrated: nothing was stored, but its sequence
  * number is consumed. The index of the owning shard follows, if it is known.
  */
-export const MOVED_NUMBER = 'SERVER_ERROR not stored: its key has moved to another shard'
+export const KEY_MOVED_ERROR = 'SERVER_ERROR not stored: its key has moved to another shard'
 
 /** @returns the shard to retry at; null if it is not known yet; undefined for any other reply. */
 export function shardMovedTo(reply: string): number | null | undefined {
-  if (!reply.startsWith(MOVED_NUMBER)) return undefined
-  const shard = reply.slice(MOVED_NUMBER.length + 1)
+  if (!reply.startsWith(KEY_MOVED_ERROR)) return undefined
+  const shard = reply.slice(KEY_MOVED_ERROR.length + 1)
   return /^\d{1,2}$/.test(shard) ? Number(shard) : null
 }
 /** The maximum number of items that one `wipe` deletes. */
@@ -55,7 +55,7 @@ export function loadLine(item: LoadedItem): Buffer {
 const LINE = /^(?:wipe \d+ \d+|load \S+ \d+ \d+ \d+ \d+ \d+ \d+(?: base64)?)\r\n/
 
 /** Whether this version knows the line. */
-export function isKnownMovingLine(command: Buffer): boolean {
+export function isKnownMigrationLine(command: Buffer): boolean {
   if (command.equals(MOVED)) return true
   const lineEnd = command.indexOf(LF) + 1
   return LINE.test(command.toString('latin1', 0, lineEnd))

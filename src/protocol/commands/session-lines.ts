@@ -22,7 +22,7 @@
  * across shards, and a misrouted write is never mistaken for one of another session.
  */
 
-import type { ShardPlace } from '../cluster/shard-map.ts'
+import type { ShardPosition } from '../cluster/shard-map.ts'
 import { hasVerb } from './table.ts'
 
 const ZERO = 48
@@ -72,7 +72,7 @@ const OPEN_CLIENT_LINE = /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d))?(?: of [
  * Parses the shard of an `open client` line.
  * @returns null if the line names no shard; undefined for any other command.
  */
-export function shardToOpenIn(command: Buffer): ShardPlace | null | undefined {
+export function shardToOpenIn(command: Buffer): ShardPosition | null | undefined {
   if (!isOpen(command)) return undefined
   const match = OPEN_CLIENT_LINE.exec(command.toString('latin1'))
   if (!match) return undefined

@@ -148,7 +148,7 @@ export class RequestDecoder {
    * Fast path for a chunk that is exactly one single-key get, when no earlier input is buffered.
    * @returns the key; null if the chunk must be passed to `push` instead.
    */
-  soleKey(chunk: Buffer): string | null {
+  singleGetKey(chunk: Buffer): string | null {
     if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return null
     const keyEnd = plainKeyEnd(chunk, 0, chunk.length)
     if (keyEnd < 0 || keyEnd + 2 < chunk.length) return null

@@ -13,7 +13,7 @@
  * new run.
  */
 import type { Disk, DiskFile } from '../../io/io.ts'
-import { isRoomFrom } from '../log/preallocation.ts'
+import { isPreallocatedFrom } from '../log/preallocation.ts'
 import { type LogEntry, RecordReader, type Seal } from '../log/record.ts'
 import type { Segment } from '../log/scan.ts'
 import {
@@ -82,7 +82,7 @@ export class LogSurvey {
   /** The highest commit index recorded in a seal. */
   commitIndex = 0
   /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
-  owed: EntryId = NO_ENTRY
+  repairTarget: EntryId = NO_ENTRY
 
   readonly #options: SurveyOptions
   readonly #segments: (Segment & { readonly file: DiskFile })[] = []
@@ -188,10 +188,10 @@ export class LogSurvey {
   }
 
   async #walk(): Promise<void> {
-    let owed = NO_ENTRY
+    let repairTarget = NO_ENTRY
     let next = Math.max(0, this.#nextAfter(-1))
     for (const [at, segment] of this.#segments.entries()) {
-      if (segment.header) owed = furthest(owed, segment.header.owed)
+      if (segment.header) repairTarget = furthest(repairTarget, segment.header.repairTarget)
       const knownCount = this.findings.length
       const isSuperseded = at < next
       const report = await (isSuperseded
@@ -200,7 +200,8 @@ export class LogSurvey {
       if (!isSuperseded) next = Math.max(at + 1, this.#nextAfter(at))
       this.#options.onSegment?.(report, this.findings.slice(knownCount))
     }
-    if (!isUpToDate({ term: this.lastTerm, index: this.lastIndex }, owed)) this.owed = owed
+    if (!isUpToDate({ term: this.lastTerm, index: this.lastIndex }, repairTarget))
+      this.repairTarget = repairTarget
   }
 
   /** The next segment that continues the entries now in effect; -1 if there is none. */
@@ -222,7 +223,7 @@ export class LogSurvey {
       },
       onSeal: () => report.sealCount++,
     })
-    if (!(await isRoomFrom(file, end))) {
+    if (!(await isPreallocatedFrom(file, end))) {
       const what = `invalid ${header ? 'record' : 'header'}; ${REPLACED}`
       this.findings.push({ kind: 'note', path, offset: header ? end : 0, what })
     }
@@ -265,12 +266,12 @@ export class LogSurvey {
       },
     }
     let end = await scanSegment(file, start, reader, visitor)
-    if (!(await isRoomFrom(file, end))) {
+    if (!(await isPreallocatedFrom(file, end))) {
       const lastSeal = await findLastSeal(file, end, reader)
       // A running server may have written there meanwhile. Once a seal is visible, everything
       // before it is complete.
       if (scan.rejection === null) end = await scanSegment(file, end, reader, visitor)
-      const isAllRead = lastSeal ? end >= lastSeal.end : await isRoomFrom(file, end)
+      const isAllRead = lastSeal ? end >= lastSeal.end : await isPreallocatedFrom(file, end)
       if (scan.rejection !== null || !isAllRead) {
         await this.#classifyTail(at, end, lastSeal?.seal ?? null, scan.rejection)
       }

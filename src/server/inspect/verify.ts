@@ -9,10 +9,10 @@
  */
 import type { Disk } from '../../io/io.ts'
 import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
-import { isKnownMovingLine } from '../../protocol/commands/migration-lines.ts'
+import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
 import {
-  KeystoreDamagedError,
+  KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
 } from '../keystore/keystore-file.ts'
@@ -21,7 +21,7 @@ import type { LogEntry } from '../log/record.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import { isUpToDate } from '../raft/term-runs.ts'
 import type { HardState } from '../raft/types.ts'
-import { decodePlace, PLACE } from '../relocation/fingerprint.ts'
+import { decodeFingerprint, PLACE } from '../relocation/fingerprint.ts'
 import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../snapshots/restore.ts'
 import { type DataDirectory, findData } from './data-directory.ts'
 import type { Finding } from './finding.ts'
@@ -34,7 +34,7 @@ export interface FileReport {
 }
 
 export interface Verdict {
-  readonly damageCount: number
+  readonly corruptionCount: number
   /** The log's last entry, and the last entry known to be committed. */
   readonly lastIndex: number
   readonly commitIndex: number
@@ -83,7 +83,7 @@ class Verifier {
     }
     await this.#noteLeftovers()
     const { lastIndex, commitIndex } = log
-    return { damageCount: this.#corruptionCount, lastIndex, commitIndex }
+    return { corruptionCount: this.#corruptionCount, lastIndex, commitIndex }
   }
 
   async #checkIdentity(): Promise<void> {
@@ -110,7 +110,7 @@ class Verifier {
     const path = this.#path(PLACE)
     const bytes = await this.#disk.readFile(path)
     if (bytes === null) return
-    const place = decodePlace(bytes)
+    const place = decodeFingerprint(bytes)
     if (!place) {
       const what =
         'the file is corrupt; on its next start the server asks its peers whether it is a copy'
@@ -187,15 +187,15 @@ class Verifier {
     if (log.segmentCount === 0 && (identity?.clusterId || covered)) {
       this.#report({ kind: 'damage', path: logDirectory, what: 'there is no log' })
     }
-    const { beginning, owed } = log
+    const { beginning, repairTarget } = log
     if (beginning && beginning.base.index > (covered?.index ?? 0)) {
       const { path, base } = beginning
       const what = `${describeGap(beginning)}, and no keystore file covers the gap; the missing entries must be replicated from another server`
       this.#report({ kind: 'damage', path, offset: 0, index: base.index, what })
     }
-    if (owed.index > 0 && !(covered && isUpToDate(covered, owed))) {
-      const what = `corruption truncated this log, which was durable up to entry ${owed.term}/${owed.index}; the missing entries must be replicated from another server`
-      this.#report({ kind: 'damage', path: logDirectory, index: owed.index, what })
+    if (repairTarget.index > 0 && !(covered && isUpToDate(covered, repairTarget))) {
+      const what = `corruption truncated this log, which was durable up to entry ${repairTarget.term}/${repairTarget.index}; the missing entries must be replicated from another server`
+      this.#report({ kind: 'damage', path: logDirectory, index: repairTarget.index, what })
     }
     if (log.commitIndex > log.lastIndex && this.#corruptionCount === 0) {
       const what = `entry ${log.commitIndex} was committed, and the log ends at ${log.lastIndex}`
@@ -284,7 +284,7 @@ export async function checkItems(
     onLine({ path, what: `${held}, as of entry ${term}/${index}${flush}` })
     return header
   } catch (error) {
-    if (!(error instanceof KeystoreDamagedError || error instanceof SyntaxError)) throw error
+    if (!(error instanceof KeystoreCorruptError || error instanceof SyntaxError)) throw error
     const what = error.message.startsWith(`${path}: `)
       ? error.message.slice(path.length + 2)
       : error.message
@@ -310,7 +310,8 @@ function describeGap({ base, before }: Beginning): string {
 
 function checkEntry({ body, config }: LogEntry): string | null {
   if (config || isRaftEntry(body)) return null
-  const isKnown = (part: Buffer) => isCanonical(part) || isRunLine(part) || isKnownMovingLine(part)
+  const isKnown = (part: Buffer) =>
+    isCanonical(part) || isRunLine(part) || isKnownMigrationLine(part)
   const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
   const text = unknown.toString('latin1', 0, 20)

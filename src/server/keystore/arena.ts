@@ -23,7 +23,7 @@ import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
 import { Copier, viewOf } from './copier.ts'
 import { free } from './free.ts'
 import type { ItemKey } from './item-key.ts'
-import { type Begun, OpenViews } from './open-views.ts'
+import { type Allocation, OpenViews } from './open-views.ts'
 
 /** Item state bits (`marks`): the value is stale; a client has won the right to recache it. */
 export const STALE = 1
@@ -155,7 +155,7 @@ const GIVE_BACK_FACTOR = 2
 /** Additional bytes that may be freed per change, regardless of its size. */
 const GIVE_BACK_BYTES = 2048
 
-interface Segment extends Begun {
+interface Segment extends Allocation {
   afterView: number
   readonly bytes: Buffer
   /** The same memory as `bytes`, as are `doubles` and `view`. */
@@ -167,7 +167,7 @@ interface Segment extends Begun {
   deadBytes: number
 }
 
-interface Large extends Begun {
+interface Large extends Allocation {
   readonly key: string
   readonly item: Item
   isFetched: boolean
@@ -348,7 +348,7 @@ export class Arena extends Records {
       this.larges[location - LARGE] = undefined
       this.#vacantLarges.push(location - LARGE)
       this.#largeBytes -= size
-      if (!this.#views.setAside(large)) this.#heldBytes -= size
+      if (!this.#views.pin(large)) this.#heldBytes -= size
       return size
     }
     const segment = this.segment(location)
@@ -625,7 +625,7 @@ export class Arena extends Records {
 
   /** Releases memory that no item needs; open views may still pin it. */
   #release(memory: Segment | Large): void {
-    if (!this.#views.setAside(memory)) this.#recycle(memory)
+    if (!this.#views.pin(memory)) this.#recycle(memory)
   }
 
   /** Recycles memory that neither an item nor a view needs. */

@@ -12,7 +12,7 @@ import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { Frames } from './frames.ts'
 import type { ItemKey } from './item-key.ts'
-import { type Begun, OpenViews } from './open-views.ts'
+import { type Allocation, OpenViews } from './open-views.ts'
 
 const PAGE_SLOTS_MIN = 16
 const PAGE_SLOTS_MAX = 512
@@ -25,7 +25,7 @@ const GIVE_BACK_COUNT = 4
 /** Maximum hash bits that select a page. At this depth, full pages grow instead of splitting. */
 const DEPTH_MAX = 17
 
-export interface Page extends Begun {
+export interface Page extends Allocation {
   /** Pairs of hash and location; location 0 is an empty slot. */
   readonly slots: Uint32Array
   count: number
@@ -34,7 +34,7 @@ export interface Page extends Begun {
 }
 
 /** A directory discarded by `clear`. A page may occupy several consecutive entries. */
-interface Cleared extends Begun {
+interface Cleared extends Allocation {
   readonly pages: Page[]
 }
 
@@ -136,7 +136,7 @@ export class HashIndex {
   /** Removes all keys at once. The pages are freed gradually. */
   clear(): void {
     const cleared = { pages: this.#directory, afterView: 0 }
-    if (!this.#views.setAside(cleared)) this.#unneeded.push(cleared.pages)
+    if (!this.#views.pin(cleared)) this.#unneeded.push(cleared.pages)
     this.#directory = [this.#createPage(PAGE_SLOTS_MIN, 0)]
     this.#depth = 0
   }
@@ -308,7 +308,7 @@ export class HashIndex {
 
   /** Frees a page, unless a view pins it. */
   #release(page: Page): void {
-    if (!this.#views.setAside(page)) this.#free(page)
+    if (!this.#views.pin(page)) this.#free(page)
   }
 
   #free({ slots }: Page): void {

@@ -19,7 +19,7 @@ export class ItemKey {
   }
 
   /** Points this key at a range of `bytes`, without copying. */
-  standsIn(bytes: Buffer, start: number, end: number, hash: number): void {
+  pointAt(bytes: Buffer, start: number, end: number, hash: number): void {
     this.bytes = bytes
     this.start = start
     this.length = end - start
@@ -32,7 +32,7 @@ export class ItemKey {
     if (length > this.#own.length) this.#own = Buffer.alloc(length)
     const own = this.#own
     for (let at = 0; at < length; at++) own[at] = key.charCodeAt(at)
-    this.standsIn(own, 0, length, hashOfBytes(own, 0, length))
+    this.pointAt(own, 0, length, hashOfBytes(own, 0, length))
   }
 
   equals(key: string): boolean {

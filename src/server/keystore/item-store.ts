@@ -32,7 +32,7 @@ export {
 export type KeyedItem = readonly [key: string, item: Item]
 
 /** The position of a key in a buffer. */
-export interface KeyPlace {
+export interface KeyPosition {
   readonly bytes: Buffer
   readonly keyStart: number
   readonly keyEnd: number
@@ -40,7 +40,7 @@ export interface KeyPlace {
   readonly hash: number
 }
 /** The position of a key and its value in a buffer. */
-export interface ItemPlace extends KeyPlace {
+export interface ItemPosition extends KeyPosition {
   readonly valueStart: number
   readonly valueEnd: number
 }
@@ -141,10 +141,10 @@ export class ItemStore {
    * Loads the index slots and records of these keys into the CPU cache. Sequential lookups would
    * each stall on memory twice, whereas independent loads issued together overlap their latency.
    */
-  prefetch(places: readonly KeyPlace[], count: number): void {
+  prefetch(places: readonly KeyPosition[], count: number): void {
     const locations = this.#locations
     for (let at = 0; at < count; at++) {
-      locations[at] = this.#index.locationNear((places[at] as KeyPlace).hash)
+      locations[at] = this.#index.locationNear((places[at] as KeyPosition).hash)
     }
     for (let at = 0; at < count; at++) {
       locations[at] = this.#arena.prefetch(locations[at] as number)
@@ -159,9 +159,9 @@ export class ItemStore {
   }
 
   /** Like `set`, for a key and a value that are in a buffer. */
-  setAt(place: ItemPlace, fields: StoredFields): void {
+  setAt(place: ItemPosition, fields: StoredFields): void {
     const { bytes, keyStart, keyEnd, valueStart, valueEnd, hash } = place
-    this.#key.standsIn(bytes, keyStart, keyEnd, hash)
+    this.#key.pointAt(bytes, keyStart, keyEnd, hash)
     this.#set(fields, bytes, valueStart, valueEnd)
   }
 
@@ -171,8 +171,8 @@ export class ItemStore {
   }
 
   /** @returns the deleted item's expiry time (0 for never); null if there was no item. */
-  deleteAt({ bytes, keyStart, keyEnd, hash }: KeyPlace): number | null {
-    this.#key.standsIn(bytes, keyStart, keyEnd, hash)
+  deleteAt({ bytes, keyStart, keyEnd, hash }: KeyPosition): number | null {
+    this.#key.pointAt(bytes, keyStart, keyEnd, hash)
     return this.#delete()
   }
 

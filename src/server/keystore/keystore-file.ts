@@ -77,7 +77,7 @@ export function wallTimeOf({ timeMs, wallMs = timeMs }: KeystoreHeader, logTimeM
   return logTimeMs - timeMs + wallMs
 }
 
-export class KeystoreDamagedError extends Error {}
+export class KeystoreCorruptError extends Error {}
 
 /** The items to write. The set must not change, but each item may be invalid after the next. */
 export interface Items extends Iterable<FoundItem> {
@@ -265,7 +265,7 @@ async function withReader<T>(
     return await use(new Reader(file, path, await file.size()))
   } catch (error) {
     if (!isUnreadable(error)) throw error
-    throw new KeystoreDamagedError(`${path}: can't be read (${error})`)
+    throw new KeystoreCorruptError(`${path}: can't be read (${error})`)
   } finally {
     await file.close()
   }
@@ -332,7 +332,7 @@ class Reader {
     const more = this.#size - end
     if (more <= 0) return
     const bytes = more === 1 ? '1 byte' : `${more} bytes`
-    throw new KeystoreDamagedError(`${this.#path}: ${bytes} after its end at byte ${end}`)
+    throw new KeystoreCorruptError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 
   /** Parses the next item. @returns false if `#chunk` ends before the item does. */
@@ -438,8 +438,8 @@ class Reader {
     this.#at = 0
   }
 
-  #corrupt(what: string): KeystoreDamagedError {
-    return new KeystoreDamagedError(`${this.#path}: ${what} before byte ${this.#offset}`)
+  #corrupt(what: string): KeystoreCorruptError {
+    return new KeystoreCorruptError(`${this.#path}: ${what} before byte ${this.#offset}`)
   }
 }
 

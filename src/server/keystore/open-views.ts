@@ -7,7 +7,7 @@
  */
 
 /** Memory that views may read. */
-export interface Begun {
+export interface Allocation {
   /** The number of the last view opened before this memory was allocated; 0 for none. */
   readonly afterView: number
 }
@@ -17,7 +17,7 @@ interface OpenView<T> {
   readonly pinned: T[]
 }
 
-export class OpenViews<T extends Begun> {
+export class OpenViews<T extends Allocation> {
   /** Oldest first. */
   readonly #open: OpenView<T>[] = []
   readonly #recycle: (memory: T[]) => void
@@ -61,7 +61,7 @@ export class OpenViews<T extends Begun> {
   }
 
   /** Pins released memory for the open views that can read it. @returns false if there are none. */
-  setAside(memory: T): boolean {
+  pin(memory: T): boolean {
     if (!this.mayRead(memory.afterView)) return false
     this.#open.at(-1)?.pinned.push(memory)
     return true

@@ -8,7 +8,7 @@
  * state depends only on the log, including log time.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import type { ShardPlace } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
 import {
   GAP,
   HEARD,
@@ -84,7 +84,7 @@ export class Sessions {
    * @param shard This shard; null in an unsharded log written by an earlier version.
    * @returns the session ID; null if the session limit is reached.
    */
-  openForClient(timeMs: number, shard: ShardPlace | null, owner?: number): number | null {
+  openForClient(timeMs: number, shard: ShardPosition | null, owner?: number): number | null {
     if (this.#clientCount >= SESSIONS_MAX.clients) return null
     let id = timeMs * IDS_PER_MS + (shard?.index ?? 0)
     while (this.#sessions.has(id)) id += shard ? IDS_PER_SHARD : 1

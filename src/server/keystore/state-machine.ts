@@ -21,7 +21,7 @@ import {
 } from '../../protocol/commands/commands.ts'
 import {
   itemToLoad,
-  MOVED_NUMBER,
+  KEY_MOVED_ERROR,
   MOVED_REPLY,
   rangeToWipe,
   WIPED_MAX,
@@ -311,7 +311,7 @@ export class StateMachine {
   }
 
   /** Upper bound on the sequence numbers of the commands applied so far. */
-  get appliedPlace(): number {
+  get appliedSequence(): number {
     return this.#sequenceOf(this.#appliedIndex + 1, 0) - 1
   }
 
@@ -424,7 +424,7 @@ export class StateMachine {
   }
 
   #applyNumbered(command: Buffer, place: number): CommandReply {
-    if (hasVerb(command, 'moved')) return { line: MOVED_NUMBER }
+    if (hasVerb(command, 'moved')) return { line: KEY_MOVED_ERROR }
     const isPlain = this.#readPlain(command, 0, command.length) === 1
     return isPlain
       ? this.#applyPlain(this.#plains[0] as PlainCommand, place)

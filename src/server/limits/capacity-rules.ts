@@ -122,7 +122,7 @@ const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
  * @param takenBytes Bytes accepted since space became scarce. An eighth of the reserve is allowed
  * for entries already in flight; without them this server could not serve reads once writes stop.
  */
-export function takesEntries(
+export function acceptsEntries(
   room: Room,
   space: Space,
   takenBytes: number,
@@ -169,7 +169,7 @@ export interface Memory {
 }
 
 /** Whether `count` commands are certain to fit, judging only by their length. */
-export function surelyFit(commands: Buffer, count: number, roomBytes: number): boolean {
+export function definitelyFit(commands: Buffer, count: number, roomBytes: number): boolean {
   return itemBytes(commands.length, 0) + (count - 1) * itemBytes(0, 0) <= roomBytes
 }
 
@@ -272,7 +272,7 @@ export interface Condition {
   readonly mendedCount: number
 }
 
-export function isWell({ room, slowForMs, owedIndex, mendedCount }: Condition): boolean {
+export function isHealthy({ room, slowForMs, owedIndex, mendedCount }: Condition): boolean {
   return room === 'enough' && slowForMs === 0 && owedIndex === 0 && mendedCount === 0
 }
 

@@ -12,6 +12,7 @@ import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
 import type { LogEntry } from '../log/record.ts'
 import {
+  acceptsEntries,
   defaultReserveBytes,
   FILE_SHARES,
   growthUntilFile,
@@ -22,7 +23,6 @@ import {
   roomOf,
   type Space,
   spareBytes,
-  takesEntries,
 } from './capacity-rules.ts'
 import { ReserveFile } from './reserve-file.ts'
 
@@ -57,7 +57,7 @@ export class DiskWatch {
   /** Called when `room` has changed. */
   onChange: () => void = () => {}
   /** The log was compacted ahead of its snapshot: `room` is at most `low` until that is written. */
-  isFileOwed = false
+  isSnapshotPending = false
   #room: Room = 'enough'
   readonly #options: DiskWatchOptions
   readonly #reserveBytes: number
@@ -97,7 +97,7 @@ export class DiskWatch {
     const { io, directory, reserveBytes } = options
     const reserve = reserveBytes ?? defaultReserveBytes(await io.disk.sizeBytes(directory))
     const watch = new DiskWatch(options, reserve)
-    await watch.look()
+    await watch.poll()
     return watch
   }
 
@@ -118,7 +118,7 @@ export class DiskWatch {
   start(): void {
     if (this.#isStopped || this.#reserveBytes === 0) return
     this.#timer = this.#options.io.timers.after(INTERVAL_MS, () => {
-      void this.look().then(() => this.start())
+      void this.poll().then(() => this.start())
       this.#maybeAllocateFile()
     })
   }
@@ -131,19 +131,19 @@ export class DiskWatch {
   }
 
   wrote(bytes: number): void {
-    if (!this.takesWrites) this.#scarceBytes += bytes
+    if (!this.acceptsWrites) this.#scarceBytes += bytes
     this.#newBytes += bytes
     if (this.#leftBytes !== null) this.#leftBytes = Math.max(0, this.#leftBytes - bytes)
     this.#updateRoom()
   }
 
   /** Whether to accept these entries from the leader. */
-  takes(entries: readonly LogEntry[]): boolean {
-    return takesEntries(this.#room, this.#space, this.#scarceBytes, entries)
+  accepts(entries: readonly LogEntry[]): boolean {
+    return acceptsEntries(this.#room, this.#space, this.#scarceBytes, entries)
   }
 
   /** Whether writes from the leader are accepted without restriction. */
-  get takesWrites(): boolean {
+  get acceptsWrites(): boolean {
     return (this.#room === 'enough' || this.#room === 'low') && leavesFileRoom(this.#space)
   }
 
@@ -177,7 +177,7 @@ export class DiskWatch {
       return await write({ open, rename, syncDirectory: (path) => disk.syncDirectory(path) })
     } finally {
       this.#fileBytes = 0
-      await this.look()
+      await this.poll()
       this.#isFileUnderWay = false // applies at the next poll: another snapshot may be due by now
     }
   }
@@ -229,7 +229,7 @@ export class DiskWatch {
 
   /** Call when a snapshot of this size ran out of space: compacting the log needs that much. */
   async lacked(bytes: number): Promise<void> {
-    await this.look()
+    await this.poll()
     // Nothing to do if the reported free space is already too low.
     if (this.#isStopped || !this.hasRoomFor(bytes)) return
     this.#lackedBytes = bytes
@@ -263,7 +263,7 @@ export class DiskWatch {
   /** Deletes the reserve file. @returns whether that freed any space. */
   async #releaseFile(): Promise<boolean> {
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
-    const freedBytes = await this.#file.giveUp()
+    const freedBytes = await this.#file.release()
     if (freedBytes === 0) return false
     this.#leftBytes = freedBytes
     this.#updateRoom()
@@ -288,9 +288,9 @@ export class DiskWatch {
     // If the reported free space is accurate, this file must not be what makes space scarce.
     if (this.#reportedBytes - this.#file.bytes < this.#reserveBytes / 2) return
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
-    void this.#file.take().then((foundBytes) => {
+    void this.#file.allocate().then((foundBytes) => {
       if (this.#isStopped) return
-      if (this.#file.isTaken) this.#leftBytes = null
+      if (this.#file.isAllocated) this.#leftBytes = null
       else if (foundBytes !== null) this.#leftBytes ??= foundBytes
       this.#updateRoom()
     })
@@ -319,7 +319,7 @@ export class DiskWatch {
   }
 
   /** Polls the free disk space. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     const appended = this.#newBytes
     const fileBytes = this.#fileBytes
     const { io, directory } = this.#options
@@ -331,21 +331,21 @@ export class DiskWatch {
     this.#recentBytes = appended
     this.#newBytes -= appended
     this.#updateRoom()
-    if (this.#room === 'none' && this.#file.isTaken) await this.#releaseFile()
+    if (this.#room === 'none' && this.#file.isAllocated) await this.#releaseFile()
   }
 
   #updateRoom(): void {
     const room = this.#roomNow
     const isNew = room !== this.#room
     this.#room = room
-    if (this.takesWrites) this.#scarceBytes = 0
+    if (this.acceptsWrites) this.#scarceBytes = 0
     if (isNew) this.onChange()
   }
 
   get #roomNow(): Room {
     if (this.#leftBytes === 0) return 'none'
     const room = roomOf(this.#space, this.#room)
-    const isShort = this.#isLacking || this.isFileOwed
+    const isShort = this.#isLacking || this.isSnapshotPending
     return room === 'enough' && isShort && this.#reserveBytes > 0 ? 'low' : room
   }
 }

@@ -31,7 +31,7 @@ export class ReserveFile {
     return this.#isWanted
   }
 
-  get isTaken(): boolean {
+  get isAllocated(): boolean {
     return this.#isWanted && this.#writtenBytes >= this.bytes
   }
 
@@ -39,20 +39,20 @@ export class ReserveFile {
    * Writes the file, and deletes it if it does not fit completely.
    * @returns how many bytes fit; null on any other error, which the log will detect.
    */
-  async take(): Promise<number | null> {
+  async allocate(): Promise<number | null> {
     this.#isWanted = true
     this.#writing = this.#write()
     try {
       await this.#writing
       return this.#writtenBytes
     } catch (error) {
-      const foundBytes = await this.giveUp()
+      const foundBytes = await this.release()
       return isOutOfSpace(error) ? foundBytes : null
     }
   }
 
   /** Deletes the file. @returns the number of bytes freed. */
-  async giveUp(): Promise<number> {
+  async release(): Promise<number> {
     this.#isWanted = false
     await this.#writing?.catch(() => {})
     const bytes = this.#writtenBytes

@@ -9,7 +9,7 @@
  * stray reader finds no valid record.
  */
 
-export const PIECE_BYTES = 256 * 1024
+export const BUFFER_BYTES = 256 * 1024
 /**
  * Limits on the free and full buffers tracked; the excess is left to the garbage collector. Full
  * buffers accumulate while a reader holds on to old entries.
@@ -32,13 +32,13 @@ export class LogMemory {
   readonly #full: FullBuffer[] = []
   readonly #spare: Buffer[] = []
 
-  constructor(bufferBytes = PIECE_BYTES) {
+  constructor(bufferBytes = BUFFER_BYTES) {
     this.#bufferBytes = bufferBytes
     this.bytes = Buffer.allocUnsafeSlow(bufferBytes)
   }
 
   /** Ensures that `length` bytes are free after `used`, switching buffers if necessary. */
-  makeRoom(length: number): void {
+  reserve(length: number): void {
     if (this.used + length <= this.bytes.length) return
     this.#full.push({ bytes: this.bytes, lastIndex: null })
     if (this.#full.length > FULL_MAX) this.#full.shift()

@@ -34,7 +34,7 @@ import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
 import { Preallocation } from './preallocation.ts'
 import { coalesce, type LogEntry, RecordReader, RecordWriter } from './record.ts'
-import { type LogDamage, type ScannedLog, type Segment, scanLog } from './scan.ts'
+import { type LogCorruption, type ScannedLog, type Segment, scanLog } from './scan.ts'
 import {
   encodeSegmentHeader,
   type ReadableFile,
@@ -43,7 +43,7 @@ import {
   segmentName,
   segmentSequence,
 } from './segment.ts'
-import { LogDamagedError, StoredEntries } from './stored-entries.ts'
+import { LogCorruptError, StoredEntries } from './stored-entries.ts'
 
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 /** At startup, a run of this many segments is merged if it totals at most this share of one. */
@@ -68,8 +68,8 @@ export interface LogSummary {
   /** The highest commit index recorded in a seal. */
   readonly commitIndex: number
   /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
-  readonly owed: EntryId
-  readonly damage: LogDamage | null
+  readonly repairTarget: EntryId
+  readonly corruption: LogCorruption | null
 }
 
 export interface LogStoreOptions {
@@ -86,7 +86,7 @@ export interface LogStoreOptions {
   /** The last entry that the keystore file covers. */
   readonly covered?: EntryId
   /** The file is a leader's snapshot: if the log lacks `covered`, it restarts after that entry. */
-  readonly isCoverNews?: boolean
+  readonly isCoveredBySnapshot?: boolean
   /** Modifies no file; appending is not allowed. */
   readonly readOnly?: boolean
   /** Called during open for each entry found. A later entry may supersede it. */
@@ -103,7 +103,7 @@ export class LogStore {
   /** Runs a write, and may retry it after an out-of-space error. */
   withRoom: WithRoom = (write) => write()
   /** Whether the disk has enough free space for preallocation. */
-  hasRoomAhead: () => boolean = () => true
+  mayPreallocate: () => boolean = () => true
   /** The current commit index, written into seals. */
   commitIndex = 0
   /** Sync durations; all 0 without a clock. */
@@ -198,7 +198,7 @@ export class LogStore {
    * @param through Wraps each file that is read.
    * @returns the first corruption found.
    */
-  async scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogDamage | null> {
+  async scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogCorruption | null> {
     await this.endSegment()
     try {
       return await this.#reading(this.#scrub(through))
@@ -208,7 +208,7 @@ export class LogStore {
     }
   }
 
-  async #scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogDamage | null> {
+  async #scrub(through: (file: ReadableFile) => ReadableFile): Promise<LogCorruption | null> {
     const segments = this.#segments.map((segment) => ({
       ...segment,
       file:
@@ -218,7 +218,7 @@ export class LogStore {
     const corrupt = await findCorruptHeader(segments.slice(0, -1))
     if (corrupt) return corrupt
     const visitor = { onEntry: () => {}, onCommitted: () => {} }
-    return (await scanLog(segments, index, index, this.#reader, visitor)).damage
+    return (await scanLog(segments, index, index, this.#reader, visitor)).corruption
   }
 
   /** Fails reads after a compaction, since the scrub would otherwise delay deleting segments. */
@@ -259,7 +259,7 @@ export class LogStore {
     )
     const kept = this.#segments[keptAt]?.header
     if (keptAt <= 0 || !kept || this.#needsRepair) return []
-    this.#terms.cutTo(Math.max(this.#terms.base.index, kept.firstIndex - 1))
+    this.#terms.compactTo(Math.max(this.#terms.base.index, kept.firstIndex - 1))
     const cut = this.#segments.splice(0, keptAt)
     this.#entries.cutBefore(this.#segments[0] as Segment)
     return cut
@@ -381,7 +381,7 @@ export class LogStore {
     this.#mark(batch, this.#size + byteCount(seals))
     const sizeBefore = this.#size
     await this.#writeAll([...seals, ...coalesce(batch)])
-    if (this.hasRoomAhead()) this.#preallocation?.keep(this.#size, this.#size - sizeBefore)
+    if (this.mayPreallocate()) this.#preallocation?.keep(this.#size, this.#size - sizeBefore)
     this.#isSealed = false
   }
 
@@ -428,7 +428,7 @@ export class LogStore {
       const offset = this.#size
       this.#size += seal.length
       this.#looseSeal = seal
-      if (this.#preallocation?.isMadeBefore(this.#size))
+      if (this.#preallocation?.isExtendingBefore(this.#size))
         await this.#awaitPreallocation(this.#preallocation)
       await this.withRoom(() => this.#newest.write([seal], offset))
     } catch (error) {
@@ -449,7 +449,7 @@ export class LogStore {
     this.#size += byteCount(chunks)
     this.#looseSeal = null
     this.#syncCount++
-    if (this.#preallocation?.isMadeBefore(this.#size))
+    if (this.#preallocation?.isExtendingBefore(this.#size))
       await this.#awaitPreallocation(this.#preallocation)
     const all = loose ? [loose, ...chunks] : chunks
     let beganMs = 0
@@ -554,7 +554,13 @@ export class LogStore {
 
   async #open(): Promise<LogSummary> {
     await this.#findSegments()
-    const { covered = NO_ENTRY, isCoverNews, readOnly, onScanned, onCommitted } = this.#options
+    const {
+      covered = NO_ENTRY,
+      isCoveredBySnapshot,
+      readOnly,
+      onScanned,
+      onCommitted,
+    } = this.#options
     if (this.#segments.length === 0) {
       this.#restartAfter(covered)
       if (!readOnly) await this.#startSegment([])
@@ -563,7 +569,7 @@ export class LogStore {
     const scanned = await scanLog(
       this.#segments,
       covered.index,
-      isCoverNews ? 0 : covered.index,
+      isCoveredBySnapshot ? 0 : covered.index,
       this.#reader,
       {
         onEntry: (entry, segment, offset) => {
@@ -573,19 +579,19 @@ export class LogStore {
         onCommitted: (commitIndex) => onCommitted?.(commitIndex),
       },
     )
-    const { configs, lastTimeMs, lastIndex, unsealedFirst, damage, terms } = scanned
+    const { configs, lastTimeMs, lastIndex, unsealedFirst, corruption, terms } = scanned
     const isHeld = this.#holds(covered, scanned)
     if (isHeld) {
       this.#terms = terms
       this.#last = this.#entryId(lastIndex)
       this.commitIndex = scanned.commitIndex
     } else this.#restartAfter(covered)
-    this.#repairTarget = scanned.owed
+    this.#repairTarget = scanned.repairTarget
     if (!this.#needsRepair) this.#repairTarget = NO_ENTRY
     if (!readOnly) await (isHeld ? this.#resume(unsealedFirst) : this.#startSegment([]))
     return isHeld
-      ? this.#summary(damage, configs, lastTimeMs, scanned.commitIndex)
-      : this.#summary(damage, [], 0, covered.index)
+      ? this.#summary(corruption, configs, lastTimeMs, scanned.commitIndex)
+      : this.#summary(corruption, [], 0, covered.index)
   }
 
   /**
@@ -621,7 +627,7 @@ export class LogStore {
       const file = this.#fileAt(path)
       const { header, end: start } = await readSegmentHeader(file, path)
       if (header && (header.clusterId !== clusterId || header.group !== group)) {
-        throw new LogDamagedError(
+        throw new LogCorruptError(
           `${path}: belongs to cluster ${header.clusterId}, group ${header.group}`,
         )
       }
@@ -652,7 +658,7 @@ export class LogStore {
       } catch (error) {
         if (!isUnreadable(error)) throw error
         if (this.#isOpen) return Buffer.alloc(Math.min(length, (await file.size()) - offset))
-        throw new LogDamagedError(
+        throw new LogCorruptError(
           `${path}: the disk can't read it at byte ${offset} (${error}): restore the file, or move the server's directory away and start again as a new server`,
         )
       }
@@ -664,11 +670,11 @@ export class LogStore {
   }
 
   /** Whether the log contains the `covered` entry. If not, it must restart after that entry. */
-  #holds(covered: EntryId, { terms, lastIndex, damage }: ScannedLog): boolean {
+  #holds(covered: EntryId, { terms, lastIndex, corruption }: ScannedLog): boolean {
     const { index, term } = covered
     if (index >= terms.base.index && index <= lastIndex && terms.termAt(index) === term) return true
-    if (damage || this.#options.isCoverNews) return false
-    throw new LogDamagedError(
+    if (corruption || this.#options.isCoveredBySnapshot) return false
+    throw new LogCorruptError(
       `the log in ${this.#options.directory} ends at entry ${lastIndex} and does not have the keystore's, ${term}/${index}: it is not this keystore's log`,
     )
   }
@@ -680,15 +686,15 @@ export class LogStore {
   }
 
   #summary(
-    damage: LogDamage | null,
+    corruption: LogCorruption | null,
     configs: LogSummary['configs'],
     lastTimeMs: number,
     commitIndex: number,
   ): LogSummary {
     const { base, runs: termRuns } = this.#terms
     const { index: lastIndex } = this.#last
-    const owed = this.#needsRepair ? this.#repairTarget : NO_ENTRY
-    return { base, termRuns, configs, lastIndex, lastTimeMs, commitIndex, owed, damage }
+    const repairTarget = this.#needsRepair ? this.#repairTarget : NO_ENTRY
+    return { base, termRuns, configs, lastIndex, lastTimeMs, commitIndex, repairTarget, corruption }
   }
 
   /**
@@ -754,8 +760,8 @@ export class LogStore {
     const path = `${directory}/${segmentName(sequence)}`
     const firstIndex = entries[0]?.index ?? this.#last.index + 1
     const termBefore = this.#terms.termAt(firstIndex - 1)
-    const owed = this.#needsRepair ? this.#repairTarget : NO_ENTRY
-    const header: SegmentHeader = { clusterId, group, firstIndex, termBefore, owed }
+    const repairTarget = this.#needsRepair ? this.#repairTarget : NO_ENTRY
+    const header: SegmentHeader = { clusterId, group, firstIndex, termBefore, repairTarget }
     const firstLine = encodeSegmentHeader(header)
     const chunks = [firstLine, ...coalesce(entries)]
     const file = await this.withRoom(() => this.#createSegment(path, chunks))
@@ -797,7 +803,7 @@ export class LogStore {
 }
 
 /** Rereads the segment headers, because `scanLog` uses the copies in memory. */
-async function findCorruptHeader(segments: readonly Segment[]): Promise<LogDamage | null> {
+async function findCorruptHeader(segments: readonly Segment[]): Promise<LogCorruption | null> {
   for (const { path, file, header } of segments) {
     const isCorrupt = header && !(await readSegmentHeader(file, path)).header
     if (isCorrupt) return { path, offset: 0, index: header.firstIndex }

@@ -43,7 +43,7 @@ export class Preallocation {
   }
 
   /** Whether a write up to `end` would overlap a preallocation and must wait for `settled`. */
-  isMadeBefore(end: number): boolean {
+  isExtendingBefore(end: number): boolean {
     return this.#making !== null && end > this.#end
   }
 
@@ -83,7 +83,10 @@ export class Preallocation {
 }
 
 /** Whether a file contains only preallocated newlines from `offset` on. */
-export async function isRoomFrom(file: Pick<DiskFile, 'read'>, offset: number): Promise<boolean> {
+export async function isPreallocatedFrom(
+  file: Pick<DiskFile, 'read'>,
+  offset: number,
+): Promise<boolean> {
   for (let position = offset; ; ) {
     const bytes = await file.read(position, EMPTY_LINES.length)
     if (!bytes.equals(EMPTY_LINES.subarray(0, bytes.length))) return false

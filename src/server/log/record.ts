@@ -86,7 +86,7 @@ export class LogEntry implements Entry {
 /** Copies an entry into `memory`, because the buffer of the message is reused immediately. */
 export function keepEntry(entry: LogEntry, memory: LogMemory): LogEntry {
   const { index, term, timeMs, start, bodyStart, end, bytes: length, config } = entry
-  memory.makeRoom(length)
+  memory.reserve(length)
   const { bytes, used } = memory
   entry.memory.copy(bytes, used, start, end)
   memory.used += length
@@ -124,7 +124,7 @@ export class RecordWriter {
   /** Copies the payload, so the caller may reuse its buffer immediately. */
   readonly createEntry = ({ index, term }: EntryId, timeMs: number, payload: Payload): LogEntry => {
     const body = bodyOf(payload)
-    this.#memory.makeRoom(HEADER_BYTES_MAX + body.length)
+    this.#memory.reserve(HEADER_BYTES_MAX + body.length)
     const { bytes: memory, used: start } = this.#memory
     const config = payload.kind === 'config' ? payload.config : undefined
     const bodyStart = start + headerBytes(index, term, timeMs, body.length)

@@ -16,7 +16,7 @@
  */
 import { furthest, isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
-import { isRoomFrom } from './preallocation.ts'
+import { isPreallocatedFrom } from './preallocation.ts'
 import type { LogEntry, RecordReader } from './record.ts'
 import {
   findFirst,
@@ -36,7 +36,7 @@ export interface Segment {
   readonly start: number
 }
 
-export interface LogDamage {
+export interface LogCorruption {
   readonly path: string
   readonly offset: number
   /** The first unreadable entry. */
@@ -53,8 +53,8 @@ export interface ScannedLog {
   /** The lowest index written after the last seal; null if none. */
   readonly unsealedFirst: number | null
   /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
-  readonly owed: EntryId
-  readonly damage: LogDamage | null
+  readonly repairTarget: EntryId
+  readonly corruption: LogCorruption | null
 }
 
 export interface ScanVisitor {
@@ -72,19 +72,20 @@ export async function scanLog(
   reader: RecordReader,
   visitor: ScanVisitor,
 ): Promise<ScannedLog> {
-  let owed = NO_ENTRY
-  for (const { header } of segments) if (header) owed = furthest(owed, header.owed)
+  let repairTarget = NO_ENTRY
+  for (const { header } of segments)
+    if (header) repairTarget = furthest(repairTarget, header.repairTarget)
   const from = segments.findLastIndex(
     ({ header }) => header && header.firstIndex <= coveredIndex + 1,
   )
   const walk = new Walk(segments[from]?.header ?? null)
-  let damage: LogDamage | null = null
+  let corruption: LogCorruption | null = null
   const isTorn = async ({ file }: Segment, end: number) =>
     walk.lastIndex >= hadIndex && !(await findLastSeal(file, end, reader))
   if (from === -1) {
     const path = segments[0]?.path ?? ''
-    damage = { path, offset: 0, index: coveredIndex + 1 }
-    owed = furthest(owed, await reachOf(segments, 0, 0, reader))
+    corruption = { path, offset: 0, index: coveredIndex + 1 }
+    repairTarget = furthest(repairTarget, await reachOf(segments, 0, 0, reader))
   }
   for (let at = from, next = from; at !== -1 && at < segments.length; at = next) {
     const segment = segments[at]
@@ -106,19 +107,31 @@ export async function scanLog(
       ({ header }, after) => after > at && header && walk.isFollowedBy(header),
     )
     if (next !== -1) continue
-    const isIntact = await isRoomFrom(segment.file, end)
+    const isIntact = await isPreallocatedFrom(segment.file, end)
     const isLast = at + 1 === segments.length
     if (isLast && (isIntact || (await isTorn(segment, end)))) break
     const [bad, offset] = isIntact ? [segments[at + 1] ?? segment, 0] : [segment, end]
-    damage = { path: bad.path, offset, index: walk.lastIndex + 1 }
-    owed = furthest(owed, await reachOf(segments, segments.indexOf(bad), offset, reader))
+    corruption = { path: bad.path, offset, index: walk.lastIndex + 1 }
+    repairTarget = furthest(
+      repairTarget,
+      await reachOf(segments, segments.indexOf(bad), offset, reader),
+    )
     break
   }
   const { terms, configs, lastIndex, lastTimeMs, unsealedFirst } = walk
   const commitIndex = Math.min(walk.commitIndex, lastIndex)
   const last = { term: lastIndex === 0 ? 0 : terms.termAt(lastIndex), index: lastIndex }
-  if (isUpToDate(last, owed)) owed = NO_ENTRY
-  return { terms, configs, lastIndex, lastTimeMs, commitIndex, unsealedFirst, owed, damage }
+  if (isUpToDate(last, repairTarget)) repairTarget = NO_ENTRY
+  return {
+    terms,
+    configs,
+    lastIndex,
+    lastTimeMs,
+    commitIndex,
+    unsealedFirst,
+    repairTarget,
+    corruption,
+  }
 }
 
 /** The furthest entry mentioned by any header, record or seal from this position on. */

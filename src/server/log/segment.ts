@@ -29,7 +29,7 @@ export interface SegmentHeader {
   /** The term of the entry before the first. */
   readonly termBefore: number
   /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
-  readonly owed: EntryId
+  readonly repairTarget: EntryId
 }
 
 export function segmentName(sequence: number): string {
@@ -43,8 +43,16 @@ export function segmentSequence(name: string): number | null {
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
-  const { clusterId, group, firstIndex, termBefore, owed } = header
-  const fields = [FORMAT, clusterId, group, firstIndex, termBefore, owed.term, owed.index]
+  const { clusterId, group, firstIndex, termBefore, repairTarget } = header
+  const fields = [
+    FORMAT,
+    clusterId,
+    group,
+    firstIndex,
+    termBefore,
+    repairTarget.term,
+    repairTarget.index,
+  ]
   return Buffer.from(checkedLine(`log ${fields.join(' ')}`))
 }
 
@@ -65,7 +73,10 @@ export async function readSegmentHeader(
     throw new Error(`${path} has format ${format}, but this version reads only format ${FORMAT}`)
   }
   const [group = 0, firstIndex = 0, termBefore = 0, term = 0, index = 0] = rest.map(Number)
-  return { header: { clusterId, group, firstIndex, termBefore, owed: { term, index } }, end }
+  return {
+    header: { clusterId, group, firstIndex, termBefore, repairTarget: { term, index } },
+    end,
+  }
 }
 
 export interface SegmentVisitor {

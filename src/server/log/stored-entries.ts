@@ -6,7 +6,7 @@ import type { Segment } from './scan.ts'
 const MARK_BYTES = 64 * 1024
 const READ_CHUNK_BYTES = 256 * 1024
 
-export class LogDamagedError extends Error {}
+export class LogCorruptError extends Error {}
 
 /** Consecutive entries, beginning with `index`, start at `offset` in `segment`. */
 interface Mark {
@@ -136,8 +136,8 @@ export class StoredEntries {
   }
 }
 
-function corruptionAt(segment: Segment, offset: number, index: number): LogDamagedError {
-  return new LogDamagedError(
+function corruptionAt(segment: Segment, offset: number, index: number): LogCorruptError {
+  return new LogCorruptError(
     `${basename(segment.path)}: damaged at byte ${offset}, entry ${index} (${segment.path})`,
   )
 }

@@ -15,7 +15,7 @@ const COPY_BYTES = 4096
 const COPY_COUNT = 2
 
 /** Both copies are corrupt, so this server may have cast a vote that is now unknown. */
-export class VoteDamagedError extends Error {}
+export class VoteCorruptError extends Error {}
 
 export class VoteFile {
   /** Runs a write, and may retry it after an out-of-space error. */
@@ -59,7 +59,7 @@ export class VoteFile {
     const newest = copies[newestAt]?.hardState
     if (!newest) {
       await file.close()
-      throw new VoteDamagedError(`${path}: both copies are damaged`)
+      throw new VoteCorruptError(`${path}: both copies are damaged`)
     }
     const voteFile = new VoteFile(file, seedOf(owner))
     await voteFile.#writeCopy(newest, 1 - newestAt)

@@ -14,7 +14,7 @@
  */
 import type { ServerId } from '../raft/types.ts'
 
-export interface ReturningRules {
+export interface CatchUpRules {
   /** The log is not retained for a follower that is unresponsive for longer than this. */
   readonly silentMs: number
   /** A follower that lags by at most this many bytes counts as caught up. */
@@ -27,7 +27,7 @@ export interface ReturningRules {
   readonly againMs: number
 }
 
-export const DEFAULT_RETURNING: ReturningRules = {
+export const DEFAULT_CATCH_UP: CatchUpRules = {
   silentMs: 10_000,
   nearBytes: 16 * 1024 * 1024,
   soonMs: 10_000,
@@ -88,7 +88,7 @@ export class CatchingUp {
   keptFromIndex = Number.POSITIVE_INFINITY
   /** Whether snapshots are sent as fast as followers accept them. */
   isUrgent = false
-  readonly #rules: ReturningRules
+  readonly #rules: CatchUpRules
   #polledMs = 0
   #pollAtMs = 0
   readonly #lagging = new Map<ServerId, LagState>()
@@ -106,7 +106,7 @@ export class CatchingUp {
   /** All writes pass until this time. */
   #openUntilMs = 0
 
-  constructor(rules: ReturningRules = DEFAULT_RETURNING) {
+  constructor(rules: CatchUpRules = DEFAULT_CATCH_UP) {
     this.#rules = rules
   }
 
@@ -127,7 +127,7 @@ export class CatchingUp {
   }
 
   /** Whether a write rate limit is in effect. */
-  get isHolding(): boolean {
+  get isThrottling(): boolean {
     return this.#bytesPerMs !== null
   }
 
@@ -153,7 +153,7 @@ export class CatchingUp {
    * Reevaluates the followers' progress.
    * @param followers Empty if this server is not the leader; then only the write rate is measured.
    */
-  look(nowMs: number, followers: readonly Follower[], log: Log): void {
+  poll(nowMs: number, followers: readonly Follower[], log: Log): void {
     const passedMs = Math.max(POLL_MS, nowMs - this.#polledMs)
     this.#polledMs = nowMs
     this.#pollAtMs = nowMs + POLL_MS

@@ -10,7 +10,7 @@ import { noted } from '../../protocol/cluster/conditions.ts'
 import {
   type Condition,
   diskFaults,
-  isWell,
+  isHealthy,
   Lag,
   lacksQuorum,
   type SlownessRules,
@@ -39,7 +39,7 @@ export interface DiskConditionsOptions {
   readonly slowness: SlownessRules
   readonly send: (message: PeerMessage) => void
   /** Called when this server starts a leadership transfer. */
-  readonly onHandOver: () => void
+  readonly onLeadershipTransfer: () => void
 }
 
 export class DiskConditions {
@@ -51,7 +51,7 @@ export class DiskConditions {
   /** The latest report from each follower. */
   readonly #reports = new Map<ServerId, { readonly condition: Condition; readonly atMs: number }>()
   /** The number of corrupt regions repaired on this disk. */
-  mendedCount = 0
+  repairedCount = 0
   /** Too many voters lack disk space for writes to be committed. */
   isQuorumShort = false
   /** Not even deletes and flushes can be committed. */
@@ -81,8 +81,15 @@ export class DiskConditions {
   get own(): Condition {
     const { room, freeBytes, keptBytes } = this.#options.disk
     const slowForMs = Math.round(this.#ownLag.slowForMs(this.#nowMs))
-    const { owedIndex } = this.#raft.log
-    return { room, freeBytes, keptBytes, slowForMs, owedIndex, mendedCount: this.mendedCount }
+    const { repairIndex } = this.#raft.log
+    return {
+      room,
+      freeBytes,
+      keptBytes,
+      slowForMs,
+      owedIndex: repairIndex,
+      mendedCount: this.repairedCount,
+    }
   }
 
   /** @returns a server's disk health; null if it has not reported recently. */
@@ -147,7 +154,7 @@ export class DiskConditions {
 
   #maybeTransferLeadership(nowMs: number): void {
     const raft = this.#raft
-    if (raft.isHandingOver) return
+    if (raft.isTransferringLeadership) return
     const { room } = this.#options.disk
     const isFull = room !== 'enough' && !this.isQuorumShort && nowMs >= this.#fullAgainAtMs
     const slowForMs = this.#leaderLag.slowForMs(nowMs)
@@ -160,12 +167,12 @@ export class DiskConditions {
       if (!this.#isHealthy(id)) return false
       return isFull || (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
     }
-    if (!raft.handOver(isEligible)) return
+    if (!raft.transferLeadership(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
     const why = noted(diskFaults(this.own)).note ?? `the log is ${Math.round(slowForMs)} ms behind`
     this.#options.logger.warn({ term: raft.term }, `handing over leadership: ${why}`)
-    this.#options.onHandOver()
+    this.#options.onLeadershipTransfer()
   }
 
   /**
@@ -182,7 +189,7 @@ export class DiskConditions {
   /** Whether a server has recently reported a healthy disk. */
   #isHealthy(id: ServerId): boolean {
     const condition = this.of(id)
-    return condition !== null && isWell(condition)
+    return condition !== null && isHealthy(condition)
   }
 
   /**
@@ -207,7 +214,9 @@ export class DiskConditions {
    * Transfers leadership, preferably to a voter with a healthy disk.
    * @returns false if there is no eligible voter.
    */
-  handOverToBest(): boolean {
-    return this.#raft.handOver((id) => this.#isHealthy(id)) || this.#raft.handOver()
+  transferLeadership(): boolean {
+    return (
+      this.#raft.transferLeadership((id) => this.#isHealthy(id)) || this.#raft.transferLeadership()
+    )
   }
 }

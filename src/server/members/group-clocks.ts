@@ -30,7 +30,7 @@ export class GroupClocks {
   }
 
   /** Compares log time with the wall clocks, and persists it if a restart would misjudge it. */
-  look(): void {
+  poll(): void {
     const { logTimeMs, config, id, log, leaderId } = this.#raft
     if (log.lastIndex > 0) this.#file.update(logTimeMs)
     this.aheadMs = logTimeMs - this.#wallClocks.nowMs(id, voterIds(config), leaderId)

@@ -1,5 +1,5 @@
 /** Records leadership periods as observed by this server's monotonic clock. Pure. */
-import { REIGNS_MAX, type SeenReign } from '../../protocol/cluster/recent.ts'
+import { LEADER_PERIODS_MAX, type ReportedLeaderPeriod } from '../../protocol/cluster/recent.ts'
 
 interface LeaderPeriod {
   readonly term: number
@@ -8,7 +8,7 @@ interface LeaderPeriod {
   lastMs: number
 }
 
-export class Reigns {
+export class LeaderHistory {
   readonly #all: LeaderPeriod[] = []
   #newest: LeaderPeriod | null = null
 
@@ -20,11 +20,11 @@ export class Reigns {
       return
     }
     this.#newest = { term, leader, firstMs: atMs, lastMs: atMs }
-    if (this.#all.push(this.#newest) > REIGNS_MAX) this.#all.shift()
+    if (this.#all.push(this.#newest) > LEADER_PERIODS_MAX) this.#all.shift()
   }
 
   /** Oldest first. Times are ages, so that they are valid on a machine with a different clock. */
-  asOf(nowMs: number): SeenReign[] {
+  asOf(nowMs: number): ReportedLeaderPeriod[] {
     const age = (ms: number) => Math.max(0, Math.floor(nowMs) - Math.floor(ms))
     return this.#all.map(({ term, leader, firstMs, lastMs }) => {
       return { term, leader, firstMsAgo: age(firstMs), lastMsAgo: age(lastMs) }

@@ -13,7 +13,7 @@ import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
-import { DEFAULT_RETURNING } from './catching-up.ts'
+import { DEFAULT_CATCH_UP } from './catching-up.ts'
 import type { DiskConditions } from './disk-conditions.ts'
 import {
   type Decision,
@@ -24,7 +24,7 @@ import {
 } from './membership.ts'
 
 /** Maximum lag for promoting a learner. Once it votes, writes may have to wait for it. */
-const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_RETURNING.nearBytes } as const
+const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_CATCH_UP.nearBytes } as const
 /** A removal request expires after this time unless it is repeated. */
 const LEAVING_MS = 2_500
 /** A member counts as stopping for this long after its last `stopping` message. */
@@ -148,8 +148,8 @@ export class Members {
    */
   transferVotes(): boolean {
     this.change()
-    const { log, config, isHandingOver } = this.#raft
-    if (this.#decision?.change || isHandingOver) return false
+    const { log, config, isTransferringLeadership } = this.#raft
+    if (this.#decision?.change || isTransferringLeadership) return false
     if ((log.config?.index ?? 0) > log.commitIndex) return false
     if (!config.members.some(({ id, voter }) => voter && this.#stopping.has(id))) return true
     // A step may yet become possible: a standby is catching up, or a new leader awaits responses.
@@ -201,12 +201,12 @@ export class Members {
       registered: this.#registeredNow(),
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),
-      insisted: this.#forced,
+      forced: this.#forced,
       stopping: new Set(this.#stopping.keys()),
       rules: this.#options.rules,
     })
     this.#decision = decision
-    if (decision.handOver) this.#options.conditions.handOverToBest()
+    if (decision.transferLeadership) this.#options.conditions.transferLeadership()
     const isProposed = decision.change && !('refused' in raft.proposeConfig(decision.change))
     if (isProposed && decision.why !== this.#loggedWhy) {
       this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)

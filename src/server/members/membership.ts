@@ -66,7 +66,7 @@ export interface Situation {
   /** Servers whose removal was requested. */
   readonly leaving: ReadonlySet<ServerId>
   /** Forced removals, which may go below the minimum voter count, but leave at least two voters. */
-  readonly insisted?: ReadonlySet<ServerId>
+  readonly forced?: ReadonlySet<ServerId>
   /** Members that are stopping gracefully. */
   readonly stopping?: ReadonlySet<ServerId>
   readonly rules: MembershipRules
@@ -77,7 +77,7 @@ export interface Decision {
   /** Describes the change, or why there is none. */
   readonly why: string
   /** The leader is about to lose its vote, so it must transfer leadership first. */
-  readonly handOver: boolean
+  readonly transferLeadership: boolean
   /** The condition of each member; none for a healthy voter. */
   readonly notes: ReadonlyMap<ServerId, HealthCondition>
 }
@@ -146,7 +146,7 @@ class Membership {
   }
 
   #remove({ id, voter }: Member): Decision | null {
-    const { self, leaving, insisted } = this.#situation
+    const { self, leaving, forced } = this.#situation
     const cause = leaving.has(id) ? 'shall leave' : `dead ${seconds(this.#silentMs(id))}`
     const keep = (why: string): null => {
       const code = leaving.has(id) ? 'removalBlocked' : 'cutOff'
@@ -162,10 +162,14 @@ class Membership {
       return keep('the other voters alone would have no live quorum')
     }
     const successor = this.#config.members.find((member) => this.#mayVote(member))
-    const isForced = insisted?.has(id) === true && !successor
+    const isForced = forced?.has(id) === true && !successor
     if (rest.length >= (isForced ? VOTERS_MIN : this.#config.floor)) {
       if (id === self) {
-        return { ...this.#nothing([]), why: `server ${id} ${cause}: handing over`, handOver: true }
+        return {
+          ...this.#nothing([]),
+          why: `server ${id} ${cause}: handing over`,
+          transferLeadership: true,
+        }
       }
       return this.#change(removed, `server ${id} is removed: ${cause}`)
     }
@@ -193,7 +197,11 @@ class Membership {
     }
     if (rest.length < floor || this.#liveCount(rest) < quorumSize(rest.length)) return null
     if (id === self) {
-      return { ...this.#nothing([]), why: `server ${id} is stopping: handing over`, handOver: true }
+      return {
+        ...this.#nothing([]),
+        why: `server ${id} is stopping: handing over`,
+        transferLeadership: true,
+      }
     }
     const demoted = this.#with(id, (member) => ({ ...member, voter: false }))
     return this.#change(demoted, `server ${id} becomes a learner: it is stopping`)
@@ -272,7 +280,7 @@ class Membership {
             : learners.length > 0
               ? 'learners are catching up'
               : 'every server is a voter'
-    return { change: null, why, handOver: false, notes: this.#notes }
+    return { change: null, why, transferLeadership: false, notes: this.#notes }
   }
 
   // ---------------------------------------------------------------- helpers
@@ -292,7 +300,7 @@ class Membership {
   }
 
   #change(change: Config, why: string): Decision {
-    return { change, why, handOver: false, notes: this.#notes }
+    return { change, why, transferLeadership: false, notes: this.#notes }
   }
 
   #with(id: ServerId, change: (member: Member) => Member): Config {

@@ -44,7 +44,7 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
     case 'remove':
       return store.remove(request.server, request.isForced)
     case 'transferLeadership':
-      return store.handOver(request.server)
+      return store.transferLeadership(request.server)
     case 'itemSizeMax':
       return store.changeItemSizeMax(request.bytes)
     case 'readMode':

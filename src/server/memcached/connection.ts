@@ -159,7 +159,7 @@ export class Connection implements StreamHandler, Context {
   // ---------------------------------------------------------------- the server
 
   /** Whether a login is required and has not succeeded yet. */
-  get isStranger(): boolean {
+  get isUnauthenticated(): boolean {
     return this.#decoder.needsAuth
   }
 
@@ -406,7 +406,7 @@ export class Connection implements StreamHandler, Context {
    */
   #takeGet(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_G || this.replies.first || this.#held || !this.#hasRoom()) return false
-    const key = this.#text?.soleKey(chunk) ?? null
+    const key = this.#text?.singleGetKey(chunk) ?? null
     if (key === null) return false
     const { store } = this
     store.stats.requestCount++

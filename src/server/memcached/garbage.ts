@@ -9,7 +9,7 @@ const PEAK_BYTES_MIN = 32 * 1024 * 1024
 const LOW_FRACTION = 1 / 8
 const LOW_CHECKS_MIN = 3
 
-export class Garbage {
+export class GcTrigger {
   /** Peak client memory use since the last collection. */
   #peakBytes = 0
   /** The number of consecutive checks with low usage. */

@@ -5,7 +5,7 @@
 import type { Item } from '../keystore/arena.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
 import type { Items } from '../requests/read-view.ts'
-import type { Piece, ReplyBuffer } from './reply-buffer.ts'
+import type { Fragment, ReplyBuffer } from './reply-buffer.ts'
 
 /** Shorter values are copied: that is cheaper than a fragment, and the reply needs one write. */
 const SHORT_BYTES_MAX = 2 * 1024
@@ -24,7 +24,7 @@ export function isShort({ valueBytes }: FoundItem): boolean {
 export class Values {
   readonly #buffer: ReplyBuffer
   readonly #withCas: boolean
-  readonly #fragments: Piece[] = []
+  readonly #fragments: Fragment[] = []
   #bytes = 0
 
   /** @param buffer Must be empty, and is used exclusively until the reply is taken. */
@@ -61,13 +61,13 @@ export class Values {
   }
 
   /** Returns the values added so far, without `END`, because more parts follow. */
-  takePart(): readonly Piece[] {
+  takePart(): readonly Fragment[] {
     this.#fragments.push(this.#buffer.takeText())
     return this.#fragments
   }
 
   /** Completes the reply. Nothing may be added afterwards. */
-  take(): string | readonly Piece[] {
+  take(): string | readonly Fragment[] {
     const text = this.#buffer.takeText()
     const end = text + END_REPLY
     if (this.#fragments.length === 0) return end

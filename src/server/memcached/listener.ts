@@ -9,9 +9,9 @@ import type { ClientStore } from '../service/client-store.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
-import { Garbage } from './garbage.ts'
+import { GcTrigger } from './garbage.ts'
 import { Shared } from './shared.ts'
-import { Strangers } from './unauthenticated.ts'
+import { PendingLogins } from './unauthenticated.ts'
 
 /**
  * The maximum number of rejected connections that get an error message at the same time. Further
@@ -42,11 +42,11 @@ export interface ClientsOptions {
 
 export class Clients {
   readonly #shared: Shared
-  readonly #garbage = new Garbage()
+  readonly #garbage = new GcTrigger()
   readonly #options: ClientsOptions
   readonly #store: ClientStore
   readonly #connections = new Set<Connection>()
-  readonly #unauthenticated = new Strangers<Connection>()
+  readonly #unauthenticated = new PendingLogins<Connection>()
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
   #refusedCount = 0

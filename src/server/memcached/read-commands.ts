@@ -40,7 +40,7 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
   // This server has no items of other shards, so a local read of one is executed as a `gets`.
   const isLocal =
     request.kind === 'getLocal' &&
-    (store.whyNothingHere !== null || keys.every((key) => store.localView.itemsFor(key)))
+    (store.whyNoLocalReads !== null || keys.every((key) => store.localView.itemsFor(key)))
   const read = readOf(queue, request, slot, keys, isLocal)
   if (isLocal) queue.addLocal(read)
   else queue.add(read, keys)

@@ -87,7 +87,7 @@ export class ReadQueue {
     const items = this.itemsNow(read.key)
     if (items) return this.#execute(read, items, store.localView)
     // A read that may take long gets its own batch, so that it delays no earlier read.
-    const isAlone = store.isDivided && keys.some((key) => store.isTroubled(key))
+    const isAlone = store.isSharded && keys.some((key) => store.isUnavailable(key))
     if (isAlone) this.#confirmNew()
     this.#newBatch ??= this.#push(newBatch([], ++this.#lastTurn, null))
     this.#newBatch.reads.push(read)
@@ -96,9 +96,9 @@ export class ReadQueue {
 
   /** Adds a local read, which needs no barrier and waits only for earlier reads. */
   addLocal(read: Read): void {
-    const { whyNothingHere, localView } = this.context.store
+    const { whyNoLocalReads, localView } = this.context.store
     this.#confirmNew() // a later read that joined the earlier batch would overtake this one
-    this.#push(newBatch([read], ++this.#lastTurn, localView)).failure = whyNothingHere
+    this.#push(newBatch([read], ++this.#lastTurn, localView)).failure = whyNoLocalReads
     this.resume()
   }
 
@@ -135,7 +135,7 @@ export class ReadQueue {
       batch.failure = failure
       this.resume()
     }
-    const keys = store.isDivided ? () => remainingKeys(batch) : undefined
+    const keys = store.isSharded ? () => remainingKeys(batch) : undefined
     store.barrier(readerOf(done, client, keys, batch.turn))
   }
 

@@ -9,7 +9,7 @@ import { type Packet, writeValueHead } from '../../protocol/memcached/binary-rep
 import { copyBytes, viewOf } from '../keystore/copier.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
 
-export type Piece = string | Buffer
+export type Fragment = string | Buffer
 
 /** The buffer size. Coalescing more than this is not worth the copy. */
 const BUFFER_BYTES = 64 * 1024
@@ -110,7 +110,7 @@ export class ReplyBuffer {
   }
 
   /** Writes the fragments in order; the buffer must be empty. @returns the number of bytes. */
-  writePieces(stream: Stream, fragments: readonly Piece[]): number {
+  writeFragments(stream: Stream, fragments: readonly Fragment[]): number {
     let length = 0
     for (const fragment of fragments) length += fragment.length
     if (length > BUFFER_BYTES) {
@@ -151,6 +151,6 @@ export class ReplyBuffer {
   }
 }
 
-function isText(fragment: Piece): fragment is string {
+function isText(fragment: Fragment): fragment is string {
   return typeof fragment === 'string'
 }

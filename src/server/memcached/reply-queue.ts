@@ -5,7 +5,7 @@ import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { Stats } from '../service/stats.ts'
 import type { FlushQueue } from './flush-queue.ts'
 import { PART_BYTES } from './get-reply.ts'
-import type { Piece } from './reply-buffer.ts'
+import type { Fragment } from './reply-buffer.ts'
 import { type Reply, Slot } from './slots.ts'
 
 /** What each request in flight counts against the client memory limit, besides its own bytes. */
@@ -137,9 +137,9 @@ export class ReplyQueue {
   }
 
   /** Writes a part of the first slot's reply. */
-  writePart(part: readonly Piece[]): void {
+  writePart(part: readonly Fragment[]): void {
     if (this.isBuffering) this.writeBuffered()
-    this.#wrote(this.#flushes.scratch.writePieces(this.#stream, part))
+    this.#wrote(this.#flushes.scratch.writeFragments(this.#stream, part))
   }
 
   /** Writes all replies up to the first that is not ready. */
@@ -147,7 +147,7 @@ export class ReplyQueue {
     this.isFlushDue = false
     if (this.isBuffering) this.writeBuffered()
     let text = ''
-    let fragments: Piece[] | null = null
+    let fragments: Fragment[] | null = null
     let slot = this.first
     while (slot && slot.reply !== null) {
       const { reply, next } = slot
@@ -171,7 +171,7 @@ export class ReplyQueue {
     let bytes = text.length
     if (fragments !== null) {
       if (text !== '') fragments.push(text)
-      bytes = this.#flushes.scratch.writePieces(this.#stream, fragments)
+      bytes = this.#flushes.scratch.writeFragments(this.#stream, fragments)
     } else if (bytes > 0) this.#stream.write(text)
     this.#wrote(bytes)
   }

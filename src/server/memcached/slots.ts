@@ -9,7 +9,7 @@ import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { WriteKind } from '../service/stats.ts'
-import type { Piece } from './reply-buffer.ts'
+import type { Fragment } from './reply-buffer.ts'
 
 /** The connection that the slots belong to. */
 interface SlotOwner {
@@ -18,7 +18,7 @@ interface SlotOwner {
   settleGet(slot: GetSlot, failure: string | null, view?: ReadView): void
 }
 
-export type Reply = string | readonly Piece[]
+export type Reply = string | readonly Fragment[]
 
 export class Slot {
   /** null until the reply is ready. */

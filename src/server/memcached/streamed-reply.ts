@@ -5,14 +5,14 @@ import { readerOf } from '../requests/reads.ts'
 import type { Context } from './context.ts'
 import { END_REPLY, type Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
-import type { Piece } from './reply-buffer.ts'
+import type { Fragment } from './reply-buffer.ts'
 import type { Slot } from './slots.ts'
 
 export interface StreamOptions {
   readonly slot: Slot
   /** The keys that remain to be read; absent if the request is not a read. */
   readonly keys?: Keys
-  readonly firstPart: readonly Piece[]
+  readonly firstPart: readonly Fragment[]
   /** Builds the next part, now or later, and passes it to `reply.send`. */
   readonly buildPart: (reply: StreamedReply, view: ReadView) => void
 }
@@ -21,7 +21,7 @@ export class StreamedReply {
   readonly #context: Context
   readonly #options: Omit<StreamOptions, 'firstPart'>
   readonly #onEnd: (end: string) => void
-  #part: readonly Piece[] | null
+  #part: readonly Fragment[] | null
   #end: string | null = null
   /** The view of the last barrier, which may know the size of the next value. */
   #view: ReadView | null = null
@@ -39,7 +39,7 @@ export class StreamedReply {
   }
 
   /** @param end The terminator if this is the last part; otherwise null. */
-  send(part: readonly Piece[], end: string | null): void {
+  send(part: readonly Fragment[], end: string | null): void {
     this.#isBuilding = false
     this.#part = part
     this.#end = end
@@ -64,7 +64,7 @@ export class StreamedReply {
     this.#isBuilding = true
     this.#view = null
     // In a sharded cluster, the previous part's barrier may not have covered this server's shard.
-    if (keys && !keys.isLocal && store.isDivided) this.#confirm(keys)
+    if (keys && !keys.isLocal && store.isSharded) this.#confirm(keys)
     else this.#context.shared.makeSoon(() => this.#build(store.localView))
   }
 

@@ -8,15 +8,15 @@ const LOGIN_MS = 10_000
 
 interface Authenticating {
   /** Becomes false when the client logs in, and stays false. */
-  readonly isStranger: boolean
+  readonly isUnauthenticated: boolean
 }
 
-export class Strangers<T extends Authenticating> {
+export class PendingLogins<T extends Authenticating> {
   /** Connection times, oldest first. Some of these clients may have logged in since. */
   readonly #sinceMs = new Map<T, number>()
 
   add(connection: T, nowMs: number): void {
-    if (connection.isStranger) this.#sinceMs.set(connection, nowMs)
+    if (connection.isUnauthenticated) this.#sinceMs.set(connection, nowMs)
   }
 
   delete(connection: T): void {
@@ -27,7 +27,7 @@ export class Strangers<T extends Authenticating> {
   takeOldest(): T | null {
     for (const connection of this.#sinceMs.keys()) {
       this.#sinceMs.delete(connection)
-      if (connection.isStranger) return connection
+      if (connection.isUnauthenticated) return connection
     }
     return null
   }
@@ -37,8 +37,8 @@ export class Strangers<T extends Authenticating> {
     const late: T[] = []
     for (const [connection, sinceMs] of this.#sinceMs) {
       const isLate = nowMs - sinceMs > LOGIN_MS
-      if (isLate && connection.isStranger) late.push(connection)
-      if (isLate || !connection.isStranger) this.#sinceMs.delete(connection)
+      if (isLate && connection.isUnauthenticated) late.push(connection)
+      if (isLate || !connection.isUnauthenticated) this.#sinceMs.delete(connection)
     }
     return late
   }

@@ -6,7 +6,7 @@
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
-import { type LostShard, movesOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
+import { type LostShard, migrationStateOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
@@ -38,7 +38,7 @@ export async function recoverLost(
       members: [{ ...address, id: serverId, voter: true }],
       floor: lost.isSingle ? 1 : 2,
       protocol: SINCE.shards,
-      shard: { ...place, moves: { ...movesOf(place), ranges: [], isUnsure: true } },
+      shard: { ...place, moves: { ...migrationStateOf(place), ranges: [], isUnsure: true } },
     }
     const nowMs = Math.floor(io.clock.wallMs())
     const empty = { last: { term: 1, index: 0 }, timeMs: nowMs, nowMs, flushAtMs: 0 }

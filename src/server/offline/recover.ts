@@ -9,13 +9,13 @@
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
-import { movesOf, type ShardPlace } from '../../protocol/cluster/shard-map.ts'
+import { migrationStateOf, type ShardPosition } from '../../protocol/cluster/shard-map.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
-import { VoteDamagedError, VoteFile } from '../log/vote-file.ts'
+import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { forgetPlace } from '../relocation/fingerprint.ts'
+import { deleteFingerprint } from '../relocation/fingerprint.ts'
 import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
@@ -28,7 +28,7 @@ export interface Recovery {
   readonly clusterId: string
   readonly newClusterId: string
   /** The server's shard; null in an unsharded cluster. */
-  readonly shard: ShardPlace | null
+  readonly shard: ShardPosition | null
   /** The last entry known to be committed. */
   readonly commitIndex: number
   /** Used to choose between survivors: prefer the higher term, then the higher index. */
@@ -72,7 +72,7 @@ export async function recover(
       const { shard } = config
       const isSharded = shard !== undefined && shard.count > 1
       const unsure = isSharded
-        ? { shard: { ...shard, moves: { ...movesOf(shard), isUnsure: true } } }
+        ? { shard: { ...shard, moves: { ...migrationStateOf(shard), isUnsure: true } } }
         : {}
       const alone: Config = { ...config, ...unsure, members, floor: 2 }
       await applyAll(restored)
@@ -95,7 +95,7 @@ export async function recover(
       await raiseVote(disk, directory, serverId, term)
       // Recovery declares this directory authoritative, even if it is a copy. The state of the
       // other servers no longer matters.
-      await forgetPlace(disk, directory)
+      await deleteFingerprint(disk, directory)
     }
     await restored.store.close()
     const shard = config.shard ?? null
@@ -131,7 +131,7 @@ async function raiseVote(
     if (hardState.term < term) await file.write(raised)
     await file.close()
   } catch (error) {
-    if (!(error instanceof VoteDamagedError)) throw error
+    if (!(error instanceof VoteCorruptError)) throw error
     await VoteFile.create(disk, directory, serverId, raised)
   }
 }

@@ -15,7 +15,7 @@ import { HASHES, widthOf } from '../../protocol/cluster/hash-ranges.ts'
 import {
   groupIdOf,
   rangesOf,
-  type ShardPlace,
+  type ShardPosition,
   shardOfKey,
 } from '../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
@@ -50,7 +50,7 @@ export interface RestoredBackup {
   /** ID of the cluster from which the backup was taken. */
   readonly from: string
   /** Set if the file covers only one shard, as a server's keystore file does; otherwise null. */
-  readonly part: ShardPlace | null
+  readonly part: ShardPosition | null
   readonly index: number
   /** Wall-clock time of the backup. */
   readonly timeMs: number
@@ -108,7 +108,7 @@ async function prepareServer(
   path: string,
   { directory, address }: FirstServer,
   clusterId: string,
-  place: ShardPlace | null,
+  place: ShardPosition | null,
   locks: Lock[],
 ): Promise<PreparedServer> {
   const { disk } = io
@@ -149,7 +149,7 @@ async function prepareServer(
 function configFor(
   { shard: _, ...settings }: Config,
   members: readonly Member[],
-  place: ShardPlace | null,
+  place: ShardPosition | null,
 ): Config {
   const config = { ...settings, members, floor: 2 }
   if (!place) return config

@@ -11,7 +11,7 @@ import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import {
   BALANCERS_MAX,
-  LIVES_MAX,
+  INCARNATIONS_MAX,
   type Registration,
   type Report,
   type ToBalancer,
@@ -38,7 +38,7 @@ export interface BalancerLinkOptions {
   readonly report: () => Report
   readonly send: (message: ToBalancer, to: Address) => void
   /** This server must bootstrap the cluster or a shard. */
-  readonly onForm: (cluster: string, how: Founding) => void
+  readonly onForm: (cluster: string, how: BootstrapParams) => void
   /** The cluster exists; a server without a cluster joins it. */
   readonly onCluster: (
     cluster: string,
@@ -53,7 +53,7 @@ export interface BalancerLinkOptions {
 }
 
 /** Parameters for bootstrapping a group, besides its ID. */
-export type Founding = Pick<Extract<ToServer, { type: 'form' }>, 'shard' | 'isSingle'>
+export type BootstrapParams = Pick<Extract<ToServer, { type: 'form' }>, 'shard' | 'isSingle'>
 
 /** This server's shard, and the servers of the other shards. */
 export type KnownNeighbours = Pick<Registered, 'shard' | 'neighbours'>
@@ -163,7 +163,7 @@ export class BalancerLink {
     return {
       ...own,
       olderBalancers: older.length > 0 ? older.slice(0, BALANCERS_MAX) : undefined,
-      others: others.length > 0 ? others.slice(0, LIVES_MAX) : undefined,
+      others: others.length > 0 ? others.slice(0, INCARNATIONS_MAX) : undefined,
       runsMs: Math.floor(nowMs - this.#runsSinceMs),
       directory,
       joins: own.cluster === null ? this.#joins : undefined,

@@ -66,7 +66,7 @@ interface Known {
   askers: Asker[]
 }
 
-export class Twins {
+export class Duplicates {
   /** Called when `settlements` has changed. */
   onSettled: () => void = () => {}
   readonly #electionTimeoutMs: number

@@ -262,7 +262,7 @@ export interface ShardMember extends ServerAddress {
 }
 
 /** A gossip update for a server of another shard. */
-export interface ShardNews {
+export interface ShardGossip {
   readonly type: 'shards'
   readonly from: ServerId
   readonly to: ServerId
@@ -412,7 +412,7 @@ export type PeerMessage =
   | ListResp
   | Pull
   | PullResp
-  | ShardNews
+  | ShardGossip
   | Leave
   | Stopping
   | StoppingResp

@@ -13,7 +13,7 @@
  * replaced when the sending cluster key changes.
  */
 
-import type { Gate } from '../../auth/peer-transport.ts'
+import type { PeerTransport } from '../../auth/peer-transport.ts'
 import {
   type Address,
   addressText,
@@ -40,7 +40,7 @@ import type { DropReason } from '../../protocol/cluster/status.ts'
 import { isSupportedPeer, OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { RecordReader } from '../log/record.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Twins } from './duplicates.ts'
+import type { Duplicates } from './duplicates.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { Route } from './peer-lines.ts'
 import {
@@ -95,7 +95,7 @@ export interface PeersHandler {
 }
 
 /** The identity that a server announces in its hello. */
-export interface Speaker {
+export interface PeerIdentity {
   readonly id: ServerId
   readonly sip: string
   readonly sport: number
@@ -115,10 +115,10 @@ interface Outgoing {
 }
 
 export class Peers {
-  readonly #transport: Gate
+  readonly #transport: PeerTransport
   readonly #io: Io
   readonly #bind: Address
-  readonly #advertised: Speaker
+  readonly #advertised: PeerIdentity
   readonly #handler: PeersHandler
   #codec: PeerCodec | null = null
   #socket: DatagramSocket | null = null
@@ -135,7 +135,7 @@ export class Peers {
   /** When each peer was last in contact. */
   readonly #heardMs = new Map<ServerId, number>()
   readonly #incoming = new Map<ServerId, Stream>()
-  readonly #duplicates: Twins
+  readonly #duplicates: Duplicates
   /** Whether this server sends and accepts only notices. */
   #isQuarantined = true
   /** The protocol version of each peer, from its hello. */
@@ -146,10 +146,10 @@ export class Peers {
   #isStopped = false
 
   constructor(
-    { io, gate: transport }: { readonly io: Io; readonly gate: Gate },
+    { io, transport }: { readonly io: Io; readonly transport: PeerTransport },
     bind: Address,
-    advertised: Speaker,
-    duplicates: Twins,
+    advertised: PeerIdentity,
+    duplicates: Duplicates,
     handler: PeersHandler,
   ) {
     this.#io = io
@@ -174,7 +174,7 @@ export class Peers {
   }
 
   /** Restricts this server to sending and accepting notices of this cluster. */
-  standApart(clusterId: string, group: number): void {
+  quarantine(clusterId: string, group: number): void {
     this.#codec = new PeerCodec(clusterId, group, new RecordReader(clusterId))
     this.#isQuarantined = true
   }
@@ -187,7 +187,7 @@ export class Peers {
     // An empty server may follow its shard into a recovery: existing streams are for the old group.
     for (const { stream } of this.#outgoing.values()) stream.destroy()
     for (const stream of this.#incoming.values()) stream.destroy()
-    this.standApart(clusterId, group)
+    this.quarantine(clusterId, group)
     if (this.#codec) this.#codec.settledMs = settledMs
     this.#isQuarantined = false
   }
@@ -285,7 +285,7 @@ export class Peers {
   }
 
   /** Tells the incarnation `life` to stop, at `address` and at the ID's other known addresses. */
-  stopTwin(id: ServerId, life: string, address: Address): void {
+  stopDuplicate(id: ServerId, life: string, address: Address): void {
     const { id: from } = this.#advertised
     const settledMs = this.#duplicates.settledMs(id)
     const addresses = [address, this.#introduced.get(id), this.#addresses.get(id)]
@@ -431,7 +431,7 @@ export class Peers {
     const { from: id } = message
     const isJson = text.charCodeAt(0) === BRACE
     if (isJson && !this.#duplicates.isCurrent(id, settledMsOf(message))) {
-      this.stopTwin(id, ANY_LIFE, from)
+      this.stopDuplicate(id, ANY_LIFE, from)
       return false
     }
     if (this.#duplicates.isAsked) this.#duplicates.heard(id, this.#io.clock.monotonicMs())
@@ -558,7 +558,7 @@ export class Peers {
     this.#unidentified.delete(stream)
     const greeting = { life, stream: number, settledMs: settledMsOf(hello) }
     const { isWelcome, stop } = this.#duplicates.greet(from, greeting)
-    if (stop) this.stopTwin(from, stop, { host: sip, port: sport })
+    if (stop) this.stopDuplicate(from, stop, { host: sip, port: sport })
     if (!isWelcome) {
       stream.destroy()
       return false

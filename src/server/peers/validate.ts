@@ -41,7 +41,7 @@ export interface Refusal {
   readonly why?: string
 }
 
-export class Sense {
+export class MessageValidator {
   readonly #termBound = new TermBound()
   /** The last known leader, kept because a removed server receives no more heartbeats. */
   #leader: { readonly id: ServerId; readonly term: number } | null = null

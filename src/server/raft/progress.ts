@@ -26,7 +26,7 @@ export class Progress {
   /** The highest commit index sent to the peer. */
   commitSent = 0
   /** Deadline for piggybacking a newer commit index on entries; null if none is pending. */
-  newsDueMs: number | null = null
+  commitDueMs: number | null = null
   /** Approximately how many of all the bytes that the leader has appended were sent to the peer. */
   sentBytes = 0
   /** When the outstanding probe was sent; null if a probe may be sent. */
@@ -42,7 +42,7 @@ export class Progress {
   /** Whether the outstanding probe is large enough to take a while on a slow link. */
   isProbeLarge = false
   /** Multiplier for the retransmission timeout. */
-  patience = 1
+  backoff = 1
   /** The newest heartbeat round that the peer has acknowledged. */
   round = 0
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
@@ -67,7 +67,7 @@ export class Progress {
    * @param appendedBytes Total bytes appended by the leader.
    * @param batchBytes A batch of this size is sent without waiting.
    */
-  mustGather(appendedBytes: number, batchBytes: number): boolean {
+  mustBatch(appendedBytes: number, batchBytes: number): boolean {
     return this.#inflight.length > 0 && this.isLittle(appendedBytes, batchBytes)
   }
 
@@ -94,7 +94,7 @@ export class Progress {
     this.nextIndex = nextIndex
     this.probeSentMs = null
     this.commitSent = 0
-    this.newsDueMs = null
+    this.commitDueMs = null
     this.logRead = null
     this.idleSinceMs = null
     this.isProbeLarge = false
@@ -106,8 +106,8 @@ export class Progress {
    * Treats in-flight appends as lost and doubles the retransmission timeout. On a slow link they
    * may only be late, and retransmitting without backoff would saturate the link with duplicates.
    */
-  becomeImpatient(): void {
-    this.patience = Math.min(BACKOFF_MAX, 2 * this.patience)
+  backOff(): void {
+    this.backoff = Math.min(BACKOFF_MAX, 2 * this.backoff)
     this.becomeProbe()
   }
 

@@ -27,7 +27,7 @@ export interface RaftLogState<E extends Entry> {
   /** The last compacted entry; absent if the log was never compacted. */
   readonly base?: EntryId
   /** The last entry that was once durable, if corruption has since truncated the log. */
-  readonly owed?: EntryId
+  readonly repairTarget?: EntryId
   /** Runs of equal term in ascending order: each run's first index and its term. */
   readonly termRuns: readonly EntryId[]
   /** The newest entries, up to `lastIndex`. */
@@ -46,7 +46,7 @@ export class RaftLog<E extends Entry> {
   commitIndex: number
   appliedIndex: number
   /** The last entry that was once durable; it may have been restored since. */
-  readonly owed: EntryId
+  readonly repairTarget: EntryId
   #terms: TermRuns
   readonly #tail = new IndexRing<E>()
   #lastIndex: number
@@ -55,7 +55,7 @@ export class RaftLog<E extends Entry> {
   #lastTimeMs: number
 
   constructor(state: RaftLogState<E>) {
-    this.owed = state.owed ?? NO_ENTRY
+    this.repairTarget = state.repairTarget ?? NO_ENTRY
     this.#terms = new TermRuns(state.base, state.termRuns)
     for (const entry of state.tail) this.#tail.set(entry.index, entry)
     this.#lastIndex = state.lastIndex
@@ -81,8 +81,8 @@ export class RaftLog<E extends Entry> {
    * replaced by a newer leader's entries, it must not lead, and it protects them by voting only for
    * candidates that have them (`isUpToDate`).
    */
-  get isOwing(): boolean {
-    return !isUpToDate(this.last, this.owed)
+  get needsRepair(): boolean {
+    return !isUpToDate(this.last, this.repairTarget)
   }
 
   get last(): EntryId {
@@ -127,13 +127,13 @@ export class RaftLog<E extends Entry> {
   }
 
   /** The index of the repair target; 0 if no repair is needed. */
-  get owedIndex(): number {
-    return this.isOwing ? this.owed.index : 0
+  get repairIndex(): number {
+    return this.needsRepair ? this.repairTarget.index : 0
   }
 
   /** Whether a log that ends at `id` is at least as up to date as this one is, or once was. */
   isUpToDate(id: EntryId): boolean {
-    return isUpToDate(id, furthest(this.last, this.owed))
+    return isUpToDate(id, furthest(this.last, this.repairTarget))
   }
 
   /** The newest entry at or before `id.index` whose term is at most `id.term`. */
@@ -193,7 +193,7 @@ export class RaftLog<E extends Entry> {
     if (index > this.appliedIndex || index > this.stableIndex) {
       throw new Error(`compaction to ${index} of a log applied to ${this.appliedIndex}`)
     }
-    this.#terms.cutTo(index)
+    this.#terms.compactTo(index)
     this.#forgetTo(index)
   }
 

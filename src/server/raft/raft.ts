@@ -69,11 +69,11 @@ export interface RaftTiming {
   /** If the leader's connection closes, the election begins within this time. */
   readonly closedLeaderDelayMs: number
   /** A read round goes to a minimal quorum first, and to all members after this timeout. */
-  readonly roundPatienceMs: number
+  readonly roundTimeoutMs: number
   /** How long a newer commit index may wait to be piggybacked on entries. */
   readonly commitDelayMs: number
   /** While an append is in flight, the next one waits until it has this many bytes. */
-  readonly gatherBytes: number
+  readonly batchBytes: number
 }
 
 /** A heartbeat arriving this soon after its sender's connection closed may predate the close. */
@@ -85,9 +85,9 @@ export const DEFAULT_TIMING: RaftTiming = {
   quorumTimeoutMs: 1_000,
   campaignTimeoutMs: 150,
   closedLeaderDelayMs: 50,
-  roundPatienceMs: 5,
+  roundTimeoutMs: 5,
   commitDelayMs: 2,
-  gatherBytes: 256 * 1024,
+  batchBytes: 256 * 1024,
 }
 
 const APPEND_BYTES_MAX = 1024 * 1024
@@ -273,7 +273,7 @@ export class Raft<E extends Entry> {
 
   /** Whether this server may campaign. A voter that lost entries to corruption may not. */
   get #mayLead(): boolean {
-    return this.isVoter && !this.log.isOwing
+    return this.isVoter && !this.log.needsRepair
   }
 
   /** A peer's replication state; undefined unless this server is the leader. */
@@ -301,7 +301,7 @@ export class Raft<E extends Entry> {
     return this.#role === 'leader' ? this.#nowMs : this.#leaderContactMs
   }
 
-  get isHandingOver(): boolean {
+  get isTransferringLeadership(): boolean {
     return this.#transfer !== null
   }
 
@@ -324,8 +324,8 @@ export class Raft<E extends Entry> {
     }
     let deadlineMs = this.#heartbeatDueMs
     if (this.#transfer) deadlineMs = Math.min(deadlineMs, this.#transfer.untilMs)
-    for (const { newsDueMs } of this.#progress.values()) {
-      if (newsDueMs !== null) deadlineMs = Math.min(deadlineMs, newsDueMs)
+    for (const { commitDueMs } of this.#progress.values()) {
+      if (commitDueMs !== null) deadlineMs = Math.min(deadlineMs, commitDueMs)
     }
     return deadlineMs
   }
@@ -434,7 +434,7 @@ export class Raft<E extends Entry> {
    * @param isEligible Restricts the choice of voter.
    * @returns false if no voter is eligible.
    */
-  handOver(isEligible: (id: ServerId) => boolean = () => true): boolean {
+  transferLeadership(isEligible: (id: ServerId) => boolean = () => true): boolean {
     if (this.#role !== 'leader') return false
     if (this.#transfer) return true
     const voters = new Set(voterIds(this.config))
@@ -495,7 +495,7 @@ export class Raft<E extends Entry> {
   outgoingLost(id: ServerId): void {
     const progress = this.#progress.get(id)
     if (!progress || progress.state === 'snapshot') return
-    progress.patience = 1
+    progress.backoff = 1
     progress.becomeProbe()
     progress.probeSentMs = this.#nowMs
   }
@@ -515,7 +515,7 @@ export class Raft<E extends Entry> {
   }
 
   /** A peer has acknowledged a snapshot chunk, which shows that it is alive. */
-  snapshotMoved(to: ServerId): void {
+  snapshotProgressed(to: ServerId): void {
     const progress = this.#progress.get(to)
     if (progress?.state === 'snapshot') progress.contactMs = this.#nowMs
   }
@@ -711,9 +711,9 @@ export class Raft<E extends Entry> {
 
   /** Whether to hold a peer's new entries, behind an append in flight or for more proposals. */
   #mustBatch(progress: Progress): boolean {
-    const { gatherBytes } = this.#timing
-    if (progress.mustGather(this.#appendedBytes, gatherBytes)) return true
-    if (!this.#mayWait || !progress.isLittle(this.#appendedBytes, gatherBytes)) return false
+    const { batchBytes } = this.#timing
+    if (progress.mustBatch(this.#appendedBytes, batchBytes)) return true
+    if (!this.#mayWait || !progress.isLittle(this.#appendedBytes, batchBytes)) return false
     this.#isWaiting = true
     return true
   }
@@ -866,7 +866,7 @@ export class Raft<E extends Entry> {
    * configuration that enabled leases, so the promise is kept in that case too.
    */
   get #keepsPromises(): boolean {
-    return this.config.reads === 'lease' || this.log.isOwing
+    return this.config.reads === 'lease' || this.log.needsRepair
   }
 
   #handlePreVote(message: PreVote): void {
@@ -1075,7 +1075,7 @@ export class Raft<E extends Entry> {
     // A newer commit index is piggybacked on entries. It needs its own message and deadline only
     // if there are no entries to send.
     const isOwn = !progress.isPaused && progress.nextIndex > this.log.lastIndex
-    if (!isOwn) progress.newsDueMs = null
+    if (!isOwn) progress.commitDueMs = null
     while (!progress.isPaused) {
       const first = progress.nextIndex
       if (first <= this.log.base.index) {
@@ -1101,8 +1101,8 @@ export class Raft<E extends Entry> {
   /** Whether a newer commit index has waited long enough for entries, and must be sent alone. */
   #isCommitUpdateDue(progress: Progress): boolean {
     if (progress.commitSent >= this.log.commitIndex) return false
-    progress.newsDueMs ??= this.#nowMs + this.#timing.commitDelayMs
-    return this.#nowMs >= progress.newsDueMs
+    progress.commitDueMs ??= this.#nowMs + this.#timing.commitDelayMs
+    return this.#nowMs >= progress.commitDueMs
   }
 
   /** Sends `timeoutNow` to the transfer target once it has the whole log. */
@@ -1132,7 +1132,7 @@ export class Raft<E extends Entry> {
     const isAll = lastIndex === this.log.lastIndex
     progress.sentBytes = isAll ? this.#appendedBytes : progress.sentBytes + bytes
     progress.commitSent = this.log.commitIndex
-    progress.newsDueMs = null
+    progress.commitDueMs = null
   }
 
   #handleAppendResp(message: AppendResp): void {
@@ -1173,7 +1173,7 @@ export class Raft<E extends Entry> {
     }
     if (progress.state === 'snapshot') return
     const isUpToDate = progress.matchIndex >= this.log.lastIndex
-    if (isUpToDate) progress.patience = 1
+    if (isUpToDate) progress.backoff = 1
     // With entries outstanding and no busy report, only an acknowledgement proves liveness.
     if (isUpToDate || progress.logRead !== null) progress.contactMs = this.#nowMs
     if (progress.logRead !== null) return // the peer waits for this server's disk
@@ -1188,8 +1188,8 @@ export class Raft<E extends Entry> {
     const sinceMs = isQuick ? progress.probeSentMs : progress.idleSinceMs
     const { heartbeatMs, electionTimeoutMs } = this.#timing
     const timeoutMs = isQuick ? heartbeatMs * PROBE_TIMEOUT_RATIO : electionTimeoutMs
-    if (this.#nowMs - (sinceMs ?? progress.contactMs) > timeoutMs * progress.patience) {
-      progress.becomeImpatient()
+    if (this.#nowMs - (sinceMs ?? progress.contactMs) > timeoutMs * progress.backoff) {
+      progress.backOff()
     }
   }
 
@@ -1215,7 +1215,7 @@ export class Raft<E extends Entry> {
       // A voter whose stream was lost is in the probe state, and gets a datagram instead.
       this.#sendHeartbeat(to, progress, progress.state === 'replicate' ? 'confirm' : 'heartbeat')
     }
-    const roundDeadlineMs = this.#nowMs + this.#timing.roundPatienceMs
+    const roundDeadlineMs = this.#nowMs + this.#timing.roundTimeoutMs
     this.#heartbeatDueMs = Math.min(this.#heartbeatDueMs, roundDeadlineMs)
   }
 
@@ -1265,7 +1265,7 @@ export class Raft<E extends Entry> {
   }
 
   #confirmReads(): void {
-    if (!this.#reads.isUnderWay) return
+    if (!this.#reads.isInFlight) return
     const round = quorumValue(this.config, (id) =>
       id === this.id ? this.#reads.round : (this.#progress.get(id)?.round ?? 0),
     )

@@ -24,7 +24,7 @@ export class ReadRounds {
   } | null = null
 
   /** Whether a round with waiting reads is in flight. */
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     return this.#inFlight !== null
   }
 

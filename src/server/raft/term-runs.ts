@@ -72,7 +72,7 @@ export class TermRuns {
   }
 
   /** Makes the entry at `index` the new base. */
-  cutTo(index: number): void {
+  compactTo(index: number): void {
     this.#base = { term: this.termAt(index), index }
     while ((this.#runs[1]?.index ?? Infinity) <= index) this.#runs.shift()
   }

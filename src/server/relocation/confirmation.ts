@@ -27,7 +27,7 @@ export type Progress =
   | { readonly kind: 'another'; readonly at: string | null; readonly toldBy: ServerId }
   /** No other server is known that could confirm, so the operator must. */
   | { readonly kind: 'nobody' }
-  | { readonly kind: 'settled'; readonly term: number; readonly owed: EntryId }
+  | { readonly kind: 'settled'; readonly term: number; readonly repairTarget: EntryId }
 
 export class Confirmation {
   /** When this process was confirmed; 0 until all voters have reported no duplicate. */
@@ -76,7 +76,7 @@ export class Confirmation {
     return {
       kind: 'settled',
       term: Math.max(this.#own.term, ...answers.map(({ term }) => term)),
-      owed: lasts.reduce(furthest, this.#own.last),
+      repairTarget: lasts.reduce(furthest, this.#own.last),
     }
   }
 

@@ -8,7 +8,7 @@
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
-import type { Twins } from '../peers/duplicates.ts'
+import type { Duplicates } from '../peers/duplicates.ts'
 
 const SETTLED = 'settled'
 
@@ -16,11 +16,11 @@ export class ConfirmedMoves {
   readonly #io: Io
   readonly #directory: string
   readonly #seed: number
-  readonly #duplicates: Twins
+  readonly #duplicates: Duplicates
   #saved = ''
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(io: Io, directory: string, clusterId: string, duplicates: Twins) {
+  private constructor(io: Io, directory: string, clusterId: string, duplicates: Duplicates) {
     this.#io = io
     this.#directory = directory
     this.#seed = seedOf(clusterId)
@@ -32,7 +32,7 @@ export class ConfirmedMoves {
     io: Io,
     directory: string,
     clusterId: string,
-    duplicates: Twins,
+    duplicates: Duplicates,
   ): Promise<ConfirmedMoves> {
     const settlements = new ConfirmedMoves(io, directory, clusterId, duplicates)
     const bytes = await io.disk.readFile(`${directory}/${SETTLED}`)

@@ -24,7 +24,7 @@ const NONE = '-'
 /** Replaces the file ID once superseded. It matches no file, so the directory counts as a copy. */
 const ANOTHER = 'another'
 
-export interface Place {
+export interface Fingerprint {
   /** Distinguishes this file from a copy; empty if the file system has no stable file IDs. */
   readonly file: string
   readonly device: string
@@ -37,12 +37,12 @@ export interface Settlement {
   /** Unix milliseconds; 0 if the directory has never moved. */
   readonly settledMs: number
   /** The last entry that the server may have acknowledged at another location. */
-  readonly owed: EntryId
+  readonly repairTarget: EntryId
 }
 
-export interface PlaceRecord extends Place, Settlement {}
+export interface FingerprintRecord extends Fingerprint, Settlement {}
 
-export const UNSETTLED: Settlement = { settledMs: 0, owed: NO_ENTRY }
+export const UNSETTLED: Settlement = { settledMs: 0, repairTarget: NO_ENTRY }
 
 /** The result of checking the directory's location at startup. */
 export interface Arrival {
@@ -52,14 +52,14 @@ export interface Arrival {
 }
 
 /** Checks whether the directory has moved. If not, updates the recorded boot and machine. */
-export async function arrive(io: Io, directory: string): Promise<Arrival> {
+export async function checkLocation(io: Io, directory: string): Promise<Arrival> {
   const bytes = await io.disk.readFile(`${directory}/${PLACE}`)
   if (bytes === null) {
     // An older version created this directory, without a fingerprint.
     await tryWriteFingerprint(io, directory, UNSETTLED)
     return { why: null, settlement: UNSETTLED }
   }
-  const known = decodePlace(bytes)
+  const known = decodeFingerprint(bytes)
   if (!known) return { why: `${directory}/${PLACE} is damaged`, settlement: UNSETTLED }
   const now = await here(io, `${directory}/${PLACE}`)
   const why = whyMoved(known, now)
@@ -77,14 +77,14 @@ async function tryWriteFingerprint(
   settlement: Settlement,
 ): Promise<void> {
   try {
-    await settle(io, directory, settlement)
+    await writeFingerprint(io, directory, settlement)
   } catch (error) {
     if (!isOutOfSpace(error)) throw error
   }
 }
 
 /** Why the directory is no longer at `known`; null if it has not moved. Pure. */
-export function whyMoved(known: Place, now: Place): string | null {
+export function whyMoved(known: Fingerprint, now: Fingerprint): string | null {
   if (known.file === ANOTHER) return 'another process has run with its id'
   if (known.file !== '' && known.file !== now.file) return 'its files were copied'
   if (known.boot !== '' && known.boot === now.boot) {
@@ -95,7 +95,11 @@ export function whyMoved(known: Place, now: Place): string | null {
 }
 
 /** Records the directory's current location as its confirmed one. */
-export async function settle(io: Io, directory: string, settlement: Settlement): Promise<void> {
+export async function writeFingerprint(
+  io: Io,
+  directory: string,
+  settlement: Settlement,
+): Promise<void> {
   const place = await write(io, directory, settlement)
   // If the ID changed right after the write, file IDs are unreliable on this file system.
   const { file } = await here(io, `${directory}/${PLACE}`)
@@ -103,12 +107,16 @@ export async function settle(io: Io, directory: string, settlement: Settlement):
 }
 
 /** Records that another process owns this server ID: the next start waits for confirmation. */
-export async function doubt(io: Io, directory: string, settlement: Settlement): Promise<void> {
+export async function markSuperseded(
+  io: Io,
+  directory: string,
+  settlement: Settlement,
+): Promise<void> {
   await write(io, directory, settlement, ANOTHER)
 }
 
 /** Deletes the fingerprint: the next start accepts any location, with no repair target. */
-export async function forgetPlace(disk: Disk, directory: string): Promise<void> {
+export async function deleteFingerprint(disk: Disk, directory: string): Promise<void> {
   if (!(await disk.list(directory)).includes(PLACE)) return
   await disk.remove(`${directory}/${PLACE}`)
   await disk.syncDirectory(directory)
@@ -118,16 +126,16 @@ export async function forgetPlace(disk: Disk, directory: string): Promise<void> 
 async function write(
   io: Io,
   directory: string,
-  { settledMs, owed }: Settlement,
+  { settledMs, repairTarget }: Settlement,
   fileId?: string,
-): Promise<Place> {
+): Promise<Fingerprint> {
   const { disk } = io
   const path = `${directory}/${PLACE}`
   const file = await disk.open(`${path}.tmp`, { create: true })
   const found = await here(io, `${path}.tmp`)
   const place = { ...found, file: fileId ?? found.file }
   try {
-    await file.write([encodePlace({ ...place, settledMs, owed })], 0)
+    await file.write([encodeFingerprint({ ...place, settledMs, repairTarget })], 0)
     await file.datasync()
   } finally {
     await file.close()
@@ -137,26 +145,26 @@ async function write(
   return place
 }
 
-async function here({ disk, process }: Io, path: string): Promise<Place> {
+async function here({ disk, process }: Io, path: string): Promise<Fingerprint> {
   const id = await disk.fileId(path)
   const { boot, machine } = process
   return { file: id?.file ?? '', device: id?.device ?? '', boot, machine }
 }
 
-function encodePlace(record: PlaceRecord): Buffer {
-  const { file, device, boot, machine, settledMs, owed } = record
+function encodeFingerprint(record: FingerprintRecord): Buffer {
+  const { file, device, boot, machine, settledMs, repairTarget } = record
   const words = [file, device, boot, machine].map((word) => encodeURIComponent(word) || NONE)
-  const text = [PLACE, FORMAT, ...words, settledMs, owed.term, owed.index].join(' ')
+  const text = [PLACE, FORMAT, ...words, settledMs, repairTarget.term, repairTarget.index].join(' ')
   return Buffer.from(checkedLine(text).repeat(2))
 }
 
 /** @returns null if neither of the two lines verifies. */
-export function decodePlace(bytes: Buffer): PlaceRecord | null {
+export function decodeFingerprint(bytes: Buffer): FingerprintRecord | null {
   const half = Math.floor(bytes.length / 2)
   return decodeCopy(bytes.subarray(0, half)) ?? decodeCopy(bytes.subarray(half))
 }
 
-function decodeCopy(bytes: Buffer): PlaceRecord | null {
+function decodeCopy(bytes: Buffer): FingerprintRecord | null {
   const words = readCheckedLine(bytes.toString('latin1'))?.split(' ') ?? []
   const [name, format, file = '', device = '', boot = '', machine = '', ...counts] = words
   const [settledMs = 0, term = 0, index = 0] = counts.map(Number)
@@ -168,6 +176,6 @@ function decodeCopy(bytes: Buffer): PlaceRecord | null {
     boot: textOf(boot),
     machine: textOf(machine),
     settledMs,
-    owed: { term, index },
+    repairTarget: { term, index },
   }
 }

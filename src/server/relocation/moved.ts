@@ -5,7 +5,7 @@
 import type { Io } from '../../io/io.ts'
 import { type Identity, loadIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
-import { arrive, settle } from './fingerprint.ts'
+import { checkLocation, writeFingerprint } from './fingerprint.ts'
 
 export interface Moved extends Identity {
   /** Why confirmation was needed; null if it was not, and nothing was changed. */
@@ -22,7 +22,7 @@ export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
   if (!lock) throw new Error(`${directory} is in use: stop the server first`)
   try {
     const identity = await loadIdentity(disk, directory, random)
-    const { why, settlement } = await arrive(io, directory)
+    const { why, settlement } = await checkLocation(io, directory)
     // A server without a cluster becomes a new server when it starts.
     if (why === null || identity.clusterId === null) return { ...identity, why: null }
     // The original may have voted in this term after the copy was made, so mark the vote as used.
@@ -30,7 +30,7 @@ export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
     await file.write({ ...hardState, vote: identity.serverId })
     await file.close()
     const settledMs = Math.max(Math.floor(clock.wallMs()), settlement.settledMs + 1)
-    await settle(io, directory, { ...settlement, settledMs })
+    await writeFingerprint(io, directory, { ...settlement, settledMs })
     return { ...identity, why }
   } finally {
     await lock.release()

@@ -9,7 +9,7 @@ import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import type { Twins } from '../peers/duplicates.ts'
+import type { Duplicates } from '../peers/duplicates.ts'
 import { settledMsOf } from '../peers/peer-codec.ts'
 import type { Here, Inquiry, InquiryResp, Notice, Superseded } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -33,7 +33,7 @@ export interface PresenceOptions {
   readonly life: string
   readonly protocol: number
   readonly electionTimeoutMs: number
-  readonly twins: Twins
+  readonly duplicates: Duplicates
   readonly send: (message: Notice, to: Address) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
@@ -44,11 +44,11 @@ export interface PresenceOptions {
   /** A new process at `address` now owns that server ID; the old process's streams are invalid. */
   readonly onReplaced: (id: ServerId, address: Address) => void
   /** The incarnation `life` is a duplicate and must stop. One of the two is at `address`. */
-  readonly onTwin: (id: ServerId, life: string, address: Address) => void
+  readonly onDuplicate: (id: ServerId, life: string, address: Address) => void
   /** Resolves once the confirmations in `duplicates` are durable. */
   readonly remember: () => Promise<void>
   /** A server has announced its address. */
-  readonly onTold: () => void
+  readonly onAnnounced: () => void
   /** Another process owns this server ID, so this process must exit. */
   readonly onSuperseded: (why: string) => void
 }
@@ -171,9 +171,9 @@ export class Presence {
     const { settledMs } = waiting.confirmation
     if (progress.kind === 'another') return this.#end(progress)
     if (progress.kind === 'settled') {
-      const { term, owed } = progress
+      const { term, repairTarget } = progress
       this.settledMs = settledMs // otherwise a notice for superseded processes would stop this one
-      return waiting.end({ settledMs, term, owed })
+      return waiting.end({ settledMs, term, repairTarget })
     }
     if (settledMs === before) return
     this.#timer?.cancel()
@@ -199,8 +199,8 @@ export class Presence {
       case 'here': {
         const { from: id, life, sip, sport } = message
         const greeting = { life, stream: null, settledMs: settledMsOf(message) }
-        const { isWelcome, stop } = this.#options.twins.greet(id, greeting)
-        if (stop) this.#options.onTwin(id, stop, { host: sip, port: sport })
+        const { isWelcome, stop } = this.#options.duplicates.greet(id, greeting)
+        if (stop) this.#options.onDuplicate(id, stop, { host: sip, port: sport })
         if (isWelcome) this.#recordAddress(message)
         return
       }
@@ -220,7 +220,7 @@ export class Presence {
   }
 
   #answer(message: Inquiry, to: Address): void {
-    const { self, life, twins: duplicates, send, onSuperseded, onReplaced } = this.#options
+    const { self, life, duplicates, send, onSuperseded, onReplaced } = this.#options
     const { from, settledMs, sip, sport } = message
     const position = this.#waiting?.position ?? this.#options.position()
     if (!position || message.life === life) return
@@ -271,11 +271,11 @@ export class Presence {
     this.#announced.delete(id)
     const server = { id, cip, cport, sip, sport, protocol }
     this.#announced.set(id, { server, atMs: this.#nowMs })
-    this.#options.onTold()
+    this.#options.onAnnounced()
   }
 
   /** Merges announced addresses into the registrations; the most recent entry per server wins. */
-  withTold(registered: readonly Registration[]): Registration[] {
+  withAnnounced(registered: readonly Registration[]): Registration[] {
     const byId = new Map(registered.map((server) => [server.id, server]))
     for (const [id, { server, atMs }] of this.#announced) {
       const silentMs = Math.floor(this.#nowMs - atMs)

@@ -51,7 +51,7 @@ export class Admin {
   }
 
   /** As the leader: removes a server for reassignment. Returns whether the removal is complete. */
-  letGo(id: ServerId): boolean {
+  removeForReassignment(id: ServerId): boolean {
     this.#begin()
     return this.#parts.members.remove(id, true) === null
   }
@@ -99,9 +99,9 @@ export class Admin {
   }
 
   /** Transfers leadership to another voter. Resolves when that is done or impossible. */
-  async handOver(): Promise<void> {
+  async transferLeadership(): Promise<void> {
     const { isStopped, conditions, options, raft, wake } = this.#parts
-    if (isStopped || !conditions.handOverToBest()) return
+    if (isStopped || !conditions.transferLeadership()) return
     options.logger.info({ term: raft.term }, 'handing over leadership')
     await new Promise<void>((resolve) => {
       this.#onDeposed = resolve
@@ -115,12 +115,15 @@ export class Admin {
   }
 
   /** Takes one step in transferring leadership away from server `id`. */
-  relieve(id: ServerId, reason = 'a client asked'): Changed & { readonly isRefused?: boolean } {
+  transferLeadershipFrom(
+    id: ServerId,
+    reason = 'a client asked',
+  ): Changed & { readonly isRefused?: boolean } {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
-    if (!raft.isHandingOver) {
-      if (!this.#parts.conditions.handOverToBest()) {
+    if (!raft.isTransferringLeadership) {
+      if (!this.#parts.conditions.transferLeadership()) {
         return {
           isDone: false,
           isRefused: true,

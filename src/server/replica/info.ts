@@ -1,17 +1,17 @@
 /** A read-only view of a replica, for status reports and metrics. */
 import type { Durations } from '../../io/durations.ts'
-import type { Division, Report } from '../../protocol/cluster/balancer.ts'
+import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
-import { Reigns } from '../members/leader-history.ts'
+import { LeaderHistory } from '../members/leader-history.ts'
 import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
 
 export class ReplicaInfo {
-  readonly reigns = new Reigns()
+  readonly leaderHistory = new LeaderHistory()
   /** How many terms with a known leader this process has seen. */
   leaderCount = 0
   #countedTerm = 0
@@ -25,7 +25,7 @@ export class ReplicaInfo {
   recordLeader(): void {
     const { raft } = this.#parts
     if (raft.leaderId === null) return
-    this.reigns.see(raft.term, raft.leaderId, raft.ledAtMs)
+    this.leaderHistory.see(raft.term, raft.leaderId, raft.ledAtMs)
     if (raft.term !== this.#countedTerm) this.leaderCount++
     this.#countedTerm = raft.term
   }
@@ -137,6 +137,6 @@ function peerStatus({ raft, members, options }: Parts, id: string): Standing {
   }
 }
 
-function divisionOf({ number, firsts, groups, ended }: Plan): Division {
+function divisionOf({ number, firsts, groups, ended }: Plan): ReshardingPlan {
   return { number, wanted: firsts.length, groups, ended }
 }

@@ -54,18 +54,18 @@ export class Maintenance {
       const snapshotIndex = state === 'snapshot' ? snapshots.sentIndex(id) : null
       return [{ id, matchIndex, contactMs, snapshotIndex }]
     })
-    catchingUp.look(nowMs, followers, {
+    catchingUp.poll(nowMs, followers, {
       bytesBehind: (index) => logDistance.behind(index),
       keystoreBytes: keystore.bytes,
       hasRoom: disk.hasRoomToSpare,
       keystoreIndex: keystore.index,
     })
-    keystore.cutIfKept()
+    keystore.compactIfRetained()
   }
 
   checkClocks(nowMs: number): void {
     this.#clocksAtMs = nowMs + CLOCKS_MS
-    this.#parts.clocks.look()
+    this.#parts.clocks.poll()
   }
 
   /**
@@ -88,7 +88,7 @@ export class Maintenance {
   #reclaimSpace(): void {
     const { disk, keystore, machine } = this.#parts
     const { bytes, grownBytes } = keystore
-    if (disk.room !== 'enough') keystore.cutLog()
+    if (disk.room !== 'enough') keystore.compactLog()
     const isLess = machine.items.bytes < bytes / 2
     if (disk.room !== 'enough' && isLess && grownBytes > 0) keystore.begin()
     else keystore.beginIfDue() // applying an entry does this too, but a full disk may prevent that

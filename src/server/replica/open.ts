@@ -1,6 +1,6 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { foundedState } from '../../protocol/cluster/shard-map.ts'
+import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
@@ -11,9 +11,9 @@ import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
 import { VoteFile } from '../log/vote-file.ts'
-import type { ReturningRules } from '../members/catching-up.ts'
+import type { CatchUpRules } from '../members/catching-up.ts'
 import type { MembershipRules } from '../members/membership.ts'
-import type { Founding } from '../peers/balancer-link.ts'
+import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { PeerMessage, Release } from '../peers/peer-messages.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { RaftTiming } from '../raft/raft.ts'
@@ -34,11 +34,11 @@ export interface ReplicaOptions {
   readonly membership?: MembershipRules
   /** Maximum size of a log segment, and the minimum log growth between snapshots. */
   readonly segmentBytes?: number
-  readonly snapshotPieceBytes?: number
+  readonly snapshotChunkBytes?: number
   readonly scrubIntervalMs?: number
   readonly limits?: Limits
   readonly slowness?: SlownessRules
-  readonly returning?: ReturningRules
+  readonly returning?: CatchUpRules
   /** The peer protocol version; tests set an older one. */
   readonly protocol?: number
   /** Returns a peer's protocol version; null if unknown. */
@@ -47,7 +47,7 @@ export interface ReplicaOptions {
    * Called after recovery, before the group starts. It may wait until other servers have confirmed
    * that the data directory is not a copy, and returns the state to start with.
    */
-  readonly onFound?: (found: Beginning) => Promise<Beginning>
+  readonly onRecovered?: (found: InitialState) => Promise<InitialState>
   /** Returns the number of the stream used, or null if the message certainly was not sent. */
   readonly send: (message: PeerMessage) => number | null
   /** Called when an operator has removed this server from the cluster. */
@@ -59,7 +59,7 @@ export interface ReplicaOptions {
   /** Writes all buffered messages to the network. */
   readonly flush?: () => void
   /** Returns whether all messages have been written, so that their buffers can be reused. */
-  readonly hasAllLeft?: () => boolean
+  readonly isDrained?: () => boolean
   /** Called after each request that is answered; more may follow in this turn. */
   readonly onAnswered?: () => void
   /** Called at the end of a turn, when nothing more can be answered for now. */
@@ -69,7 +69,7 @@ export interface ReplicaOptions {
 }
 
 /** The vote and the log that a group starts with. */
-export interface Beginning {
+export interface InitialState {
   readonly hardState: HardState
   readonly raftLog: RaftLogState<LogEntry>
 }
@@ -106,12 +106,12 @@ export async function createLog(
  */
 export async function recover(
   options: ReplicaOptions,
-  bootstrap: Founding | null,
+  bootstrap: BootstrapParams | null,
   dataBytes: () => number | null,
 ): Promise<Recovered> {
   const { io, logger, directory, self } = options
   // Recovery may need the space that this file reserves.
-  await new ReserveFile(io.disk, directory, 0).giveUp()
+  await new ReserveFile(io.disk, directory, 0).release()
   if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
     throw new Error(
       `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or move ${directory} away and start again as a new server`,
@@ -120,7 +120,7 @@ export async function recover(
   const { file: voteFile, hardState } = await VoteFile.open(io.disk, directory, self.id)
   const open = () => restore(options)
   let restored = await open()
-  if (bootstrap && restored.summary.lastIndex === 0 && !restored.summary.damage) {
+  if (bootstrap && restored.summary.lastIndex === 0 && !restored.summary.corruption) {
     await writeFirstEntry(options, bootstrap, restored.store)
     await restored.store.close()
     restored = await open()
@@ -133,7 +133,7 @@ export async function recover(
     )
   }
   const found = { hardState, raftLog: restored.raftLog }
-  const begun = (await options.onFound?.(found)) ?? found
+  const begun = (await options.onRecovered?.(found)) ?? found
   if (begun.hardState !== hardState) await voteFile.write(begun.hardState)
   const reserveBytes = (options.limits ?? DEFAULT_LIMITS).diskReserveBytes
   const disk = await DiskWatch.open({
@@ -154,11 +154,11 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 /** Writes the first entry of a new group: a configuration with this server alone. */
 async function writeFirstEntry(
   { self, io, clusterId }: ReplicaOptions,
-  { shard, isSingle }: Founding,
+  { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {
   const members = [{ ...self, voter: true }]
-  const ofShard = shard ? { shard: foundedState(clusterId, shard), protocol: SINCE.shards } : {}
+  const ofShard = shard ? { shard: bootstrapState(clusterId, shard), protocol: SINCE.shards } : {}
   const config: Config = { members, floor: isSingle ? 1 : 2, ...ofShard }
   const id = { term: 1, index: 1 }
   const payload = { kind: 'config', config } as const

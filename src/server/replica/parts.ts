@@ -4,7 +4,7 @@ import type { StateMachine } from '../keystore/state-machine.ts'
 import { DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import { logTimeAt, readingOf } from '../log/clock-file.ts'
-import { LogMemory, PIECE_BYTES } from '../log/log-memory.ts'
+import { BUFFER_BYTES, LogMemory } from '../log/log-memory.ts'
 import { type LogStore, SEGMENT_BYTES } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
 import type { VoteFile } from '../log/vote-file.ts'
@@ -20,7 +20,7 @@ import { mayGroup } from '../raft/config.ts'
 import { DEFAULT_TIMING, Raft } from '../raft/raft.ts'
 import { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
-import { SNAPSHOT_PIECE_BYTES } from '../snapshots/snapshot-chunks.ts'
+import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
 
@@ -67,7 +67,7 @@ export class Parts {
     this.machine = machine
     const { segmentBytes = SEGMENT_BYTES } = options
     // Tests use short segments; smaller buffers let them exercise memory reuse.
-    this.logMemory = new LogMemory(Math.min(PIECE_BYTES, 16 * segmentBytes))
+    this.logMemory = new LogMemory(Math.min(BUFFER_BYTES, 16 * segmentBytes))
     const writer = new RecordWriter(clusterId, this.logMemory)
     this.raft = new Raft<LogEntry>({
       id: self.id,
@@ -95,7 +95,7 @@ export class Parts {
       clock: io.clock,
       slowness: options.slowness ?? DEFAULT_SLOWNESS,
       send,
-      onHandOver: wake,
+      onLeadershipTransfer: wake,
     })
     const { protocol = PROTOCOL, protocolOf = () => protocol } = options
     const { electionTimeoutMs } = timing ?? DEFAULT_TIMING
@@ -148,7 +148,7 @@ export class Parts {
     }
     store.onFailure = onFailure
     store.withRoom = (write) => disk.withRoom(write)
-    store.hasRoomAhead = () => disk.room === 'enough'
+    store.mayPreallocate = () => disk.room === 'enough'
     voteFile.withRoom = store.withRoom
     this.snapshots = new SnapshotExchange({
       io,
@@ -159,11 +159,11 @@ export class Parts {
       keystore: this.keystore,
       items: () => this.machine.items,
       directory,
-      pieceBytes: options.snapshotPieceBytes ?? SNAPSHOT_PIECE_BYTES,
+      chunkBytes: options.snapshotChunkBytes ?? SNAPSHOT_CHUNK_BYTES,
       send: (message) => void send(message),
       isUrgent: () => this.catchingUp.isUrgent,
       isStopped: () => this.isStopped,
-      onDamaged: () => void this.repair('the keystore file being sent to a peer is corrupt'),
+      onCorrupt: () => void this.repair('the keystore file being sent to a peer is corrupt'),
       onFailure,
       wake,
     })
@@ -173,7 +173,7 @@ export class Parts {
       store,
       path: this.keystore.path,
       intervalMs: options.scrubIntervalMs ?? SCRUB_INTERVAL_MS,
-      onDamage: (what) => void this.repair(what),
+      onCorruption: (what) => void this.repair(what),
       onFailure,
     })
   }
@@ -187,6 +187,6 @@ export class Parts {
   }
 
   async repair(what: string): Promise<void> {
-    if (await this.keystore.repair(what)) this.conditions.mendedCount++
+    if (await this.keystore.repair(what)) this.conditions.repairedCount++
   }
 }

@@ -1,4 +1,4 @@
-import { takesHash } from '../../protocol/cluster/shard-map.ts'
+import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
@@ -14,15 +14,15 @@ import {
   VOID,
 } from '../../protocol/commands/session-lines.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
-import { DEFAULT_LIMITS, lacksMemory, makesRoom, surelyFit } from '../limits/capacity-rules.ts'
+import { DEFAULT_LIMITS, definitelyFit, lacksMemory, makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Lack, WriteOutcome } from '../peers/peer-messages.ts'
 import {
   lackOutcome,
   MOVED_OUTCOME,
   WHY_OLDER,
+  WHY_RECOVERING,
   WHY_UNAWARE,
-  WHY_UNSURE,
   whyNotOpen,
 } from '../peers/refusals.ts'
 import { configProtocol, mayGroup } from '../raft/config.ts'
@@ -83,7 +83,7 @@ export class Proposer {
   /** Whether writes must wait so that a returning follower can catch up. */
   #isThrottled(): boolean {
     const { catchingUp, options } = this.#parts
-    return catchingUp.isHolding && catchingUp.mustWait(options.io.clock.monotonicMs())
+    return catchingUp.isThrottling && catchingUp.mustWait(options.io.clock.monotonicMs())
   }
 
   /**
@@ -104,13 +104,13 @@ export class Proposer {
     const { shard } = this.#raft.config
     if (shard) {
       const hash = hashOfCommand(command)
-      const hasMoved = hash !== null && !takesHash(shard, hash, epoch)
+      const hasMoved = hash !== null && !acceptsHash(shard, hash, epoch)
       const isFlush = hash === null
       if (spoken < SINCE.shards && (hasMoved || isFlush))
         return { kind: 'notStored', why: WHY_OLDER }
       // While shard 0 recovers, a flush could reuse a sequence number that other shards would skip.
       if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
-        return { kind: 'notStored', why: WHY_UNSURE }
+        return { kind: 'notStored', why: WHY_RECOVERING }
       // The sender may mistake this shard for the whole cluster, and would answer OK for all keys.
       if (isFlush && shard.index === 0 && epoch === 0 && shard.moves?.epoch)
         return { kind: 'notStored', why: WHY_UNAWARE }
@@ -119,7 +119,7 @@ export class Proposer {
     }
     const timed = this.#parts.clocks.byLogTime(command)
     // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
-    const lacks = this.#raft.isHandingOver ? null : this.#lackFor(timed)
+    const lacks = this.#raft.isTransferringLeadership ? null : this.#lackFor(timed)
     return lacks ? lackOutcome(lacks) : timed
   }
 
@@ -136,7 +136,7 @@ export class Proposer {
   #lackFor(command: Buffer): Lack | null {
     if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return 'disk'
     const freeBytes = this.#freeBytes
-    if (surelyFit(command, 1, freeBytes)) return null
+    if (definitelyFit(command, 1, freeBytes)) return null
     const { machine } = this.#parts
     const isLacking = lacksMemory(command, {
       roomBytes: freeBytes,
@@ -148,7 +148,7 @@ export class Proposer {
 
   /** Whether there is enough memory and disk space for these plain sets, whatever they replace. */
   hasRoomFor(sets: Buffer, count: number): boolean {
-    return !this.#lacksDisk && surelyFit(sets, count, this.#freeBytes)
+    return !this.#lacksDisk && definitelyFit(sets, count, this.#freeBytes)
   }
 
   get #lacksDisk(): boolean {

@@ -1,12 +1,12 @@
 import type { Io, Timer } from '../../io/io.ts'
 import { asError } from '../../io/io.ts'
-import { hasHash } from '../../protocol/cluster/shard-map.ts'
+import { ownsHash } from '../../protocol/cluster/shard-map.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
-import { LogDamagedError } from '../log/stored-entries.ts'
+import { LogCorruptError } from '../log/stored-entries.ts'
 import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
-import type { Founding } from '../peers/balancer-link.ts'
+import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -14,7 +14,7 @@ import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft
 import { Batching } from '../requests/batching.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
-import { Tally } from '../requests/metrics.ts'
+import { RequestMetrics } from '../requests/metrics.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
@@ -54,7 +54,7 @@ export class Replica {
   readonly proposer: Proposer
   readonly clocks: GroupClocks
   readonly batching: Batching
-  readonly tally = new Tally()
+  readonly metrics = new RequestMetrics()
   /** Its requests are sent together with those for this group. */
   router: CrossShardRouter | null = null
 
@@ -118,7 +118,7 @@ export class Replica {
       },
       firstId,
       clock: io.clock,
-      tally: this.tally,
+      metrics: this.metrics,
       requestTimeoutMs: options.requestTimeoutMs,
       epoch: () => this.machine.config.shard?.moves?.epoch ?? 0,
       onMoved: (command, waiter, number) => {
@@ -157,7 +157,7 @@ export class Replica {
   }
 
   /** @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty. */
-  static async open(options: ReplicaOptions, bootstrap: Founding | null): Promise<Replica> {
+  static async open(options: ReplicaOptions, bootstrap: BootstrapParams | null): Promise<Replica> {
     let replica: Replica | null = null
     const recovered = await recover(options, bootstrap, () => {
       if (!replica) return null
@@ -186,7 +186,7 @@ export class Replica {
   /** Whether this shard owns the hash, as of the last applied entry. */
   hasHash(hash: number): boolean {
     const { shard } = this.machine.config
-    return shard === undefined || hasHash(shard, hash)
+    return shard === undefined || ownsHash(shard, hash)
   }
 
   // ---------------------------------------------------------------- clients
@@ -246,14 +246,14 @@ export class Replica {
   receive(message: PeerMessage): void {
     if (message.type === 'append' && this.isLoadingSnapshot) return // it is sent again
     // Without disk space, drop the append as if it were lost. Heartbeats are still answered.
-    if (message.type === 'append' && !this.#parts.disk.takes(message.entries)) {
+    if (message.type === 'append' && !this.#parts.disk.accepts(message.entries)) {
       return this.#parts.snapshots.makeRoom() // a leader that sends entries sends no snapshot
     }
     switch (message.type) {
       case 'condition':
         this.#parts.conditions.receive(message.from, message)
         if (message.wallMs !== undefined) this.clocks.heard(message.from, message.wallMs)
-        if (message.held?.term === this.raft.term) this.keystore.makeWay(message.held.index)
+        if (message.held?.term === this.raft.term) this.keystore.compactEarly(message.held.index)
         break
       case 'hello':
       case 'reads':
@@ -453,7 +453,7 @@ export class Replica {
    * snapshot awaits installation: the log may still be writing entries that were dropped for it.
    */
   #releaseMemory(): void {
-    if (this.#parts.snapshots.received || !this.#options.hasAllLeft?.()) return
+    if (this.#parts.snapshots.received || !this.#options.isDrained?.()) return
     const { tailFirst, lastIndex } = this.raft.log
     this.#parts.logMemory.release(tailFirst, Math.max(lastIndex, this.#highestIndex))
   }
@@ -468,7 +468,7 @@ export class Replica {
     if (this.isLoadingSnapshot) return // the snapshot covers them
     for (const entry of entries) {
       this.keystore.grownBytes += entry.bytes
-      this.tally.at(this.#io.clock.monotonicMs())
+      this.metrics.at(this.#io.clock.monotonicMs())
       this.#proposals.apply(this.machine, entry)
     }
     if (entries.length === 0) return
@@ -493,11 +493,11 @@ export class Replica {
     if (nowMs >= this.#proposals.dueMs)
       this.#proposals.expire(nowMs, whyUnconfirmed(requestTimeoutMs))
     if (nowMs < this.#reads.dueMs) return
-    const isFull = !this.#parts.disk.takesWrites
+    const isFull = !this.#parts.disk.acceptsWrites
     const why = isFull
       ? 'this server is behind and out of disk space: ask another one'
       : `no leader confirmed the read within ${requestTimeoutMs} ms`
-    this.tally.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(nowMs, why))
+    this.metrics.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(nowMs, why))
   }
 
   /** Sets the timer for the next deadline. */
@@ -587,7 +587,7 @@ export class Replica {
       if (this.#parts.isStopped) return
       this.raft.entriesRead(read, entries)
     } catch (error) {
-      if (!(error instanceof LogDamagedError)) return this.#fail(asError(error))
+      if (!(error instanceof LogCorruptError)) return this.#fail(asError(error))
       await this.#parts.repair(error.message)
       this.raft.entriesRead(read, []) // the peer gets a snapshot instead
     }

@@ -39,7 +39,7 @@ export class ClientPace {
   }
 }
 
-export class Gathering {
+export class BatchDelay {
   /** How many requests arrived or were answered since the last turn. */
   #activity = 0
   /** The number of the current batch. */

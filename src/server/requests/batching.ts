@@ -1,7 +1,7 @@
 /** Reports requests and replies to `BatchDelay`, and wakes the replica's loop to send a batch. */
 import type { Timers } from '../../io/io.ts'
 import type { ServerId } from '../raft/types.ts'
-import { ClientPace, Gathering, type Wait } from './batch-delay.ts'
+import { BatchDelay, ClientPace, type Wait } from './batch-delay.ts'
 
 export interface BatchingOptions {
   readonly timers: Timers
@@ -12,7 +12,7 @@ export interface BatchingOptions {
 
 export class Batching {
   readonly #options: BatchingOptions
-  readonly #delay = new Gathering()
+  readonly #delay = new BatchDelay()
   /** Followers count as clients, because they forward their clients' writes. */
   readonly #followers = new Map<ServerId, ClientPace>()
   /** Clients and followers that were answered in this turn of the loop. */

@@ -6,7 +6,7 @@
 
 import type { Clock } from '../../io/io.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
-import { goalOf } from '../../protocol/commands/command-shard.ts'
+import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
@@ -21,7 +21,7 @@ import type { Raft, Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from './batch-delay.ts'
 import { LegacyForwarder } from './legacy-forwarder.ts'
-import type { Tally } from './metrics.ts'
+import type { RequestMetrics } from './metrics.ts'
 import { type Leadership, Outbox } from './outbox.ts'
 import type { ClientState, Waiter, Write } from './writes.ts'
 
@@ -54,7 +54,7 @@ export interface ForwarderOptions {
   /** Absent for another shard: then all writes are forwarded, and nothing is applied here. */
   readonly local?: LocalGroup
   readonly clock: Clock
-  readonly tally: Tally
+  readonly metrics: RequestMetrics
   readonly requestTimeoutMs: number
   /** Random, so that a late answer to an earlier process of this server does not match. */
   readonly firstId: number
@@ -136,7 +136,7 @@ export class Forwarder {
   accept(waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     // Rounded up, because V8 needs an object for a number that is not whole.
     waiter.deadlineMs = deadlineMs ?? Math.ceil(nowMs) + this.#options.requestTimeoutMs
-    waiter.arrivedUs = this.#options.tally.at(nowMs)
+    waiter.arrivedUs = this.#options.metrics.at(nowMs)
   }
 
   #keep(command: Buffer, waiter: Waiter): Write {
@@ -216,7 +216,7 @@ export class Forwarder {
   }
 
   tell(waiter: Waiter, outcome: WriteOutcome): void {
-    this.#options.tally.wrote(waiter.arrivedUs, waiter.count, outcome, this.#knowsLeader)
+    this.#options.metrics.wrote(waiter.arrivedUs, waiter.count, outcome, this.#knowsLeader)
     this.#local?.onFinished(waiter.client)
     waiter.done(outcome)
   }
@@ -258,7 +258,7 @@ export class Forwarder {
   }
 
   expire(nowMs: number): void {
-    this.#options.tally.at(nowMs)
+    this.#options.metrics.at(nowMs)
     if (nowMs < this.dueMs) return
     const { requestTimeoutMs } = this.#options
     for (
@@ -277,7 +277,8 @@ export class Forwarder {
   /** The group owns no keys any more: returns the writes that no leader can have to `onMoved`. */
   giveBack(): void {
     for (const write of [...this.#writes]) {
-      if (isUnsent(write) && 'hash' in goalOf(write.command)) this.#finish(write, MOVED_OUTCOME)
+      if (isUnsent(write) && 'hash' in routeOfCommand(write.command))
+        this.#finish(write, MOVED_OUTCOME)
     }
   }
 
@@ -365,7 +366,7 @@ export class Forwarder {
 
   receiveOutcomes({ session, results }: Pick<ForwardResp, 'session' | 'results'>): void {
     const nowMs = this.#options.clock.monotonicMs()
-    this.#options.tally.at(nowMs)
+    this.#options.metrics.at(nowMs)
     for (const { id, outcome } of results) {
       if (session) this.#outbox.answered(session, id, outcome, nowMs)
       else if (!this.#outbox.opened(id, outcome, nowMs)) this.#legacy?.answered(id, outcome)

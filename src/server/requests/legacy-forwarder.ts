@@ -149,9 +149,9 @@ export class LegacyForwarder {
   /** Answers the forwarded gets that have been applied here. */
   addValues(): void {
     if (this.#valueless.length === 0) return
-    const { appliedPlace } = this.#options.machine()
-    const due = this.#valueless.filter(({ outcome }) => outcome.index <= appliedPlace)
-    this.#valueless = this.#valueless.filter(({ outcome }) => outcome.index > appliedPlace)
+    const { appliedSequence } = this.#options.machine()
+    const due = this.#valueless.filter(({ outcome }) => outcome.index <= appliedSequence)
+    this.#valueless = this.#valueless.filter(({ outcome }) => outcome.index > appliedSequence)
     for (const { write, outcome } of due) {
       const value = this.#values.get(outcome.index)
       const { item } = outcome

@@ -7,7 +7,7 @@ export type RefusalReason = 'memory' | 'disk' | 'no_leader' | 'outcome_unknown' 
 /** How long a refusal counts as recent. */
 export const RECENT_MS = 5_000
 
-export class Tally {
+export class RequestMetrics {
   readonly writeTimes = new Durations()
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }
   readonly #refusedAtMs = new Map<RefusalReason, number>()

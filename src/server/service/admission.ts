@@ -41,7 +41,7 @@ interface Options {
 
 /** The server's current membership in its cluster. */
 export interface Membership {
-  readonly node: Replica
+  readonly replica: Replica
   readonly shards: () => ShardRouter | null
   /** Asks another server for its hello. */
   readonly greet: (id: ServerId) => void
@@ -102,7 +102,7 @@ export class Admission {
   }
 
   /** @param admits Absent in old versions, which may have no users and must not cause a lockout. */
-  hear(id: ServerId, admits: Admits = 'anybody'): void {
+  onHello(id: ServerId, admits: Admits = 'anybody'): void {
     if (this.#isServing) return this.#warnOfLogin(id, admits)
     if (this.#heard.has(id) || this.#heard.size < HEARD_MAX) this.#heard.set(id, admits)
     this.update()
@@ -127,7 +127,7 @@ export class Admission {
   update(): void {
     if (this.#isServing || !this.#membership) return
     const { shards, greet } = this.#membership
-    const { raft } = this.#membership.node
+    const { raft } = this.#membership.replica
     const members = raft.config.members.map(({ id }) => id)
     const all = [...members, ...(shards()?.addresses().keys() ?? [])]
     const others = all.filter((id) => id !== raft.id)
@@ -149,7 +149,7 @@ export class Admission {
   }
 
   /** Whether enough members have responded to conclude that none requires a login. */
-  #hasHeardEnough({ node: { raft }, shards }: Membership, unheardCount: number): boolean {
+  #hasHeardEnough({ replica: { raft }, shards }: Membership, unheardCount: number): boolean {
     const { members, floor } = raft.config
     if (!members.some(({ id }) => id === raft.id)) return false
     const isLate = this.#memberTicks > ANSWER_TICKS
@@ -163,7 +163,7 @@ export class Admission {
   #tick(): void {
     this.update()
     if (this.#isServing || !this.#membership) return
-    const { raft, admin } = this.#membership.node
+    const { raft, admin } = this.#membership.replica
     this.#timer = this.#options.io.timers.after(TICK_MS, () => this.#tick())
     if (raft.config.members.some(({ id }) => id === raft.id)) this.#memberTicks++
     if (++this.#ticks <= ANSWER_TICKS || this.whyRefused === null) return
@@ -178,7 +178,7 @@ export class Admission {
       const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)
       return voter && isLive && this.#heard.get(id) === 'users'
     })
-    if (hasSuccessor) admin.relieve(raft.id, 'this server refuses clients')
+    if (hasSuccessor) admin.transferLeadershipFrom(raft.id, 'this server refuses clients')
   }
 
   #hasHeard(admits: Admits): boolean {

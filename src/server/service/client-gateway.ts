@@ -3,7 +3,7 @@
  * cluster: requests then wait up to the request timeout, and fail with the reason.
  */
 
-import type { Gate } from '../../auth/peer-transport.ts'
+import type { PeerTransport } from '../../auth/peer-transport.ts'
 import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
 import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
@@ -24,7 +24,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
-import { type BalancersNow, type Divided, divide } from '../shards/migration/reshard.ts'
+import { type BalancersNow, type ReshardResult, reshard } from '../shards/migration/reshard.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/topology/status.ts'
 import type { Admission } from './admission.ts'
@@ -39,7 +39,7 @@ import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-repl
 export interface ClientGatewayOptions {
   readonly io: Io
   readonly logger: Logger
-  readonly gate: Gate
+  readonly transport: PeerTransport
   /** The program version shown by `stats`. */
   readonly version: string | null
   /** The address for clients. */
@@ -63,7 +63,7 @@ export interface ClientGatewayOptions {
   readonly serverId: () => string
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly balancersNow: () => BalancersNow
-  readonly whyNoNode: () => string
+  readonly whyNoReplica: () => string
   readonly connectionCount: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
 }
@@ -74,7 +74,7 @@ const LOADING = 'this server is loading a snapshot: try again, or ask another se
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
-  node: Replica | null = null
+  replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
   /** The configured limit, or a client's override, which lasts until the process exits. */
@@ -99,8 +99,8 @@ export class ClientGateway implements ClientStore {
       disk: io.disk,
       barrier: (done) => this.barrier(readerOf(done)),
       writeKeystore: async () => {
-        if (!this.node) throw new Error('this server is stopping')
-        return this.node.keystore.writeNow()
+        if (!this.replica) throw new Error('this server is stopping')
+        return this.replica.keystore.writeNow()
       },
     })
   }
@@ -133,14 +133,14 @@ export class ClientGateway implements ClientStore {
   leave(): void {
     this.#isChangingShard = true
     this.#itemSizeMaxBefore = this.itemSizeMax
-    this.node = null
+    this.replica = null
     this.shards = null
     this.isHolding = false
   }
 
   /** Resumes the requests that were waiting for a replica. Call it once the replica is set. */
-  answerEarly(): void {
-    if (!this.node || this.#mustWait) return
+  resumeWaiting(): void {
+    if (!this.replica || this.#mustWait) return
     this.#isChangingShard = false
     const all = [...this.#waiting]
     this.#waiting.clear()
@@ -149,7 +149,7 @@ export class ClientGateway implements ClientStore {
 
   write(command: Buffer, waiter: Waiter): void {
     if (this.shards && !this.#mustWait) return this.shards.writes.write(command, waiter)
-    if (this.node && !this.#mustWait) return this.node.write(command, waiter)
+    if (this.replica && !this.#mustWait) return this.replica.write(command, waiter)
     const kept = Buffer.from(command)
     this.#whenJoined(
       () => this.write(kept, waiter),
@@ -160,12 +160,12 @@ export class ClientGateway implements ClientStore {
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     if (this.#mustWait) return false
     if (this.shards && !this.shards.writes.areOwn(commands, waiter.client)) return false
-    return this.node?.writeSets(commands, waiter) ?? false
+    return this.replica?.writeSets(commands, waiter) ?? false
   }
 
   barrier(reader: Reader): void {
     if (this.shards && !this.#mustWait) return this.shards.reads.barrier(reader)
-    if (this.node && !this.#mustWait) return this.node.barrier(reader)
+    if (this.replica && !this.#mustWait) return this.replica.barrier(reader)
     this.#whenJoined(
       () => this.barrier(reader),
       (why) => reader.done(why),
@@ -173,22 +173,22 @@ export class ClientGateway implements ClientStore {
   }
 
   canReadNow(): boolean {
-    return !this.#mustWait && (this.node?.canReadNow() ?? false)
+    return !this.#mustWait && (this.replica?.canReadNow() ?? false)
   }
 
-  get whyNothingHere(): string | null {
-    return this.node || this.#isChangingShard ? null : this.#options.whyNoNode()
+  get whyNoLocalReads(): string | null {
+    return this.replica || this.#isChangingShard ? null : this.#options.whyNoReplica()
   }
 
-  get isDivided(): boolean {
+  get isSharded(): boolean {
     return this.shards !== null || this.#isChangingShard
   }
 
   readonly localView: ReadView = {
     itemsFor: (key) => {
-      const { node, shards } = this
-      if (!node || node.isLoadingSnapshot) return null
-      return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? node.machine : null
+      const { replica, shards } = this
+      if (!replica || replica.isLoadingSnapshot) return null
+      return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? replica.machine : null
     },
     failureOf: () => null,
   }
@@ -198,26 +198,28 @@ export class ClientGateway implements ClientStore {
     return this.shards?.shardOf(key) ?? 0
   }
 
-  isTroubled(key: string): boolean {
+  isUnavailable(key: string): boolean {
     return this.shards?.reads.isUnavailable(key) ?? false
   }
 
   preview(item: Item | undefined, options: Options) {
-    return this.node?.machine.preview(item, options) ?? { reply: null, after: undefined }
+    return this.replica?.machine.preview(item, options) ?? { reply: null, after: undefined }
   }
 
   /** Unix time according to the voters' median clock, because the local clock may be wrong. */
   get unixMs(): number {
-    return this.node?.clocks.unixMs ?? this.#options.io.clock.wallMs()
+    return this.replica?.clocks.unixMs ?? this.#options.io.clock.wallMs()
   }
 
   /** Key listings, which continue across resharding and while this server changes shards. */
   get lists(): ItemLists {
     const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
-      this.node && !this.node.isLoadingSnapshot ? this.node.machine.itemsAfter(key, looksMax) : null
+      this.replica && !this.replica.isLoadingSnapshot
+        ? this.replica.machine.itemsAfter(key, looksMax)
+        : null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
-      if (!this.isDivided) {
-        return done(itemsAfter(what.after, what.looksMax) ?? (this.node ? LOADING : NO_CLUSTER))
+      if (!this.isSharded) {
+        return done(itemsAfter(what.after, what.looksMax) ?? (this.replica ? LOADING : NO_CLUSTER))
       }
       const { shards } = this
       if (!shards) return this.#whenJoined(() => after(what, done), done)
@@ -227,7 +229,7 @@ export class ClientGateway implements ClientStore {
         else done(part)
       })
     }
-    const replica = () => this.node
+    const replica = () => this.replica
     return {
       ofAllShards: after,
       get logTimeAheadMs() {
@@ -238,7 +240,7 @@ export class ClientGateway implements ClientStore {
   }
 
   get itemSizeMax(): number {
-    return this.node?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
+    return this.replica?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
   changeItemSizeMax(bytes: number): string {
@@ -246,8 +248,8 @@ export class ClientGateway implements ClientStore {
     if (!(bytes >= min && bytes <= max)) {
       return `SERVER_ERROR the maximum item size must be at least ${min} and at most ${max} bytes\r\nend\r\n`
     }
-    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, why } = this.node.admin.changeItemSizeMax(bytes)
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    const { isDone, why } = this.replica.admin.changeItemSizeMax(bytes)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -257,24 +259,24 @@ export class ClientGateway implements ClientStore {
   }
 
   get #readMode(): ReadMode {
-    return this.node?.info.readMode ?? 'quorum'
+    return this.replica?.info.readMode ?? 'quorum'
   }
 
   changeReadMode(word: string): string {
     const mode = READ_MODES.find((known) => known === word)
     if (!mode) return `SERVER_ERROR the read mode is one of ${READ_MODES.join(', ')}\r\nend\r\n`
-    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, why } = this.node.admin.changeReadMode(mode)
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    const { isDone, why } = this.replica.admin.changeReadMode(mode)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   changeShardCount(word: string): string {
-    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
     const isCount = /^[1-9]\d{0,3}$/.test(word)
     if (!isCount && word !== 'stop') {
       return 'SERVER_ERROR the argument must be a shard count or "stop"\r\nend\r\n'
     }
-    const { isDone, isRefused, why } = this.divide(isCount ? Number(word) : null)
+    const { isDone, isRefused, why } = this.reshard(isCount ? Number(word) : null)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -287,15 +289,15 @@ export class ClientGateway implements ClientStore {
   }
 
   /** Starts, changes or stops resharding; see shards/migration/reshard.ts. */
-  divide(wanted: number | readonly number[] | null): Divided {
-    const replica = this.node
-    if (!replica) return { isDone: false, why: this.#options.whyNoNode() }
+  reshard(wanted: number | readonly number[] | null): ReshardResult {
+    const replica = this.replica
+    if (!replica) return { isDone: false, why: this.#options.whyNoReplica() }
     const { shards } = this
     const liveCount = replica.members.liveCount + (shards?.gossip.liveCount ?? 0)
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
-    return divide({ node: replica, group, liveCount, ...balancers, shards: views }, wanted)
+    return reshard({ replica, group, liveCount, ...balancers, shards: views }, wanted)
   }
 
   setVerbosity(level: number): void {
@@ -305,7 +307,7 @@ export class ClientGateway implements ClientStore {
   setMemoryLimit(bytes: number): void {
     this.#options.logger.info({}, `a client set the memory limit to ${bytes} bytes`)
     this.memoryLimitBytes = bytes
-    if (this.node) this.node.proposer.memoryLimitBytes = bytes
+    if (this.replica) this.replica.proposer.memoryLimitBytes = bytes
   }
 
   get mayShutDown(): boolean {
@@ -321,8 +323,8 @@ export class ClientGateway implements ClientStore {
     return this.#options.users !== undefined
   }
 
-  get gate(): Gate {
-    return this.#options.gate
+  get transport(): PeerTransport {
+    return this.#options.transport
   }
 
   get users(): Users | null {
@@ -337,7 +339,7 @@ export class ClientGateway implements ClientStore {
     const { io, client, socket, connectionsMax, idleTimeoutMs } = this.#options
     const nowMs = io.clock.monotonicMs()
     const { user, system } = io.process.cpuMs()
-    const items = this.node?.machine.items
+    const items = this.replica?.machine.items
     return {
       shard: this.shards?.place.index,
       pid: io.process.pid,
@@ -348,8 +350,8 @@ export class ClientGateway implements ClientStore {
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
       ...listsWithin(prefix, this.lists),
-      logSyncCount: this.node?.info.logSyncCount ?? 0,
-      disk: this.node?.info.diskFacts ?? null,
+      logSyncCount: this.replica?.info.logSyncCount ?? 0,
+      disk: this.replica?.info.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
       itemSizeMax: this.itemSizeMax,
       readMode: this.#readMode,
@@ -375,32 +377,32 @@ export class ClientGateway implements ClientStore {
   status(): ClusterStatus {
     const { io, serverId, heardBalancers } = this.#options
     const status = this.#status()
-    const refusals = this.node?.tally.recentRefusals(io.clock.monotonicMs()) ?? []
+    const refusals = this.replica?.metrics.recentRefusals(io.clock.monotonicMs()) ?? []
     const conditions = [...(status.conditions ?? []), ...ownConditions(refusals, heardBalancers())]
     return {
       ...status,
       server: serverId(),
       conditions,
-      gate: this.gate.status,
+      gate: this.transport.status,
       access: this.access,
     }
   }
 
   remove(server: string, isForced = false): string {
-    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isOut, why } = this.node.admin.remove(server, isForced)
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    const { isOut, why } = this.replica.admin.remove(server, isForced)
     return `${isOut ? 'removed' : 'waiting'} ${why}\r\nend\r\n`
   }
 
-  handOver(server: string): string {
-    if (!this.node) return `SERVER_ERROR ${this.#options.whyNoNode()}\r\nend\r\n`
-    const { isDone, isRefused, why } = this.node.admin.relieve(server)
+  transferLeadership(server: string): string {
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    const { isDone, isRefused, why } = this.replica.admin.transferLeadershipFrom(server)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   confirmTerm(done: (failure: string | null) => void): void {
-    const replica = this.node
-    if (!replica) return done(this.#options.whyNoNode())
+    const replica = this.replica
+    if (!replica) return done(this.#options.whyNoReplica())
     const { raft } = replica
     const { term } = raft
     const whyLate = () => (raft.term === term ? null : whyNotLeader(raft.leaderId))
@@ -412,23 +414,23 @@ export class ClientGateway implements ClientStore {
   }
 
   #leaderLine(): string {
-    const leader = this.node?.raft.leaderId ?? null
+    const leader = this.replica?.raft.leaderId ?? null
     const member =
-      leader === null || !this.node ? undefined : memberOf(this.node.raft.config, leader)
+      leader === null || !this.replica ? undefined : memberOf(this.replica.raft.config, leader)
     return member
       ? addressText({ host: member.cip, port: member.cport })
       : 'SERVER_ERROR no leader: none is known here'
   }
 
   #status(): ClusterStatus {
-    if (this.node) {
-      const own = this.node.info.status()
+    if (this.replica) {
+      const own = this.replica.info.status()
       return this.shards ? statusOfAll(own, this.shards.gossip, this.#options.zone) : own
     }
     return {
       cluster: this.#options.clusterId(),
       leader: null,
-      whyNoLeader: this.#options.whyNoNode(),
+      whyNoLeader: this.#options.whyNoReplica(),
       membership: null,
       reads: null,
       members: [],
@@ -438,12 +440,12 @@ export class ClientGateway implements ClientStore {
   #whenJoined(run: () => void, refuse: (why: string) => void): void {
     let isDone = false
     const tryNow = () => {
-      if (isDone || !this.node || this.#mustWait) return
+      if (isDone || !this.replica || this.#mustWait) return
       isDone = true
       timer.cancel()
       run()
     }
-    const { io, requestTimeoutMs, whyNoNode, admission } = this.#options
+    const { io, requestTimeoutMs, whyNoReplica, admission } = this.#options
     const startMs = io.clock.monotonicMs()
     const giveUp = () => {
       // The cluster is healthy, so a server that changes shards should not cause client errors.
@@ -454,7 +456,7 @@ export class ClientGateway implements ClientStore {
       }
       isDone = true
       this.#waiting.delete(tryNow)
-      refuse(this.node && !admission.isServing ? admission.whyNotServing : whyNoNode())
+      refuse(this.replica && !admission.isServing ? admission.whyNotServing : whyNoReplica())
     }
     let timer = io.timers.after(requestTimeoutMs, giveUp)
     this.#waiting.add(tryNow)

@@ -39,11 +39,11 @@ export interface ClientStore {
   /** Whether reads are linearizable now. The result holds until more input is accepted. */
   canReadNow(): boolean
   /** Whether other shards own some keys. */
-  readonly isDivided: boolean
+  readonly isSharded: boolean
   /** Whether a read of this key may block for long while other shards remain available. */
-  isTroubled(key: string): boolean
+  isUnavailable(key: string): boolean
   /** Why this server cannot serve even stale local reads; null if it can. */
-  readonly whyNothingHere: string | null
+  readonly whyNoLocalReads: string | null
   /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: Item | undefined, options: Options): GetResult
   /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
@@ -66,7 +66,7 @@ export interface ClientStore {
    */
   remove(server: string, isForced?: boolean): string
   /** Transfers leadership from `server` to another voter. */
-  handOver(server: string): string
+  transferLeadership(server: string): string
   /** Changes the cluster's maximum value size. */
   changeItemSizeMax(bytes: number): string
   /** Changes how the cluster confirms reads: by a quorum each time, or under a lease. */

@@ -1,6 +1,6 @@
 /** Authorizes requests according to the user's role and key prefix. Pure. */
 
-import { type Right, type User, whyNotAllowed, whyNotOwn } from '../../auth/permissions.ts'
+import { type User, type UserRole, whyNotAllowed, whyNotOwn } from '../../auth/permissions.ts'
 import { NO_OPTIONS, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen, withOwner } from '../../protocol/commands/session-lines.ts'
 import { specAt } from '../../protocol/commands/table.ts'
@@ -12,7 +12,7 @@ import { isAboutOthers } from './stats-reply.ts'
 /** @returns why the request is denied; null if it is allowed. */
 export function whyDenied(user: User, request: Request): string | null {
   if (user.right === 'admin') return null
-  const whyNot = (right: Right, keys: readonly string[] = []) => {
+  const whyNot = (right: UserRole, keys: readonly string[] = []) => {
     const foreignKey = keys.find((key) => !key.startsWith(user.prefix))
     return (
       whyNotAllowed(user, right) ?? (foreignKey === undefined ? null : whyNotOwn(user, foreignKey))

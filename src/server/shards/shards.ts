@@ -4,7 +4,7 @@
  */
 import type { Address, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
-import { foundedState, type ShardState } from '../../protocol/cluster/shard-map.ts'
+import { bootstrapState, type ShardState } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
@@ -16,7 +16,7 @@ import type { Waiter } from '../requests/writes.ts'
 import { Migrator } from './migration/migrator.ts'
 import { hasEnded, newestPlan } from './migration/planner.ts'
 import { Rebalancer, type RebalancerOptions } from './migration/rebalance.ts'
-import type { Divided } from './migration/reshard.ts'
+import type { ReshardResult } from './migration/reshard.ts'
 import { Retirement } from './migration/retire.ts'
 import { Destinations, type RoutingOptions } from './routing/destinations.ts'
 import { Lists } from './routing/lists.ts'
@@ -191,9 +191,9 @@ export class ShardRouter implements CrossShardRouter {
     return Array.from({ length: Math.max(count, index + 1) }, (_, shard) => {
       if (shard !== index) return this.#table.view(shard)?.state ?? null
       const { config, configIndex } = replica.machine
-      const { state = null, stateIndex = 0 } = this.#table.toldOfOwn ?? {}
+      const { state = null, stateIndex = 0 } = this.#table.reportedOwnView ?? {}
       if (!this.#destinations.hasData && state && stateIndex > configIndex) return state
-      return config.shard ?? foundedState(group, { index, count })
+      return config.shard ?? bootstrapState(group, { index, count })
     })
   }
 
@@ -231,7 +231,7 @@ export class ShardRouter implements CrossShardRouter {
   }
 
   /** As the leader: takes one step in moving a member of this shard to another shard. */
-  moveServer(server: ServerId, shard: number): Divided {
+  moveServer(server: ServerId, shard: number): ReshardResult {
     if (!(shard < this.place.count)) {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
@@ -365,7 +365,7 @@ export class ShardRouter implements CrossShardRouter {
   #lost(id: ServerId): number | null {
     this.#migrator.lost(id)
     const shard = this.#table.shardOf(id)
-    const view = shard === null ? this.#table.toldOfOwn : this.#table.view(shard)
+    const view = shard === null ? this.#table.reportedOwnView : this.#table.view(shard)
     if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)
     return shard
   }

@@ -79,15 +79,15 @@ export class KeystoreFiles {
   }
 
   /** Retries compaction if entries were retained for other servers. */
-  cutIfKept(): void {
-    if (this.#isLogRetained) this.cutLog()
+  compactIfRetained(): void {
+    if (this.#isLogRetained) this.compactLog()
   }
 
   /**
    * Compacts the log up to the newest file. A later call may delete more, once the segment that was
    * active when the file was written has been rotated.
    */
-  cutLog(): void {
+  compactLog(): void {
     const { raft, store, keptFromIndex, isStopped } = this.#options
     if (isStopped()) return
     const index = Math.min(this.#index, keptFromIndex())
@@ -100,7 +100,8 @@ export class KeystoreFiles {
     const { grownBytes } = this
     const isGrown = grownBytes > disk.growthUntilFile(this.#fullBytes)
     // A log that refuses writes stops growing, so waiting for growth would never free space.
-    if (disk.isFileOwed || isGrown || (grownBytes > 0 && disk.isShortBy(grownBytes))) this.begin()
+    if (disk.isSnapshotPending || isGrown || (grownBytes > 0 && disk.isShortBy(grownBytes)))
+      this.begin()
   }
 
   /** Log growth that triggers the next file when disk space is sufficient. */
@@ -128,7 +129,7 @@ export class KeystoreFiles {
    * the replicated prefix is deleted first, and the file is then written from memory. After a crash
    * in between, the server must fetch that prefix again, as after corruption.
    */
-  makeWay(heldIndex: number): void {
+  compactEarly(heldIndex: number): void {
     const { logger, raft, store, disk, whyNot } = this.#options
     const machine = this.#options.machine()
     const index = Math.min(heldIndex, machine.appliedIndex)
@@ -138,7 +139,7 @@ export class KeystoreFiles {
       { index },
       'no disk space for a keystore file: first deleting log entries that other servers have stored',
     )
-    disk.isFileOwed = true
+    disk.isSnapshotPending = true
     raft.compact(store.cutTo(index))
   }
 
@@ -199,14 +200,14 @@ export class KeystoreFiles {
     this.bytes = bytes
     this.grownBytes = 0
     this.#isLogRetained = false
-    this.#options.disk.isFileOwed = false
+    this.#options.disk.isSnapshotPending = false
   }
 
   async #write(): Promise<void> {
     const { io, logger, disk, isStopped } = this.#options
     const { appliedIndex, items } = this.#options.machine()
     // The log may have been compacted since the last disk check, and checks end at shutdown.
-    const mayHaveRoom = disk.isFileOwed && isStopped()
+    const mayHaveRoom = disk.isSnapshotPending && isStopped()
     // Skipping the file is safe: the next start only replays more of the log.
     if (appliedIndex === 0 || !(mayHaveRoom || disk.hasRoomFor(items.bytes))) return
     const { grownBytes } = this
@@ -253,8 +254,8 @@ export class KeystoreFiles {
     )
     this.#index = index
     this.#count++
-    disk.isFileOwed = false
-    this.cutLog()
+    disk.isSnapshotPending = false
+    this.compactLog()
     await store.removed()
   }
 }

@@ -13,7 +13,7 @@ import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import {
-  KeystoreDamagedError,
+  KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
   readKeystoreHeader,
@@ -22,7 +22,7 @@ import { StateMachine } from '../keystore/state-machine.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore, type LogStoreOptions, type LogSummary } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
-import { LogDamagedError } from '../log/stored-entries.ts'
+import { LogCorruptError } from '../log/stored-entries.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
@@ -75,7 +75,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     clusterId,
     group,
     covered: header ? { term: header.term, index: header.index } : NO_ENTRY,
-    isCoverNews: isSnapshot,
+    isCoveredBySnapshot: isSnapshot,
     readOnly,
     onScanned: (entry) => {
       replay.add(entry)
@@ -91,7 +91,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   report(options, summary)
   if (isSnapshot && !readOnly) await adoptSnapshot(io.disk, at)
   if (machine.appliedIndex > summary.lastIndex) {
-    throw new LogDamagedError(`${at}: the log does not continue from the keystore file`)
+    throw new LogCorruptError(`${at}: the log does not continue from the keystore file`)
   }
   while (machine.appliedIndex < summary.commitIndex) {
     const first = machine.appliedIndex + 1
@@ -103,12 +103,12 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   }
   const commitIndex = machine.appliedIndex
   store.commitIndex = commitIndex
-  const { base, owed, termRuns, lastIndex } = summary
+  const { base, repairTarget, termRuns, lastIndex } = summary
   const tail = commitIndex < lastIndex ? await store.read(commitIndex + 1, lastIndex, Infinity) : []
   const inForce = configs.findLast(({ index }) => index <= commitIndex)
   const raftLog: RaftLogState<LogEntry> = {
     base,
-    owed,
+    repairTarget,
     termRuns,
     tail,
     lastIndex,
@@ -161,7 +161,7 @@ async function indexOf(disk: Disk, path: string): Promise<number> {
   try {
     return (await readKeystoreHeader(disk, path))?.index ?? 0
   } catch (error) {
-    if (error instanceof KeystoreDamagedError) return 0
+    if (error instanceof KeystoreCorruptError) return 0
     throw error
   }
 }
@@ -187,7 +187,7 @@ async function loadFile(
   try {
     return await loadKeystore(disk, path, clusterId, items)
   } catch (error) {
-    if (!(error instanceof KeystoreDamagedError)) throw error
+    if (!(error instanceof KeystoreCorruptError)) throw error
     logger.warn(
       {},
       `${error.message}; its items will be recovered from the log or from another server`,
@@ -244,14 +244,17 @@ function configsOf(header: KeystoreHeader | null, { configs, base }: LogSummary)
   return before ? known : [{ index, config }, ...known]
 }
 
-function report({ logger }: RestoreOptions, { damage, owed, lastIndex }: LogSummary): void {
-  const needsRepair = owed.index > 0
-  if (!damage && !needsRepair) return
-  const where = damage
-    ? `${damage.path}: damaged at byte ${damage.offset}, entry ${damage.index}`
+function report(
+  { logger }: RestoreOptions,
+  { corruption, repairTarget, lastIndex }: LogSummary,
+): void {
+  const needsRepair = repairTarget.index > 0
+  if (!corruption && !needsRepair) return
+  const where = corruption
+    ? `${corruption.path}: damaged at byte ${corruption.offset}, entry ${corruption.index}`
     : `the log was damaged before and ends at entry ${lastIndex}`
   const what = needsRepair
-    ? `entries up to ${owed.index} (term ${owed.term}) must be replicated from another server`
+    ? `entries up to ${repairTarget.index} (term ${repairTarget.term}) must be replicated from another server`
     : 'no required entries are missing'
   logger.warn({}, `${where}; ${what}`)
 }

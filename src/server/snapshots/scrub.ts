@@ -5,7 +5,7 @@
  */
 import { type Disk, sleep, type Timer, type Timers } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
-import { KeystoreDamagedError, readKeystore } from '../keystore/keystore-file.ts'
+import { KeystoreCorruptError, readKeystore } from '../keystore/keystore-file.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { ReadableFile } from '../log/segment.ts'
 
@@ -21,7 +21,7 @@ export interface ScrubberOptions {
   /** The path of the keystore file. */
   readonly path: string
   readonly intervalMs: number
-  readonly onDamage: (what: string) => void
+  readonly onCorruption: (what: string) => void
   readonly onFailure: (error: unknown) => void
 }
 
@@ -57,9 +57,12 @@ export class Scrubber {
   }
 
   async #scrub(): Promise<void> {
-    const { store, disk, path, onDamage } = this.#options
-    const damage = await store.scrub((file) => this.#paced(file))
-    if (damage) onDamage(`${damage.path}: damaged at byte ${damage.offset}, entry ${damage.index}`)
+    const { store, disk, path, onCorruption } = this.#options
+    const corruption = await store.scrub((file) => this.#paced(file))
+    if (corruption)
+      onCorruption(
+        `${corruption.path}: damaged at byte ${corruption.offset}, entry ${corruption.index}`,
+      )
     try {
       await readKeystore(
         readOnlyDisk(disk, (bytes) => this.#pace(bytes)),
@@ -67,8 +70,8 @@ export class Scrubber {
         () => {},
       )
     } catch (error) {
-      if (!(error instanceof KeystoreDamagedError)) throw error
-      onDamage(error.message)
+      if (!(error instanceof KeystoreCorruptError)) throw error
+      onCorruption(error.message)
     }
   }
 

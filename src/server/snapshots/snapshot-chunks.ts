@@ -26,7 +26,7 @@ import {
 } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import {
-  KeystoreDamagedError,
+  KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
 } from '../keystore/keystore-file.ts'
@@ -34,7 +34,7 @@ import type { Snap, SnapResp } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import { SNAPSHOT, SNAPSHOT_PART } from './restore.ts'
 
-export const SNAPSHOT_PIECE_BYTES = 256 * 1024
+export const SNAPSHOT_CHUNK_BYTES = 256 * 1024
 /** Rate limit per peer; low, so that a joining server barely affects clients. */
 const BYTES_PER_MS = (32 * 1024 * 1024) / 1_000
 /** Rate limit while the log is growing so fast that writes would end up waiting for this peer. */
@@ -53,15 +53,15 @@ const SETTLE_MS = 1_000
 export interface SenderOptions {
   readonly io: Io
   readonly path: string
-  readonly pieceBytes: number
+  readonly chunkBytes: number
   readonly send: (message: Unsigned<Snap>) => void
   readonly isUrgent: () => boolean
   /** The peer has responded. */
-  readonly onMoved: (to: ServerId) => void
+  readonly onProgress: (to: ServerId) => void
   /** The transfer has ended. The Raft core determines whether the peer has caught up. */
   readonly onEnded: (to: ServerId) => void
   /** The file is unreadable or a peer found it corrupt, so it must be rewritten. */
-  readonly onDamaged: () => void
+  readonly onCorrupt: () => void
 }
 
 /** A message without its sender and term, which are added when it is sent. */
@@ -126,9 +126,9 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(from)
     if (!transfer?.file || transfer.id !== id) return
     transfer.lastReplyMs = this.#options.io.clock.monotonicMs()
-    this.#options.onMoved(from)
+    this.#options.onProgress(from)
     if (state === 'damaged') {
-      this.#options.onDamaged()
+      this.#options.onCorrupt()
       this.#end(transfer)
     } else if (state === 'done') {
       // The Raft core waits for the peer's acknowledgement, or else sends another snapshot.
@@ -178,10 +178,10 @@ export class SnapshotSender {
     this.#arm(transfer)
     if (!file || transfer.isReading || offset >= size) return
     try {
-      const { pieceBytes, isUrgent } = this.#options
+      const { chunkBytes, isUrgent } = this.#options
       // On a slow link, a large chunk would make the peer appear unresponsive.
       const isLarge = isUrgent() && transfer.tripMs < OFFER_MS
-      const length = isLarge ? URGENT_CHUNKS * pieceBytes : pieceBytes
+      const length = isLarge ? URGENT_CHUNKS * chunkBytes : chunkBytes
       const piece = await this.#reading(transfer, () => file.read(offset, length))
       if (!this.#isCurrent(transfer)) return
       if (piece.length === 0) return this.#failed(transfer, null)
@@ -219,7 +219,7 @@ export class SnapshotSender {
 
   /** @param error null if the file has shrunk. */
   #failed(transfer: Transfer, error: unknown): void {
-    if (error === null || isUnreadable(error)) this.#options.onDamaged()
+    if (error === null || isUnreadable(error)) this.#options.onCorrupt()
     this.#end(transfer)
   }
 
@@ -317,7 +317,7 @@ export class SnapshotReceiver {
   }
 
   /** Discards a partially received snapshot. */
-  giveUp(): void {
+  discardPartial(): void {
     const arrival = this.#arrival
     if (this.#isStopped || !arrival?.file || arrival.isBusy) return
     arrival.isBusy = true
@@ -339,7 +339,7 @@ export class SnapshotReceiver {
       async (error) => {
         if (isOutOfSpace(error)) return this.#discard(arrival)
         arrival.isBusy = false
-        if (error instanceof KeystoreDamagedError) {
+        if (error instanceof KeystoreCorruptError) {
           arrival.state = 'damaged'
           this.#answer(arrival)
         } else if (!this.#isStopped) this.#options.onFailure(error)

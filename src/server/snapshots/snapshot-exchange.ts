@@ -26,7 +26,7 @@ export interface SnapshotExchangeOptions {
   /** The group directory. */
   readonly directory: string
   readonly clusterId: string
-  readonly pieceBytes: number
+  readonly chunkBytes: number
   readonly raft: Raft<LogEntry>
   readonly disk: DiskWatch
   readonly keystore: KeystoreFiles
@@ -37,7 +37,7 @@ export interface SnapshotExchangeOptions {
   readonly isUrgent: () => boolean
   readonly isStopped: () => boolean
   /** The keystore file is corrupt and must be rewritten before it can be sent. */
-  readonly onDamaged: () => void
+  readonly onCorrupt: () => void
   readonly onFailure: (error: unknown) => void
   readonly wake: () => void
 }
@@ -62,15 +62,15 @@ export class SnapshotExchange {
     this.#sender = new SnapshotSender({
       io,
       path: options.keystore.path,
-      pieceBytes: options.pieceBytes,
+      chunkBytes: options.chunkBytes,
       send: (message) => send({ ...message, ...signed() }),
       isUrgent: options.isUrgent,
-      onMoved: (to) => raft.snapshotMoved(to),
+      onProgress: (to) => raft.snapshotProgressed(to),
       onEnded: (to) => {
         raft.snapshotFailed(to)
         wake()
       },
-      onDamaged: options.onDamaged,
+      onCorrupt: options.onCorrupt,
     })
     this.#receiver = new SnapshotReceiver({
       disk: io.disk,
@@ -108,7 +108,7 @@ export class SnapshotExchange {
 
   /** Deletes a partial snapshot on a full disk, where it could block the next one forever. */
   makeRoom(): void {
-    this.#receiver.giveUp()
+    this.#receiver.discardPartial()
   }
 
   /** The complete snapshot awaiting installation. While set, no keystore write may start. */

@@ -4,7 +4,7 @@
  */
 import net from 'node:net'
 import {
-  OWED_BYTES_MAX,
+  MISSING_BYTES_MAX,
   PREFIX,
   type Request,
   render,
@@ -12,7 +12,7 @@ import {
   wordsOf,
 } from '../../stress/fuzz/request.ts'
 import { REMOVE_ALL_KEYS } from '../../stress/fuzz/words.ts'
-import { Evener } from './even.ts'
+import { Normalizer } from './even.ts'
 import { isPacket, type Message, renderMessage } from './message.ts'
 import { is, lastPacket, type Packet, removeAllKeys } from './packet.ts'
 import type { Batch, Sequence } from './sequence.ts'
@@ -23,7 +23,7 @@ const SILENCE_MS = 10_000
  * set then consumes the CAS unique that memcached gives to the next item after an ms with a bad
  * block, even on another connection.
  */
-const PADDING = `${'mn\r\n'.repeat(OWED_BYTES_MAX / 2)}set ${PREFIX}! 0 0 0 noreply\r\n\r\n`
+const PADDING = `${'mn\r\n'.repeat(MISSING_BYTES_MAX / 2)}set ${PREFIX}! 0 0 0 noreply\r\n\r\n`
 
 export interface Endpoint {
   readonly host: string
@@ -42,7 +42,7 @@ export async function converse(
   { batches }: Sequence,
   prefix: string,
 ): Promise<Answer[]> {
-  const normalizer = new Evener()
+  const normalizer = new Normalizer()
   const answers: Answer[] = []
   // One connection for each protocol.
   const wires = new Map<boolean, Wire>()

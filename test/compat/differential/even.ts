@@ -15,7 +15,7 @@ const WRAPPED = 2 ** 31
 /** Used until a CAS unique has been seen. No server reaches this value. */
 const NO_ITEMS_UNIQUE = 999_999_999_999_998n
 
-export class Evener {
+export class Normalizer {
   readonly #uniques = new Map<string, number>()
   #newest = NO_ITEMS_UNIQUE
   #earlier = NO_ITEMS_UNIQUE

@@ -63,7 +63,7 @@ export function nameOf(opcode: number): string {
 }
 
 /** Overrides that make a header invalid. */
-export interface Lies {
+export interface HeaderOverrides {
   readonly magic?: number
   readonly bodyBytes?: number
 }
@@ -78,7 +78,7 @@ export interface Packet {
   readonly opaque: number
   /** Header bytes that are unused in a request. */
   readonly unused: number
-  readonly lies: Lies
+  readonly lies: HeaderOverrides
   /** Whether a quiet delete of its key follows. */
   readonly isCleanedUp: boolean
   /** `closes`: later requests get no reply. */

@@ -8,12 +8,12 @@ import {
   VALUE_BYTES_MAX,
 } from '../../stress/fuzz/request.ts'
 import {
+  BINARY_ONLY_KEY_END,
   CHOSEN_UNIQUES,
   DELTAS,
+  type Features,
   FLAGS,
   key,
-  type Taste,
-  UNSPOKEN_KEY_END,
   value,
 } from '../../stress/fuzz/words.ts'
 import type { Dice } from '../../support/random.ts'
@@ -44,7 +44,7 @@ const STAT_NAMES = [
 const LAST_VALUE_BYTES_MAX = 1_000
 const NUMBER_MAX = 0xffffffff
 
-type Generate = (dice: Dice, taste: Taste) => Packet
+type Generate = (dice: Dice, taste: Features) => Packet
 
 /** Big-endian, of 32 bits. */
 function word(number: number | string): string {
@@ -63,7 +63,7 @@ function longWord(text: string): string {
 const exptime = (dice: Dice) => dice.pick(dice.chance(0.15) ? ODD_EXPTIMES : EXPTIMES)
 
 function anyKey(dice: Dice): string {
-  return dice.chance(0.04) ? PREFIX + UNSPOKEN_KEY_END : key(dice)
+  return dice.chance(0.04) ? PREFIX + BINARY_ONLY_KEY_END : key(dice)
 }
 
 /** Usually 0, for none. */
@@ -74,7 +74,7 @@ function unique(dice: Dice): string {
 }
 
 /** The old value's fate after an oversized write is unspecified, so the key is deleted. */
-function withValue(name: OpcodeName, dice: Dice, taste: Taste, extras = ''): Packet {
+function withValue(name: OpcodeName, dice: Dice, taste: Features, extras = ''): Packet {
   const data = value(dice, taste)
   return packet(name, {
     extras,
@@ -167,7 +167,7 @@ function asLast(request: Packet): Packet {
   return { ...request, value, isCleanedUp: false, framing: 'closes' }
 }
 
-function goodPacket(dice: Dice, taste: Taste): Packet {
+function goodPacket(dice: Dice, taste: Features): Packet {
   const generate = dice.weighted<Generate>([
     [30, store],
     [8, append],
@@ -181,8 +181,8 @@ function goodPacket(dice: Dice, taste: Taste): Packet {
   return generate(dice, taste)
 }
 
-export function randomPacket(dice: Dice, taste: Taste): Packet {
-  const isMalformed = dice.chance(taste.spoiltPercent / 200)
+export function randomPacket(dice: Dice, taste: Features): Packet {
+  const isMalformed = dice.chance(taste.malformedPercent / 200)
   const generate = isMalformed
     ? dice.pick([unknown, unknown, quit, otherLengths, otherLengths])
     : goodPacket

@@ -6,7 +6,7 @@
  */
 import { hasLongWord, hasUnique, isLong, type Request, wordsOf } from '../../stress/fuzz/request.ts'
 import { randomRequest } from '../../stress/fuzz/requests.ts'
-import type { Taste } from '../../stress/fuzz/words.ts'
+import type { Features } from '../../stress/fuzz/words.ts'
 import { Dice } from '../../support/random.ts'
 import { isPacket, type Message } from './message.ts'
 import { is, type Packet } from './packet.ts'
@@ -61,14 +61,14 @@ export function randomSequence(
  * Arithmetic and item state bits never share a sequence: whether memcached's incr keeps the bits
  * depends on whether earlier replies are still being sent.
  */
-function randomTaste(dice: Dice): Taste {
+function randomTaste(dice: Dice): Features {
   const arithmetic = dice.chance(0.5)
   return {
     arithmetic,
     marks: !arithmetic,
     big: dice.chance(0.005),
     flush: dice.chance(0.02),
-    spoiltPercent: dice.pick([0, 5, 15, 40]),
+    malformedPercent: dice.pick([0, 5, 15, 40]),
   }
 }
 

@@ -9,7 +9,7 @@ import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import { withTls } from '../../../src/client/tls.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { addKey, addTls, newKey, writeSecret } from '../../support/auth/guarded-cluster.ts'
-import { anySize, HOST, thinLink } from '../../support/auth/thin-link.ts'
+import { anySize, HOST, unreliableProxy } from '../../support/auth/thin-link.ts'
 import { cheapHash } from '../../support/auth/users.ts'
 import { TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -91,7 +91,8 @@ longTest.each(['--tls-optional', '--tls-ca'])(
         const [place, isHttp, startMs] = [dice.pick(places), dice.chance(0.5), Date.now()]
         const link = dice.pick(['direct', 'thin', 'breaking'])
         const port = isHttp ? place.hport : place.server.cport
-        const near = link === 'direct' ? port : await thinLink(dice, port, link === 'breaking')
+        const near =
+          link === 'direct' ? port : await unreliableProxy(dice, port, link === 'breaking')
         const { key, value, requests, replies } = randomPipeline(isHttp)
         const got = await talk(open(near), requests)
         const mayBeCut = link === 'breaking' || startMs < place.downUntilMs

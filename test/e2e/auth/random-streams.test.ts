@@ -6,7 +6,7 @@ import { expect, onTestFinished } from 'vitest'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import type { ConnectTls, ListenTls, Stream, StreamHandler } from '../../../src/io/io.ts'
 import { makePair } from '../../support/auth/certificates.ts'
-import { anySize, HOST, thinLink } from '../../support/auth/thin-link.ts'
+import { anySize, HOST, unreliableProxy } from '../../support/auth/thin-link.ts'
 import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
@@ -150,7 +150,7 @@ longTest.each(CASES)(
     const own = await freePorts(1)
     const listener = await io.network.listen({ host: HOST, port: own }, accept, true, ofServer)
     onTestFinished(() => listener.close())
-    const port = link === 'direct' ? own : await thinLink(dice, own, breaks)
+    const port = link === 'direct' ? own : await unreliableProxy(dice, own, breaks)
     bytes[0] = 0 // no handshake begins so
     for (let left = STREAMS; left > 0; left--) {
       add((end) => io.network.connect({ host: HOST, port }, end, ofClient))

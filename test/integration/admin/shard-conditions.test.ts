@@ -11,7 +11,7 @@ async function problemsOf(cluster: TwoShards): Promise<string[]> {
   const told = new Map<string, ClusterStatus>()
   for (const server of [...cluster.shard(0), ...cluster.shard(1)]) {
     const [line = ''] = (await cluster.ask('status\r\n', server, 'end\r\n')).split('\r\n')
-    told.set(server.node?.raft.id ?? '', JSON.parse(line))
+    told.set(server.replica?.raft.id ?? '', JSON.parse(line))
   }
   const [status] = [...told.values()] as [ClusterStatus]
   const answering = new Set(told.keys())
@@ -40,7 +40,7 @@ test('a migration to a shard that is full', async () => {
     const request = `set ${keyOf(at % 2, `key${at}`)} 0 0 10000\r\n${'x'.repeat(10_000)}\r\n`
     expect(await cluster.ask(request)).toBe('STORED\r\n')
   }
-  cluster.shard(0)[0]?.server?.gateway.divide(1)
+  cluster.shard(0)[0]?.server?.gateway.reshard(1)
   await cluster.pass(50_000)
   expect(await problemsOf(cluster)).not.toContain('migrationStalled')
   await cluster.pass(25_000)

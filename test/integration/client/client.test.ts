@@ -170,7 +170,7 @@ describe('requests', () => {
     const played = await play()
     const { cluster, client, leader } = played
     await cluster.run(client.set('first', ''))
-    leader.connection.isRoomy = false
+    leader.connection.acceptsWrites = false
     const big = client.set('big', 'x'.repeat(300_000))
     const abort = new AbortController()
     const taken = watch(client.set('taken', '', { signal: abort.signal }))
@@ -216,8 +216,8 @@ describe('requests', () => {
   test('beyond the bound are refused', async () => {
     const played = await play()
     const { cluster, client, leader } = played
-    leader.door = 'silent'
-    played.follower.door = 'silent'
+    leader.onConnect = 'silent'
+    played.follower.onConnect = 'silent'
     const calls = Array.from({ length: CALLS_MAX }, () => watch(client.get('k')))
     await expect(client.set('k', 'v')).rejects.toMatchObject({ code: 'busy', definite: true })
     await cluster.advance(5_000)
@@ -234,8 +234,8 @@ test('queued values are bounded too, and count until their call completes', asyn
   await cluster.run(client.set('k', value, { signal: abort.signal }))
   abort.abort() // that is over, and counts for nothing any more
   leader.connection.lose('ECONNRESET')
-  leader.door = 'refuses'
-  follower.door = 'refuses'
+  leader.onConnect = 'refuses'
+  follower.onConnect = 'refuses'
   for (let round = 0; round < 2; round++) {
     const calls = Array.from({ length: 15 }, () => watch(client.set('k', value)))
     await expect(client.set('k', value)).rejects.toMatchObject({ code: 'busy', definite: true })
@@ -311,7 +311,7 @@ describe('retries', () => {
     async (what) => {
       const played = await play()
       const { cluster, client, leader, follower } = played
-      leader.door = 'refuses'
+      leader.onConnect = 'refuses'
       await cluster.run(CALLS[what](client))
       expect([leader.requests.length, follower.requests.length]).toEqual([0, 1])
       await end(played)
@@ -337,7 +337,7 @@ describe('retries', () => {
   test.each<What>(['read', 'write'])('a %s whose server refuses the login', async (what) => {
     const played = await play()
     const { cluster, client, leader, follower } = played
-    leader.door = 'silent'
+    leader.onConnect = 'silent'
     const call = watch(CALLS[what](client))
     await cluster.advance(999)
     expect(call.isOver).toBe(false)
@@ -368,7 +368,7 @@ describe('retries', () => {
       leader.answer = () => null
       const call = watch(client.get('k'))
       await cluster.settle()
-      leader.door = 'refuses'
+      leader.onConnect = 'refuses'
       if (how === 'lost') leader.connection.lose('ECONNRESET')
       else leader.connection.end()
       await cluster.advance(20)
@@ -471,7 +471,7 @@ describe('retries', () => {
   test('a server that sends an unsolicited reply is not trusted', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
-    follower.door = 'refuses'
+    follower.onConnect = 'refuses'
     leader.answer = () => 'STORED\r\nSTORED\r\n'
     expect(await cluster.run(client.set('k', 'v'))).toBeUndefined()
     expect(cluster.openCount).toBe(0)
@@ -512,8 +512,8 @@ describe('timeouts and abort signals', () => {
   test('an unsent request of any kind times out as definite', async () => {
     const played = await play({ timeoutMs: 700 })
     const { cluster, client, leader, follower } = played
-    leader.door = 'refuses'
-    follower.door = 'refuses'
+    leader.onConnect = 'refuses'
+    follower.onConnect = 'refuses'
     const calls = [watch(client.get('k')), watch(client.set('k', 'v'))]
     await cluster.advance(700)
     for (const { error } of calls) {
@@ -565,14 +565,14 @@ describe('timeouts and abort signals', () => {
   test('a request aborted while no server was reachable is never sent', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
-    leader.door = 'refuses'
-    follower.door = 'refuses'
+    leader.onConnect = 'refuses'
+    follower.onConnect = 'refuses'
     const abort = new AbortController()
     const call = watch(client.set('ended', '', { signal: abort.signal }))
     const kept = watch(client.set('kept', ''))
     await cluster.advance(5)
     abort.abort()
-    leader.door = 'open'
+    leader.onConnect = 'open'
     await cluster.advance(1_000)
     expect(call.error).toMatchObject({ code: 'aborted', definite: true })
     expect(kept).toEqual({ isOver: true, value: undefined })
@@ -635,7 +635,7 @@ describe('timeouts and abort signals', () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     await cluster.run(client.set('first', ''))
-    follower.door = 'refuses'
+    follower.onConnect = 'refuses'
     leader.answer = (request) => (request.startsWith('set') ? null : answerOf(request))
     const sent = watch(client.set('sent', ''))
     await cluster.advance(1_000)
@@ -658,7 +658,7 @@ describe('timeouts and abort signals', () => {
   test('reads return to a stalled sole server over a new connection', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
-    follower.door = 'refuses'
+    follower.onConnect = 'refuses'
     leader.answer = () => null
     const calls = [watch(client.get('a')), watch(client.get('b'))]
     await cluster.advance(1_100)
@@ -675,7 +675,7 @@ describe('timeouts and abort signals', () => {
     const { cluster, client, leader, follower } = played
     await cluster.run(client.set('first', ''))
     leader.answer = () => null
-    leader.connection.isRoomy = false
+    leader.connection.acceptsWrites = false
     const sent = watch(client.set('sent', ''))
     await cluster.settle()
     const unsent = watch(client.set('unsent', ''))
@@ -704,7 +704,7 @@ describe('servers that only this client cannot reach', () => {
   test('an unresponsive server delays one round of calls, and the others serve the rest', async () => {
     const played = await play()
     const { cluster, client, leader } = played
-    leader.door = 'silent'
+    leader.onConnect = 'silent'
     const first = watch(client.get('k'))
     await cluster.advance(1_100)
     expect(first).toMatchObject({ isOver: true })
@@ -713,7 +713,7 @@ describe('servers that only this client cannot reach', () => {
       await cluster.advance(calls === 1 ? 1_100 : 50) // writes have a connection of their own
       expect(call).toMatchObject({ isOver: true })
     }
-    leader.door = 'open'
+    leader.onConnect = 'open'
     await cluster.advance(3_000)
     await cluster.run(client.get('k'))
     await cluster.advance(100)
@@ -777,7 +777,7 @@ describe('the list of servers', () => {
     const third = cluster.node(THIRD, answerOf)
     await cluster.run(client.set('before', ''))
     balancer.answer = statusAnswer([LEADER, FOLLOWER, THIRD], THIRD)
-    leader.door = 'refuses'
+    leader.onConnect = 'refuses'
     leader.connection.lose('ECONNRESET')
     await cluster.advance(200)
     const call = watch(client.set('after', ''))
@@ -796,8 +796,8 @@ describe('the list of servers', () => {
     const know = statusAnswer([FOLLOWER, THIRD], THIRD)
     follower.answer = (request, connection) =>
       request === 'status' ? know(request, connection) : NO_LEADER
-    balancer.door = 'refuses'
-    leader.door = 'refuses'
+    balancer.onConnect = 'refuses'
+    leader.onConnect = 'refuses'
     const call = watch(client.set('k', 'v'))
     await cluster.advance(500)
     expect(call).toEqual({ isOver: true, value: undefined })
@@ -809,7 +809,7 @@ describe('the list of servers', () => {
     const played = await play()
     const { cluster, client, balancer, leader, follower } = played
     balancer.answer = statusAnswer([LEADER, FOLLOWER], null)
-    leader.door = 'refuses'
+    leader.onConnect = 'refuses'
     follower.answer = (request) => (request === 'status' ? 'SERVER_ERROR\r\nend\r\n' : NO_LEADER)
     const call = watch(client.set('k', 'v', { timeoutMs: 3_000 }))
     await cluster.advance(2_000)
@@ -873,7 +873,7 @@ describe('local reads', () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
     await cluster.run(client.get('k', { read: 'local' }))
-    leader.door = 'refuses'
+    leader.onConnect = 'refuses'
     leader.connection.lose('ECONNRESET')
     expect(String(await cluster.run(client.get('k', { read: 'local' })))).toBe('k')
     expect(follower.requests).toEqual(['get-local k'])
@@ -956,8 +956,8 @@ describe('close', () => {
   test('completes within the timeout of earlier calls, even if no server answers', async () => {
     const played = await play()
     const { cluster, client, leader, follower } = played
-    leader.door = 'silent'
-    follower.door = 'refuses'
+    leader.onConnect = 'silent'
+    follower.onConnect = 'refuses'
     const call = watch(client.set('k', 'v', { timeoutMs: 2_500 }))
     const closing = watch(client.close())
     await cluster.advance(2_499)

@@ -49,7 +49,7 @@ async function checkRestart(
 ): Promise<void> {
   const world = new ThreeNodes(disks)
   for (const id of IDS) await world.start(id)
-  for (const { raft } of world.nodes.values()) expect(raft.log.isOwing).toBe(false)
+  for (const { raft } of world.nodes.values()) expect(raft.log.needsRepair).toBe(false)
   await world.until(() => world.leader !== undefined)
   const reads = [...world.nodes.values()].map(
     (node) =>

@@ -16,7 +16,7 @@ test.each([100, 10, 5])(
     const { network } = cluster
     const follower = cluster.servers.find((server) => server !== cluster.leader)
     const small = (command: string) => {
-      follower?.node?.write(
+      follower?.replica?.write(
         Buffer.from(command),
         waiterOf(new ClientState(), () => {}),
       )
@@ -31,7 +31,7 @@ test.each([100, 10, 5])(
     const set = `set k 0 0 ${VALUE_BYTES}\r\n${'v'.repeat(VALUE_BYTES)}\r\n`
     const outcomes: string[] = []
     const done = ({ kind }: { kind: string }) => void outcomes.push(kind)
-    follower?.node?.write(Buffer.from(set), waiterOf(new ClientState(), done))
+    follower?.replica?.write(Buffer.from(set), waiterOf(new ClientState(), done))
     await cluster.pass(20_000)
     expect(outcomes).toEqual(['applied'])
     // To the leader, and from there to two followers.
@@ -55,7 +55,7 @@ function keepWriting(
       counts[kind as keyof typeof counts]++
       world.after(pauseMs, next)
     }
-    const next = () => server?.node?.write(set, waiterOf(lane, done))
+    const next = () => server?.replica?.write(set, waiterOf(lane, done))
     next()
   }
   return counts

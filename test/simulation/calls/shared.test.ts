@@ -97,7 +97,7 @@ longTest.each(seeds)(
     heal(cluster)
     await cluster.pass(10_000)
 
-    const machine = cluster.leader?.node?.machine
+    const machine = cluster.leader?.replica?.machine
     const pieces = KEYS.flatMap((key) => `${machine?.get(key)?.value}`.match(/<[^>]*>/g) ?? [])
     const there = new Set(pieces)
     if (there.size < pieces.length) wrong.push('a piece is there twice')

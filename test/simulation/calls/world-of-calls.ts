@@ -126,12 +126,12 @@ export class Hunt {
     this.checkClosed()
     await world.runUntil(world.nowMs + 60_000, () => {
       return cluster.shards.every((servers) => {
-        const at = servers.map(({ node }) => node?.machine.appliedIndex ?? -1)
+        const at = servers.map(({ replica }) => replica?.machine.appliedIndex ?? -1)
         return at.length === 3 && at.every((index) => index === at[0] && index > 0)
       })
     })
     for (const server of cluster.servers) {
-      const machine = server.node?.machine
+      const machine = server.replica?.machine
       if (!machine) {
         this.say(`${server.host.name} is not up at the end`)
         continue
@@ -146,8 +146,8 @@ export class Hunt {
       }
     }
     for (const servers of cluster.shards) {
-      const sessions = servers.map(({ node }) =>
-        JSON.stringify([...(node?.machine.sessions.encoded() ?? [])].sort()),
+      const sessions = servers.map(({ replica }) =>
+        JSON.stringify([...(replica?.machine.sessions.encoded() ?? [])].sort()),
       )
       if (new Set(sessions).size > 1) this.say('servers differ in their sessions')
     }
@@ -157,8 +157,8 @@ export class Hunt {
       await cluster.pass(4_000)
       await cluster.ask('set last 0 0 1\r\n1\r\n')
     }
-    for (const { node, host } of cluster.servers) {
-      const count = node?.machine.sessions.count ?? 0
+    for (const { replica, host } of cluster.servers) {
+      const count = replica?.machine.sessions.count ?? 0
       if (count > 3) this.say(`${host.name} has ${count} sessions at the end`)
     }
   }

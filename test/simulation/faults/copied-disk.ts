@@ -36,9 +36,9 @@ export const copyDisk: Fault = ({ world, servers, isStopped }) => {
 /** All voters must be healthy: they hold what the copy lacks, and must all confirm it. */
 function areWhole(servers: readonly ServerProcess[]): boolean {
   const ids = new Set(servers.map(({ id }) => id))
-  return servers.every(({ host, node, isDamaged, copy }) => {
-    const voters = node ? voterIds(node.raft.config) : []
+  return servers.every(({ host, replica, isCorrupt, copy }) => {
+    const voters = replica ? voterIds(replica.raft.config) : []
     const areAllHere = voters.length >= VOTERS_MIN && voters.every((id) => ids.has(id))
-    return host.isUp && !isDamaged && copy === null && areAllHere
+    return host.isUp && !isCorrupt && copy === null && areAllHere
   })
 }

@@ -7,7 +7,7 @@ const KEYS = 10
 
 export const returnUnderLoad: Fault = ({ world, network, servers }) => {
   if (!world.chance(0.3)) return false // costs as much as several seconds of a normal run
-  const followers = servers.filter(({ node }) => node?.raft.role === 'follower')
+  const followers = servers.filter(({ replica }) => replica?.raft.role === 'follower')
   if (followers.length === 0) return false
   const load = new Load(world, network, 'load', servers, KEYS)
   world.after(world.between(1_000, 3_000), () => {

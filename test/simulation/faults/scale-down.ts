@@ -5,7 +5,7 @@ const STAYING = 3
 
 export const scaleDown: Fault = ({ world, servers, isStopped }) => {
   const { group } = world.pick(servers)
-  const running = servers.filter((server) => server.node && server.group === group)
+  const running = servers.filter((server) => server.replica && server.group === group)
   const leaving = world.shuffle(running).slice(STAYING)
   const stepMs = world.pick([0, 20, 1_000])
   for (const [at, server] of leaving.entries()) {

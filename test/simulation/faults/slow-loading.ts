@@ -19,13 +19,15 @@ const FORGOTTEN_MS = 2_000
 
 export const loadSlowly: Fault = (setting) => {
   const { world, servers, isStopped } = setting
-  const haveData = servers.every(({ node, copy }) => !copy && (node?.raft.log.lastIndex ?? 0) > 0)
+  const haveData = servers.every(
+    ({ replica, copy }) => !copy && (replica?.raft.log.lastIndex ?? 0) > 0,
+  )
   if (haveData && world.chance(WHOLE_CLUSTER_RATIO)) {
     restartBesideEmptyServers(setting)
     return true
   }
   const server = world.pick(servers)
-  if (!server.node) return false
+  if (!server.replica) return false
   const untilMs = world.nowMs + world.between(1_000, 8_000)
   server.host.isLoadDelayed = () => world.nowMs < untilMs && !isStopped()
   server.kill(world.between(50, 500))

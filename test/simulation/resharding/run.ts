@@ -131,7 +131,7 @@ export class ReshardingRun {
     const { world, servers } = cluster
     await this.#until(() => this.#whyNotAllMembers)
     await cluster.pass(3_000)
-    if (shape.hasLeases) for (const { node } of servers) node?.admin.changeReadMode('lease')
+    if (shape.hasLeases) for (const { replica } of servers) replica?.admin.changeReadMode('lease')
     const stock = new Stock(scene, shape.stock, shape.trouble === 'all')
     await this.#until(() => (stock.isStored ? null : 'the first keys are not stored'))
     if (shape.hardware === 'tight') this.#limitMemory(world.between(0.6, 1.5) * this.#itemBytes)
@@ -213,7 +213,7 @@ export class ReshardingRun {
   }
 
   #reshard(wanted: number | null): boolean {
-    const { isDone = false, why } = this.#leaderOf(0)?.server?.gateway.divide(wanted) ?? {}
+    const { isDone = false, why } = this.#leaderOf(0)?.server?.gateway.reshard(wanted) ?? {}
     this.#why = why ?? 'shard 0 has no leader'
     return isDone
   }
@@ -221,17 +221,17 @@ export class ReshardingRun {
   #leaderOf(shard: number): ServerProcess | undefined {
     const own = this.cluster.servers.filter((server) => server.shard === shard)
     // A leader that was paused may not know yet that it has been deposed.
-    return own.find(({ host, node, group }) => {
-      if (node?.raft.role !== 'leader' || host.isPaused) return false
+    return own.find(({ host, replica, group }) => {
+      if (replica?.raft.role !== 'leader' || host.isPaused) return false
       return own.every(
-        (each) => each.group !== group || (each.node?.raft.term ?? 0) <= node.raft.term,
+        (each) => each.group !== group || (each.replica?.raft.term ?? 0) <= replica.raft.term,
       )
     })
   }
 
   get #itemBytes(): number {
-    const leaders = this.cluster.servers.filter(({ node }) => node?.raft.role === 'leader')
-    return leaders.reduce((sum, { node }) => sum + (node?.machine.items.bytes ?? 0), 0)
+    const leaders = this.cluster.servers.filter(({ replica }) => replica?.raft.role === 'leader')
+    return leaders.reduce((sum, { replica }) => sum + (replica?.machine.items.bytes ?? 0), 0)
   }
 
   #limitMemory(bytes: number): void {
@@ -252,8 +252,10 @@ export class ReshardingRun {
   // ---------------------------------------------------------------- final checks
 
   get #whyNotAllMembers(): string | null {
-    const outside = this.cluster.servers.find(({ node, id }) => {
-      return !node?.raft.leaderId || !node.machine.config.members.some((each) => each.id === id)
+    const outside = this.cluster.servers.find(({ replica, id }) => {
+      return (
+        !replica?.raft.leaderId || !replica.machine.config.members.some((each) => each.id === id)
+      )
     })
     return outside ? `${outside.host.name} is no member of a shard with a leader` : null
   }
@@ -261,33 +263,33 @@ export class ReshardingRun {
   #whyNotTidy(count: number): string | null {
     const { servers } = this.cluster
     for (const process of servers) {
-      const { host, node, server, shard } = process
-      const leader = this.#leaderOf(shard)?.node
-      if (!node || !leader || shard >= count) return `${host.name} is in no shard`
-      const { items, appliedIndex } = node.machine
+      const { host, replica, server, shard } = process
+      const leader = this.#leaderOf(shard)?.replica
+      if (!replica || !leader || shard >= count) return `${host.name} is in no shard`
+      const { items, appliedIndex } = replica.machine
       const { length } = servers.filter((each) => each.shard === shard)
-      const { serversMin = servers.length } = node.machine.config.shard ?? {}
+      const { serversMin = servers.length } = replica.machine.config.shard ?? {}
       const fair = Math.min(serversMin, Math.floor(servers.length / count))
       const whys = {
-        'has requests left': !node.isIdle || server?.shards?.isIdle === false,
+        'has requests left': !replica.isIdle || server?.shards?.isIdle === false,
         'lets requests wait': server?.gateway.isHolding,
         'is behind': appliedIndex !== leader.machine.appliedIndex,
         'differs from its leader': items.bytes !== leader.machine.items.bytes,
-        'has an unfinished migration': node.machine.config.shard?.moves?.gift,
+        'has an unfinished migration': replica.machine.config.shard?.moves?.gift,
         'is in a shard with too few servers': length < fair,
-        'is in a shard with members that are gone': node.raft.config.members.length !== length,
+        'is in a shard with members that are gone': replica.raft.config.members.length !== length,
       }
       const [why] = Object.entries(whys).find(([, isSo]) => isSo) ?? []
       if (why) return `${host.name} ${why}`
     }
-    const untidy = servers.find(({ node }) => {
-      return node && [...node.machine.items].some(([key]) => !node.hasHash(hashOf(key)))
+    const untidy = servers.find(({ replica }) => {
+      return replica && [...replica.machine.items].some(([key]) => !replica.hasHash(hashOf(key)))
     })
     return untidy ? `${untidy.host.name} has items of another shard` : null
   }
 
   #checkItem(key: string, values: readonly (string | null)[], count: number): void {
-    const { machine } = this.#leaderOf(shardOfKey(key, count))?.node ?? {}
+    const { machine } = this.#leaderOf(shardOfKey(key, count))?.replica ?? {}
     const value = machine?.get(key)?.value.toString() ?? null
     if (!values.includes(value)) this.scene.say(`in the end ${key} is ${value?.slice(0, 50)}`)
   }

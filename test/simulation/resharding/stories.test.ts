@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
-import { divide, Keys, leaderOf } from '../shards/dividing.ts'
+import { Keys, leaderOf, reshard } from '../shards/dividing.ts'
 import { SmallCluster } from '../small-cluster.ts'
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
@@ -14,7 +14,7 @@ async function clusterOf(shards: number, serverCount: number): Promise<SmallClus
 
 /** Asks for so many shards, and does not wait for them. */
 function plan(cluster: SmallCluster, count: number): void {
-  leaderOf(cluster, 0)?.server?.gateway.divide(count)
+  leaderOf(cluster, 0)?.server?.gateway.reshard(count)
 }
 
 function until({ world }: SmallCluster, isDone: () => boolean): Promise<void> {
@@ -44,7 +44,7 @@ test('a server that bootstraps a shard in vain, after a flush_all, rejoins', asy
   await cluster.pass(100)
   cluster.connect(leaderOf(cluster, 0) as ServerProcess).send('flush_all\r\n')
   await until(cluster, () => cluster.servers.some(({ shard }) => shard === 1))
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(10_000)
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
 })
@@ -55,7 +55,7 @@ test('a server dies while bootstrapping a shard that is no longer wanted when it
   plan(cluster, 2)
   await until(cluster, () => founder() !== undefined)
   founder()?.kill(2_000)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(20_000)
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
 })
@@ -71,7 +71,7 @@ test('requests that wait for a shard when it is retired go to the new owner of t
     talk.send(request)
     return talk
   })
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(3_000)
   expect(talks.map(({ replies }) => replies)).toEqual(['NOT_FOUND\r\n', 'END\r\n'])
 })
@@ -82,7 +82,7 @@ test('a get that waits for a migration batch is answered, although its server is
   const leader = leaderOf(cluster, 1) as ServerProcess
   const follower = givers.find((each) => each !== leader) as ServerProcess
   plan(cluster, 1)
-  await until(cluster, () => Boolean(leader.node?.raft.config.shard?.moves?.gift))
+  await until(cluster, () => Boolean(leader.replica?.raft.config.shard?.moves?.gift))
   for (const { host } of takers) host.pause()
   await cluster.pass(100)
   const keys = [1, 0].map((shard) =>
@@ -92,7 +92,7 @@ test('a get that waits for a migration batch is answered, although its server is
   talk.send(`get ${keys.join(' ')}\r\n`)
   await cluster.pass(100)
   const route = { from: leader.id ?? '', to: follower.id ?? '' }
-  follower.node?.receive({ type: 'release', ...route, step: 'done' })
+  follower.replica?.receive({ type: 'release', ...route, step: 'done' })
   await cluster.pass(15_000)
   expect(talk.replies).toMatch(/^(END|SERVER_ERROR)/)
 })
@@ -101,10 +101,10 @@ test('resharding to two shards, to one and to two again causes no client error',
   const cluster = await clusterOf(1, 4)
   const stop = keepAsking(cluster, cluster.servers, 500)
   plan(cluster, 2)
-  await until(cluster, () => cluster.servers.some(({ node }) => !node))
-  expect(await divide(cluster, 1)).toBe('done')
+  await until(cluster, () => cluster.servers.some(({ replica }) => !replica))
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(2_000)
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   expect(await stop()).toEqual([])
 })
 
@@ -114,7 +114,7 @@ test('writes in flight to a shard with slow disks are answered when it is retire
   for (const { host } of ending) host.syncDelayMs = [100, 200]
   const stop = keepAsking(cluster, staying, 20)
   await cluster.pass(500)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   expect(await stop()).toEqual([])
 })
 
@@ -123,7 +123,7 @@ test('no server leaves its shard while no load balancer can assign it another', 
   plan(cluster, 2)
   cluster.balancer.kill(20_000)
   const stop = keepAsking(cluster, cluster.servers, 500)
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   expect(await stop()).toEqual([])
 })
 
@@ -132,7 +132,7 @@ test('the servers of a retired shard keep answering until a load balancer is ava
   plan(cluster, 1)
   cluster.balancer.kill(20_000)
   const stop = keepAsking(cluster, cluster.servers, 500)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(20_000)
   expect(await stop()).toEqual([])
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
@@ -142,7 +142,7 @@ test('the first write of a client after resharding has a sequence number', async
   const cluster = await clusterOf(1, 4)
   await new Keys(cluster, 1).store()
   const client = await clientOf(cluster, 'program')
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   // Without a number it could not be sent again.
   cluster.network.onSent = (bytes, _, stream) => {
     if (stream?.host.name !== 'program' || !Buffer.from(bytes).includes('touch')) return
@@ -158,12 +158,12 @@ test('load balancers do not follow a plan that was never committed', async () =>
   for (const { host } of cluster.servers)
     cluster.network.cuts.add(`${leader.host.name}>${host.name}`)
   plan(cluster, 2)
-  expect(leader.node?.raft.config.shard?.count).toBe(2)
+  expect(leader.replica?.raft.config.shard?.count).toBe(2)
   await cluster.pass(2_000)
   cluster.network.cuts.clear()
   leader.swapDisk(100)
   await cluster.pass(10_000)
-  expect(cluster.servers.map(({ node, shard }) => node && shard)).toEqual([0, 0, 0, 0])
+  expect(cluster.servers.map(({ replica, shard }) => replica && shard)).toEqual([0, 0, 0, 0])
 })
 
 test('a flush_all does not wait for a shard that is no longer planned', async () => {
@@ -173,7 +173,7 @@ test('a flush_all does not wait for a shard that is no longer planned', async ()
   const talk = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
   talk.send('flush_all\r\n')
   await cluster.pass(50)
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   await cluster.pass(2_000)
   expect(talk.replies).toBe('OK\r\n')
 })
@@ -186,5 +186,5 @@ test('a server dies while bootstrapping a shard, and the load balancer forgets t
   founder()?.kill(500)
   cluster.balancer.kill(500)
   cluster.balancer.forgetDisk()
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
 })

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { BalancerProcess, ServerProcess } from '../cluster.ts'
 import { SETTINGS, SmallCluster } from '../small-cluster.ts'
-import { divide, Keys, leaderOf } from './dividing.ts'
+import { Keys, leaderOf, reshard } from './dividing.ts'
 
 test('the second load balancer bootstraps a shard while the first is down', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0)
@@ -19,9 +19,9 @@ test('the second load balancer bootstraps a shard while the first is down', asyn
   const keys = new Keys(cluster, 100)
   await keys.store()
   cluster.balancer.kill(25_000)
-  expect(await divide(cluster, 2, 20)).toBe('done')
+  expect(await reshard(cluster, 2, 20)).toBe('done')
   await cluster.pass(25_000)
-  expect(servers.map(({ node, shard }) => node && shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
+  expect(servers.map(({ replica, shard }) => replica && shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
   expect(await keys.count()).toBe(100)
 })
 
@@ -32,10 +32,10 @@ test.each(['before', 'after'])(
     await cluster.pass(8_000)
     cluster.balancer.kill(15_000)
     await cluster.pass(when === 'before' ? 5_000 : 0)
-    const why = await divide(cluster, 2, 8)
-    expect(leaderOf(cluster, 0)?.node?.raft.config.members.length).toBe(6)
+    const why = await reshard(cluster, 2, 8)
+    expect(leaderOf(cluster, 0)?.replica?.raft.config.members.length).toBe(6)
     expect(why).toContain('load balancer')
-    expect(await divide(cluster, 2)).toBe('done')
+    expect(await reshard(cluster, 2)).toBe('done')
   },
 )
 
@@ -48,7 +48,7 @@ test('the shard count is reduced before the last shard of a new cluster is boots
   expect(cluster.shards.map(({ length }) => length)).toEqual([2, 2, 0])
   cluster.balancer.kill(10_000)
   cuts.clear()
-  const why = await divide(cluster, 2, 8)
-  expect(await divide(cluster, 2, 30)).toBe('done')
+  const why = await reshard(cluster, 2, 8)
+  expect(await reshard(cluster, 2, 30)).toBe('done')
   expect(why).toContain('shard 2 has not reported yet')
 })

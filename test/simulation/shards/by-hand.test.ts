@@ -53,7 +53,7 @@ test('a reassigned server forwards reads while it is seconds behind', async () =
     reader.send(`get ${short}\r\n`)
     await cluster.pass(100)
   }
-  const applied = (server?: ServerProcess) => server?.node?.machine.appliedIndex ?? 0
+  const applied = (server?: ServerProcess) => server?.replica?.machine.appliedIndex ?? 0
   expect(applied(leaderOf(cluster, 1)) - applied(moved)).toBeGreaterThan(10)
   expect(reader.replies.split('END').length).toBeGreaterThan(95)
 })

@@ -7,7 +7,7 @@ import { within } from '../calls/in-sim.ts'
 import { ProgramIo } from '../calls/world-of-calls.ts'
 import { BALANCER_CLIENT_PORT, CLIENT_PORT } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide, Keys, leaderOf } from './dividing.ts'
+import { Keys, leaderOf, reshard } from './dividing.ts'
 
 async function clusterWith(keyCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
@@ -29,7 +29,7 @@ test('a list that began with one shard continues with two', async () => {
     return !done
   }
   await readPart()
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   while (await readPart());
   expect(list.match(/^mg /gm)?.length).toBe(600)
 })
@@ -41,11 +41,11 @@ function call(done: () => void): void {
 test('a backup does not need an empty shard, and is restored as a complete backup', async () => {
   const cluster = await clusterWith(100)
   const { world, servers } = cluster
-  leaderOf(cluster, 0)?.server?.gateway.divide(2)
-  const founder = () => servers.find(({ node, shard }) => node && shard === 1)
-  await world.runUntil(world.nowMs + 10_000, () => founder()?.node?.raft.role === 'leader')
+  leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+  const founder = () => servers.find(({ replica, shard }) => replica && shard === 1)
+  await world.runUntil(world.nowMs + 10_000, () => founder()?.replica?.raft.role === 'leader')
   await cluster.pass(50)
-  leaderOf(cluster, 0)?.server?.gateway.divide(null)
+  leaderOf(cluster, 0)?.server?.gateway.reshard(null)
   for (const server of servers) if (server.shard === 1) server.retire()
   const { io } = new ProgramIo(world, cluster, 'operator')
   await within(cluster, 1_000, io.disk.makeDirectory('backups'))

@@ -6,7 +6,7 @@ import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
 import { DATA, type ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide, Keys, leaderOf } from './dividing.ts'
+import { Keys, leaderOf, reshard } from './dividing.ts'
 
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -37,9 +37,9 @@ test('all servers stop during a migration, and those of the target shard return 
   await keys.store()
   const takenIds = new Set<number>()
   for (let ms = 0; ms < 60_000 && takenIds.size < 3; ms++) {
-    if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.divide(2)
+    if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.reshard(2)
     await cluster.pass(1)
-    const { taken = {} } = leaderOf(cluster, 1)?.node?.machine.config.shard?.moves ?? {}
+    const { taken = {} } = leaderOf(cluster, 1)?.replica?.machine.config.shard?.moves ?? {}
     for (const { id } of Object.values(taken)) takenIds.add(id)
   }
   await cluster.pass(2)
@@ -68,7 +68,7 @@ test('the first shard is recovered while the second one is down', async () => {
   const cluster = await clusterOf(1)
   const keys = new Keys(cluster, 8_000)
   await keys.store()
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   await cluster.pass(10_000)
   const survivor = leaderOf(cluster, 0) as ServerProcess
   survivor.kill(1e8)
@@ -83,7 +83,7 @@ test('the first shard is recovered from data that is older than the second one',
   await keys.store(3)
   const survivor = leaderOf(cluster, 0) as ServerProcess
   const copied = survivor.host.disk.copied(survivor.host.diskOptions, false)
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   await cluster.pass(10_000)
   await keys.store(5)
   survivor.restoreCopy(copied, 1e8)
@@ -103,7 +103,7 @@ test('a flush_all that did not reach a shard does not remove what is written min
   const keys = new Keys(cluster, 300)
   await keys.store()
   await cluster.pass(60_000)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   expect(await keys.count()).toBe(300)
 })
 
@@ -115,8 +115,8 @@ test('a cancelled delayed flush_all does not return with a migration batch', asy
   expect(await cluster.ask('flush_all 20\r\n', taker)).toBe('OK\r\n')
   // A time that is over cancels it: first in this shard, while the other one has yet to hear of that.
   const ignored = waiterOf(new ClientState(), () => {})
-  taker.node?.write(Buffer.from('flush_all 2592001\r\n'), ignored)
-  expect(await divide(cluster, 1)).toBe('done')
+  taker.replica?.write(Buffer.from('flush_all 2592001\r\n'), ignored)
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(25_000)
   expect(await keys.count()).toBe(300)
 })
@@ -127,7 +127,7 @@ test('while a shard is bootstrapping, flush_all and local reads are answered', a
   const ask = () => {
     for (const talk of talks) talk.send('get-local a\r\nflush_all\r\n')
   }
-  expect(await divide(cluster, 2, 60, ask)).toBe('done')
+  expect(await reshard(cluster, 2, 60, ask)).toBe('done')
   await cluster.pass(5_000)
   const lines = new Set(talks.flatMap(({ replies }) => replies.trim().split('\r\n')))
   expect([...lines].sort()).toEqual(['END', 'OK'])
@@ -139,26 +139,26 @@ test.each(['heard of', 'named'])(
     const cluster = await clusterOf(1, 7)
     let founder: ServerProcess | undefined
     for (let ms = 0; ms < 20_000 && !founder; ms++) {
-      if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.divide(2)
+      if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.reshard(2)
       await cluster.pass(1)
-      const { plan } = leaderOf(cluster, 0)?.node?.machine.config.shard?.moves ?? {}
+      const { plan } = leaderOf(cluster, 0)?.replica?.machine.config.shard?.moves ?? {}
       const isNamed = typeof plan?.groups[1] === 'string'
       const isHeard = cluster.servers.some(({ server, shard }) => {
         return shard === 0 && server?.shards?.gossip.views[1]
       })
       const isDue = when === 'named' ? isNamed : isHeard
-      if (isDue) founder = cluster.servers.find(({ node, shard }) => node && shard === 1)
+      if (isDue) founder = cluster.servers.find(({ replica, shard }) => replica && shard === 1)
     }
     founder?.retire()
-    if ((await divide(cluster, 2)) === 'done') return
+    if ((await reshard(cluster, 2)) === 'done') return
     // The plan has its name: then one shard again, and two once more.
-    expect(await divide(cluster, 1)).toBe('done')
-    expect(await divide(cluster, 2)).toBe('done')
+    expect(await reshard(cluster, 1)).toBe('done')
+    expect(await reshard(cluster, 2)).toBe('done')
   },
 )
 
 longTest('reads of a connection never go back while its server changes shards', async () => {
-  const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 20_000 }, 1, 3, 9)
+  const cluster = new SmallCluster(() => {}, { snapshotChunkBytes: 20_000 }, 1, 3, 9)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(1_000)
   const counters = ['count0', 'count1', 'count2']
@@ -185,14 +185,14 @@ longTest('reads of a connection never go back while its server changes shards', 
   const writer = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
   const increments = counters.map((key) => `incr ${key} 1\r\n`).join('')
   stops.push(often(cluster, 4, () => writer.send(increments)))
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   await cluster.pass(3_000)
   for (const stop of stops) stop()
   expect(wrong).toEqual([])
 })
 
 longTest('two shards merge into one with a slow migration, and clients see no error', async () => {
-  const cluster = new SmallCluster(() => {}, { snapshotPieceBytes: 1_000 }, 1, 2, 6)
+  const cluster = new SmallCluster(() => {}, { snapshotChunkBytes: 1_000 }, 1, 2, 6)
   await cluster.pass(15_000)
   await new Keys(cluster, 2_000).store(2_000)
   const talks = cluster.servers.map((server) => cluster.connect(server))
@@ -201,7 +201,7 @@ longTest('two shards merge into one with a slow migration, and clients see no er
     const key = `key${turn++ % 2_000}`
     for (const talk of talks) talk.send(`get ${key}\r\ntouch ${key} 0\r\n`)
   })
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   await cluster.pass(10_000)
   stop()
   const lines = talks.flatMap(({ replies }) => replies.split('\r\n'))
@@ -220,21 +220,21 @@ test('the first plan is lost when only the load balancer has received it', async
       network.cuts.add(`${from.host.name}>${to.host.name}`)
     }
   }
-  survivor.server?.gateway.divide(3)
+  survivor.server?.gateway.reshard(3)
   await cluster.pass(400)
   survivor.kill(1e8)
   host.disk = olderDisk
   cluster.world.after(500, () => network.cuts.clear())
   await recoverFirst(cluster, survivor)
   expect(servers.map(({ shard }) => shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
-  expect(await divide(cluster, 3)).toBe('done')
+  expect(await reshard(cluster, 3)).toBe('done')
 })
 
 test('a retiring shard lends a server to a shard that was recovered with only one', async () => {
   const cluster = await clusterOf(2)
   await new Keys(cluster, 8_000).store()
   const survivor = leaderOf(cluster, 0) as ServerProcess
-  survivor.server?.gateway.divide(1)
+  survivor.server?.gateway.reshard(1)
   await cluster.pass(30)
   for (const server of cluster.servers) if (server.shard === 0) server.kill(1e8)
   const recovering = recover(survivor.host.boot(), NOBODY, DATA, true)
@@ -243,7 +243,7 @@ test('a retiring shard lends a server to a shard that was recovered with only on
   survivor.host.kill()
   survivor.startAfter(0)
   await cluster.pass(10_000)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
 })
 
 test('the first shard numbers no flush_all before it knows the numbers that the others have used', async () => {
@@ -252,7 +252,7 @@ test('the first shard numbers no flush_all before it knows the numbers that the 
   survivor.kill(1e8)
   for (const server of cluster.servers) if (server.shard === 1) server.kill(100_000)
   await recoverFirst(cluster, survivor)
-  expect(leaderOf(cluster, 0)?.node?.raft.config.shard?.moves?.isUnsure).toBe(true)
+  expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.moves?.isUnsure).toBe(true)
   const talk = cluster.connect(survivor)
   talk.send('flush_all\r\n')
   await cluster.pass(3_000)
@@ -268,9 +268,9 @@ test('the first shard is recovered when only a retired shard has logged its reti
   const ending = leaderOf(cluster, 2) as ServerProcess
   const untilLogged = (server: ServerProcess) =>
     world.runUntil(world.nowMs + 30_000, () => {
-      return server.node?.raft.config.shard?.moves?.plan?.ended.length === 1
+      return server.replica?.raft.config.shard?.moves?.plan?.ended.length === 1
     })
-  survivor.server?.gateway.divide(2)
+  survivor.server?.gateway.reshard(2)
   await untilLogged(survivor)
   const { host } = survivor
   const olderDisk = host.disk.copied(host.diskOptions, false) // the entry is not written yet
@@ -279,5 +279,5 @@ test('the first shard is recovered when only a retired shard has logged its reti
   survivor.kill(1e8)
   host.disk = olderDisk
   await recoverFirst(cluster, survivor, 10_000)
-  expect(await divide(cluster, 2, 20)).toBe('done')
+  expect(await reshard(cluster, 2, 20)).toBe('done')
 })

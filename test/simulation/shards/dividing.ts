@@ -4,11 +4,11 @@ import type { ServerProcess } from '../cluster.ts'
 import type { SmallCluster } from '../small-cluster.ts'
 
 export function leaderOf({ servers }: SmallCluster, shard: number): ServerProcess | undefined {
-  return servers.find((each) => each.shard === shard && each.node?.raft.role === 'leader')
+  return servers.find((each) => each.shard === shard && each.replica?.raft.role === 'leader')
 }
 
 /** Requests `count` shards until resharding finishes. @returns `done`, or the reason it did not. */
-export async function divide(
+export async function reshard(
   cluster: SmallCluster,
   count: number,
   seconds = 60,
@@ -16,7 +16,7 @@ export async function divide(
 ): Promise<string> {
   let why = ''
   for (let tries = 0; tries < seconds * 10; tries++) {
-    const divided = leaderOf(cluster, 0)?.server?.gateway.divide(count)
+    const divided = leaderOf(cluster, 0)?.server?.gateway.reshard(count)
     if (divided?.isDone) return 'done'
     why = divided?.why ?? 'no leader'
     meanwhile()

@@ -8,14 +8,14 @@ import { SmallCluster } from '../small-cluster.ts'
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`)
 
 function leaderOfFirst({ servers }: SmallCluster): ServerProcess | undefined {
-  return servers.find(({ node, shard }) => shard === 0 && node?.raft.role === 'leader')
+  return servers.find(({ replica, shard }) => shard === 0 && replica?.raft.role === 'leader')
 }
 
 /** Asks for so many shards until they are there. */
 async function divide(cluster: SmallCluster, count: number): Promise<string> {
   let why = ''
   for (let tries = 0; tries < 400; tries++) {
-    const divided = leaderOfFirst(cluster)?.server?.gateway.divide(count)
+    const divided = leaderOfFirst(cluster)?.server?.gateway.reshard(count)
     if (divided?.isDone) return 'done'
     why = divided?.why ?? 'no leader'
     await cluster.pass(100)
@@ -36,9 +36,9 @@ test('one shard becomes three, and then two', async () => {
       expect(reply.match(/(?<=VALUE )\S+/g)).toEqual(KEYS)
     }
     await cluster.pass(5_000) // some have joined just now
-    for (const { node, shard } of cluster.servers) {
+    for (const { replica, shard } of cluster.servers) {
       const keys = KEYS.filter((key) => shardOfHash(hashOf(key), count) === shard)
-      expect([...(node?.machine.items ?? [])].map(([key]) => key).sort()).toEqual(keys.sort())
+      expect([...(replica?.machine.items ?? [])].map(([key]) => key).sort()).toEqual(keys.sort())
     }
   }
 })

@@ -19,7 +19,7 @@ import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { CRASH_POLICIES, type MemoryDisk } from '../../support/io/memory-disk.ts'
 import { fail } from '../checkers.ts'
 import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess, Violation } from '../cluster.ts'
-import { divideAnew } from '../faults/move-keys.ts'
+import { reshardRandomly } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
 import { SimNetwork } from '../network.ts'
 import { Ownership } from '../ownership.ts'
@@ -96,14 +96,14 @@ export class MovingRun {
       flush: world.pick([0, 0.02, 0.2]),
       loss: world.pick([0, 0.03, 0.1]),
     }
-    this.#ownership.onTaken = (source, target, isFirst) => {
+    this.#ownership.onImported = (source, target, isFirst) => {
       if (!this.#hasFaults) return
       if (world.chance(2 * this.#ratios.fault)) this.#turnBack(source)
       else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
     }
     world.onEvent = () => {
       if (this.#pending) throw this.#pending
-      if (network.senseless) fail('no valid message is rejected', network.senseless)
+      if (network.invalidMessage) fail('no valid message is rejected', network.invalidMessage)
       for (const server of this.#servers) this.#watch(server)
     }
   }
@@ -116,21 +116,23 @@ export class MovingRun {
     const { eventCount, nowMs: simulatedMs } = this.#world
     const state = this.#servers
       .map(
-        ({ host, id, group, node }) => `${host.name} ${id} ${group} ${node?.raft.role ?? 'down'}`,
+        ({ host, id, group, replica }) =>
+          `${host.name} ${id} ${group} ${replica?.raft.role ?? 'down'}`,
       )
       .join('\n')
     return {
       ...{ seed: this.#seed, violation, isUndecided: false, state, eventCount, simulatedMs },
       ...{ faults: this.#counts, stats: this.#keys.stats, leaseCount: 0 },
       serverCount: this.#servers.length,
-      pieceCount: this.#ownership.takenCount,
+      batchCount: this.#ownership.importedCount,
     }
   }
 
   async #run(): Promise<void> {
     const [world, keys] = [this.#world, this.#keys]
     await this.#until('a cluster', () => this.#areAllMembers)
-    if (world.chance(0.3)) for (const { node } of this.#servers) node?.admin.changeReadMode('lease')
+    if (world.chance(0.3))
+      for (const { replica } of this.#servers) replica?.admin.changeReadMode('lease')
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true
@@ -155,8 +157,8 @@ export class MovingRun {
       return false
     })
     await this.#until('no items of other shards', () => {
-      return this.#servers.every(({ node }) => {
-        return node && [...node.machine.items].every(([key]) => node.hasHash(hashOf(key)))
+      return this.#servers.every(({ replica }) => {
+        return replica && [...replica.machine.items].every(([key]) => replica.hasHash(hashOf(key)))
       })
     })
   }
@@ -173,7 +175,9 @@ export class MovingRun {
     const world = this.#world
     await world.runUntil(world.nowMs + 100)
     // A shard with one server accepts no writes.
-    const isOneAlone = this.#servers.some(({ node }) => node?.raft.config.members.length === 1)
+    const isOneAlone = this.#servers.some(
+      ({ replica }) => replica?.raft.config.members.length === 1,
+    )
     if (isOneAlone) this.#faultyUntilMs = Math.max(this.#faultyUntilMs, world.nowMs - CALM_MS / 2)
     if (world.nowMs < this.#faultyUntilMs + CALM_MS) return this.#ownership.excuseWaits()
     this.#ownership.checkWaits(world.nowMs, BATCH_MS)
@@ -181,8 +185,8 @@ export class MovingRun {
   }
 
   get #areAllMembers(): boolean {
-    return this.#servers.every(({ node, id }) => {
-      return node?.raft.leaderId && node.machine.config.members.some((each) => each.id === id)
+    return this.#servers.every(({ replica, id }) => {
+      return replica?.raft.leaderId && replica.machine.config.members.some((each) => each.id === id)
     })
   }
 
@@ -194,7 +198,7 @@ export class MovingRun {
   }
 
   #watch(server: ServerProcess): void {
-    const machine = server.node?.machine
+    const machine = server.replica?.machine
     if (!machine || this.#watched.has(machine)) return
     this.#watched.add(machine)
     const group = server.group ?? ''
@@ -203,8 +207,8 @@ export class MovingRun {
       const { shard } = machine.config
       // A restore at this moment would continue from the clock.
       const sequenceMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
-      if (this.#clocks !== 'apart' && machine.appliedPlace > sequenceMax) {
-        fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedPlace}`)
+      if (this.#clocks !== 'apart' && machine.appliedSequence > sequenceMax) {
+        fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedSequence}`)
       }
       if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
     }
@@ -250,7 +254,7 @@ export class MovingRun {
   #reshard(): void {
     // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
     const least = this.#ratios.loss > 0 ? 2 : 1
-    if (divideAnew(this.#world, this.#servers, least)) this.#count('moved keys')
+    if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
   }
 
   #serversOf(origin: string): ServerProcess[] {
@@ -260,7 +264,7 @@ export class MovingRun {
   #disturb(origin: string): void {
     const world = this.#world
     const own = this.#serversOf(origin)
-    const leader = own.find(({ node }) => node?.raft.role === 'leader')
+    const leader = own.find(({ replica }) => replica?.raft.role === 'leader')
     if (!leader) return
     if (world.chance(0.1)) return this.#hideSuccessor(leader, own)
     const lastsMs = world.between(50, world.pick([300, 3_000]))
@@ -283,7 +287,7 @@ export class MovingRun {
       world.after(lastsMs, () => leader.host.resume())
     } else if (kind === 'out of memory') {
       const limit = (bytes: number) => leader.server?.gateway.setMemoryLimit(bytes)
-      limit((leader.node?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
+      limit((leader.replica?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
       world.after(lastsMs, () => limit(Number.POSITIVE_INFINITY))
     } else {
       const { shard } = world.pick(this.#servers)
@@ -340,7 +344,7 @@ export class MovingRun {
   }
 
   #keepDisk(origin: string): void {
-    const server = this.#serversOf(origin).find(({ node }) => node?.raft.role === 'leader')
+    const server = this.#serversOf(origin).find(({ replica }) => replica?.raft.role === 'leader')
     const group = server?.group
     if (!server || !group || (this.#olderDisks.has(group) && this.#world.chance(0.7))) return
     const { host } = server
@@ -351,9 +355,9 @@ export class MovingRun {
   #lose(origin: string): void {
     const world = this.#world
     const own = this.#serversOf(origin)
-    const leader = own.find(({ node }) => node?.raft.role === 'leader')
+    const leader = own.find(({ replica }) => replica?.raft.role === 'leader')
     const group = leader?.group
-    const count = leader?.node?.machine.config.shard?.count
+    const count = leader?.replica?.machine.config.shard?.count
     if (!leader || !group || !count || this.#recoveryCount === RECOVERIES_MAX) return
     // The operator must know all servers of the shard, and at least one shard must be intact.
     const isKnown = this.#servers.every(

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide, Keys, leaderOf } from './dividing.ts'
+import { Keys, leaderOf, reshard } from './dividing.ts'
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
@@ -15,13 +15,13 @@ async function clusterOf(shards: number, serverCount: number): Promise<SmallClus
 function watchPieces({ world, servers }: SmallCluster) {
   const pieces = new Map<string, { bytes: number; fromMs: number; ms: number }>()
   world.onEvent = () => {
-    for (const { node, shard } of servers) {
-      const gift = node?.raft.role === 'leader' && node.machine.config.shard?.moves?.gift
+    for (const { replica, shard } of servers) {
+      const gift = replica?.raft.role === 'leader' && replica.machine.config.shard?.moves?.gift
       if (!gift) continue
       const known = pieces.get(`${shard} ${gift.id}`)
       if (known) known.ms = world.nowMs - known.fromMs
       else {
-        const { items } = node.machine.itemsAfter(null, 1e6, gift.range)
+        const { items } = replica.machine.itemsAfter(null, 1e6, gift.range)
         const bytes = items.reduce((sum, [, { value }]) => sum + value.length, 0)
         pieces.set(`${shard} ${gift.id}`, { bytes, fromMs: world.nowMs, ms: 0 })
       }
@@ -38,11 +38,11 @@ test('a delayed flush_all from before resharding applies to keys that have migra
   const keys = new Keys(cluster, 50)
   await keys.store()
   await cluster.ask('flush_all 15\r\n')
-  expect(await divide(cluster, 2)).toBe('done')
+  expect(await reshard(cluster, 2)).toBe('done')
   expect(await keys.count()).toBe(50)
   for (const server of cluster.servers) if (server.shard === 0) server.retire()
   await cluster.pass(17_000)
-  expect(leaderOf(cluster, 1)?.node?.machine.items.count).toBe(0)
+  expect(leaderOf(cluster, 1)?.replica?.machine.items.count).toBe(0)
 })
 
 longTest(
@@ -56,7 +56,7 @@ longTest(
     await cluster.pass(20_000)
     const keys = new Keys(cluster, 50)
     await keys.store()
-    expect(await divide(cluster, 1)).toBe('done')
+    expect(await reshard(cluster, 1)).toBe('done')
     expect(await keys.count()).toBe(50)
   },
 )
@@ -64,14 +64,14 @@ longTest(
 longTest('a source shard that is down does not block the batch of another', async () => {
   const cluster = await clusterOf(3, 6)
   await new Keys(cluster, 9_000).store()
-  const movesIn = (shard: number) => leaderOf(cluster, shard)?.node?.machine.config.shard?.moves
-  leaderOf(cluster, 0)?.server?.gateway.divide(1)
+  const movesIn = (shard: number) => leaderOf(cluster, shard)?.replica?.machine.config.shard?.moves
+  leaderOf(cluster, 0)?.server?.gateway.reshard(1)
   const isHeard = () => Boolean(leaderOf(cluster, 0)?.server?.shards?.states[1]?.moves?.gift)
   await cluster.world.runUntil(20_000, isHeard)
   for (const server of cluster.servers) if (server.shard === 1) server.retire()
   await cluster.pass(6_000)
   expect(movesIn(2)).toMatchObject({ ranges: [], gift: null })
-  expect(await divide(cluster, 1, 1)).toMatch(
+  expect(await reshard(cluster, 1, 1)).toMatch(
     /% of all keys are left to move, from shard 1 to 0; shard 1 has no leader$/,
   )
 })
@@ -83,7 +83,7 @@ longTest(
     await new Keys(cluster, 50).store()
     const written: string[] = []
     cluster.world.onTrace = (line) => void (/ write \S+keystore/.test(line) && written.push(line))
-    expect(await divide(cluster, 2)).toBe('done')
+    expect(await reshard(cluster, 2)).toBe('done')
     expect(written).toEqual([])
   },
 )
@@ -95,7 +95,7 @@ longTest('a batch is small if large values have adjacent hashes', async () => {
   )
   for (const key of close) await cluster.ask(`set ${key} 0 0 200000\r\n${'v'.repeat(200_000)}\r\n`)
   const { most } = watchPieces(cluster)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   expect(most('bytes')).toBeLessThanOrEqual(2 * 2 ** 20)
 })
 
@@ -109,7 +109,7 @@ longTest.each([
     await new Keys(cluster, count).store(bytes)
     for (const { name } of cluster.hosts) cluster.network.thinTo.set(name, 125)
     const { most } = watchPieces(cluster)
-    expect(await divide(cluster, 1, 120)).toBe('done')
+    expect(await reshard(cluster, 1, 120)).toBe('done')
     expect(most('ms')).toBeLessThan(ms)
   },
 )
@@ -119,7 +119,7 @@ longTest('with syncs of a second, batches grow to their full size', async () => 
   await new Keys(cluster, 8_000).store()
   for (const host of cluster.hosts) host.syncDelayMs = [800, 1_000]
   const { pieces } = watchPieces(cluster)
-  expect(await divide(cluster, 1, 120)).toBe('done')
+  expect(await reshard(cluster, 1, 120)).toBe('done')
   expect(pieces.size).toBeLessThan(14)
 })
 
@@ -135,7 +135,7 @@ longTest(
     }
     ask()
     const { pieces } = watchPieces(cluster)
-    expect(await divide(cluster, 1)).toBe('done')
+    expect(await reshard(cluster, 1)).toBe('done')
     const all = [...pieces.values()]
     const spanMs = (all.pop()?.fromMs ?? 0) - (all[0]?.fromMs ?? 0)
     expect(all.reduce((sum, { ms }) => sum + ms, 0) / spanMs).toBeLessThan(0.65)
@@ -148,10 +148,10 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
   await keys.store(100)
   const gateway = leaderOf(cluster, 0)?.server?.gateway
   gateway?.setMemoryLimit(110_000)
-  expect(await divide(cluster, 1, 3)).toContain('shard 0 has declined the last batch')
+  expect(await reshard(cluster, 1, 3)).toContain('shard 0 has declined the last batch')
   expect(await keys.count()).toBe(1_000)
   gateway?.setMemoryLimit(1e9)
-  expect(await divide(cluster, 1)).toBe('done')
+  expect(await reshard(cluster, 1)).toBe('done')
   expect(await keys.count()).toBe(1_000)
 })
 
@@ -163,7 +163,7 @@ longTest(
     const keys = new Keys(cluster, 500)
     await keys.store()
     for (const count of [8, 16]) {
-      expect(await divide(cluster, count, 90)).toBe('done')
+      expect(await reshard(cluster, count, 90)).toBe('done')
       await cluster.pass(5_000)
     }
     expect(await keys.count()).toBe(500)

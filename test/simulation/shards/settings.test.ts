@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide, leaderOf } from './dividing.ts'
+import { leaderOf, reshard } from './dividing.ts'
 
 longTest('a server that changes shards accepts large values throughout', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
@@ -14,6 +14,6 @@ longTest('a server that changes shards accepts large values throughout', async (
   const look = () => {
     for (const { server } of cluster.servers) seen.add(server?.gateway.itemSizeMax)
   }
-  expect(await divide(cluster, 2, 20, look)).toBe('done')
+  expect(await reshard(cluster, 2, 20, look)).toBe('done')
   expect([...seen]).toEqual([bytes])
 })

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide, Keys, leaderOf } from './dividing.ts'
+import { Keys, leaderOf, reshard } from './dividing.ts'
 
 const FLUSHES = ['flush_all', 'flush_all 30']
 
@@ -26,8 +26,8 @@ function cut(
 
 /** Splits a cluster in two, and disconnects the shards when the new one owns its first keys. */
 async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
-  const moves = () => leaderOf(cluster, 1)?.node?.raft.config.shard?.moves
-  leaderOf(cluster, 0)?.server?.gateway.divide(2)
+  const moves = () => leaderOf(cluster, 1)?.replica?.raft.config.shard?.moves
+  leaderOf(cluster, 0)?.server?.gateway.reshard(2)
   await cluster.world.runUntil(cluster.world.nowMs + 20_000, () => Boolean(moves()?.ranges.length))
   const [first = [], second = []] = [0, 1].map((index) =>
     cluster.servers.filter(({ shard }) => shard === index),
@@ -35,7 +35,7 @@ async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
   cut(cluster, first, second)
   cut(cluster, second, first)
   await cluster.pass(100)
-  expect(leaderOf(cluster, 1)?.node?.machine.items.count).toBeGreaterThan(0)
+  expect(leaderOf(cluster, 1)?.replica?.machine.items.count).toBeGreaterThan(0)
 }
 
 async function replyTo(cluster: SmallCluster, server: ServerProcess, line: string) {
@@ -58,7 +58,7 @@ test.each(FLUSHES)('%s waits for a new shard that is cut off briefly', async (li
   await cutOffNewShard(cluster)
   cluster.world.after(1_200, () => cluster.network.cuts.clear())
   expect(await replyTo(cluster, leaderOf(cluster, 0) as ServerProcess, line)).toBe('OK\r\n')
-  const { items, flushAtMs } = leaderOf(cluster, 1)?.node?.machine ?? {}
+  const { items, flushAtMs } = leaderOf(cluster, 1)?.replica?.machine ?? {}
   if (line === 'flush_all') expect(items?.count).toBe(0)
   else expect(flushAtMs).toBeGreaterThan(0)
 })
@@ -68,14 +68,14 @@ test('flush_all is refused at a follower that does not know that there are shard
   const leader = leaderOf(cluster, 0) as ServerProcess
   const follower = cluster.servers.find((each) => each !== leader) as ServerProcess
   // From here on its log stands still, and it receives no gossip.
-  const { node, server } = follower
-  if (!node || !server) throw new Error('the follower is down')
-  const receive = node.receive.bind(node)
-  node.receive = (message) => {
+  const { replica, server } = follower
+  if (!replica || !server) throw new Error('the follower is down')
+  const receive = replica.receive.bind(replica)
+  replica.receive = (message) => {
     if (!['append', 'release'].includes(message.type)) receive(message)
   }
   const others = () => cluster.servers.filter(({ shard }) => shard === 1)
-  expect(await divide(cluster, 2, 60, () => cut(cluster, others(), [follower]))).toBe('done')
+  expect(await reshard(cluster, 2, 60, () => cut(cluster, others(), [follower]))).toBe('done')
   expect(server.shards).toBe(null)
   expect(await replyTo(cluster, follower, 'flush_all')).toMatch(/^SERVER_ERROR not stored/)
   expect(await keys.count()).toBe(20)
@@ -83,11 +83,11 @@ test('flush_all is refused at a follower that does not know that there are shard
 
 test.each(FLUSHES)('%s is OK at every server while keys move', async (line) => {
   const { cluster } = await clusterOf(2, 6)
-  leaderOf(cluster, 0)?.server?.gateway.divide(3)
+  leaderOf(cluster, 0)?.server?.gateway.reshard(3)
   const talks = cluster.servers.map((server) => cluster.connect(server))
   let count = 0
   const flush = () => talks[count++ % talks.length]?.send(`${line}\r\n`)
-  expect(await divide(cluster, 3, 60, flush)).toBe('done')
+  expect(await reshard(cluster, 3, 60, flush)).toBe('done')
   await cluster.pass(3_000)
   expect(talks.map(({ replies }) => replies).join('')).toBe('OK\r\n'.repeat(count))
 })

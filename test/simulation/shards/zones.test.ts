@@ -1,7 +1,7 @@
 /** Servers that change shards leave each shard with members in as many zones as there can be. */
 import { expect, test } from 'vitest'
 import { SmallCluster } from '../small-cluster.ts'
-import { divide } from './dividing.ts'
+import { reshard } from './dividing.ts'
 
 /** @param zones A letter for each server. @returns the zones of each shard, after each change. */
 async function zonesAfter(zones: string, counts: readonly number[], seed = 1): Promise<string[]> {
@@ -10,10 +10,10 @@ async function zonesAfter(zones: string, counts: readonly number[], seed = 1): P
   await cluster.pass(7_000)
   const found: string[] = []
   for (const count of counts) {
-    expect(await divide(cluster, count, 12)).toBe('done')
+    expect(await reshard(cluster, count, 12)).toBe('done')
     await cluster.pass(2_000)
     const shards = Array.from({ length: count }, (_, shard) => {
-      const own = cluster.servers.filter((server) => server.node && server.shard === shard)
+      const own = cluster.servers.filter((server) => server.replica && server.shard === shard)
       return own.map(({ host }) => zoneOf(host.name)).join('')
     })
     found.push(shards.join(' '))

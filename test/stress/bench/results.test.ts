@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { describeMarks } from '../../../bench/musts.ts'
+import { describeTargets } from '../../../bench/musts.ts'
 import { cpuOf, median, ratioTo, summarize } from '../../../bench/results.ts'
 import { findRow, ROWS } from '../../../bench/rows.ts'
 import { drawResults } from '../../../bench/svg.ts'
@@ -84,7 +84,7 @@ test('targets are reported as held, reached, missed or not measured', () => {
     resultFor('write 50x16 half', { raftcached: { p999Ms: 15 } }),
     resultFor('write 400 half', { raftcached: { p999Ms: 21 } }),
   ]
-  const lines = describeMarks({ rows, longRatio: 0.94 }).split('\n').slice(1, -1)
+  const lines = describeTargets({ rows, longRatio: 0.94 }).split('\n').slice(1, -1)
   expect(lines.map((line) => line.trim().split(/ {2,}/))).toEqual([
     ['durable writes, 1 client', 'x etcd', '-', '2', '3', 'not measured'],
     ['durable writes, 1 client of another server', 'x etcd', '1.40', '1.3', '2', 'holds'],

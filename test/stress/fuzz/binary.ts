@@ -12,7 +12,7 @@ import type { Packet } from '../../../src/protocol/memcached/binary-replies.ts'
 import type { Request } from '../../../src/protocol/memcached/requests.ts'
 import { longWord, requestPacket, word } from '../../support/protocol/packets.ts'
 import { Dice } from '../../support/random.ts'
-import { fuzzEndlessStreams, pieces, shrink } from './decoder.ts'
+import { fuzzEndlessStreams, randomChunks, shrink } from './decoder.ts'
 import type { Input } from './inputs.ts'
 import { mutate, rawBytes } from './mutate.ts'
 
@@ -78,7 +78,7 @@ function findFault({ text, count }: Input, limits: BinaryLimits, dice: Dice): st
     const whole = new Decoding(limits, 1)
     whole.push(bytes)
     const cut = new Decoding(limits, dice.pick([1, 2, SETS_MAX]))
-    for (const chunk of pieces(bytes, dice)) cut.push(chunk)
+    for (const chunk of randomChunks(bytes, dice)) cut.push(chunk)
     if (!isDeepStrictEqual(whole.requests, cut.requests)) {
       return `fragmented input gives ${JSON.stringify(cut.requests)}, whole ${JSON.stringify(whole.requests)}`
     }
@@ -87,7 +87,7 @@ function findFault({ text, count }: Input, limits: BinaryLimits, dice: Dice): st
       return `${count} requests became ${JSON.stringify(whole.requests)}`
     }
     const refusing = new Decoding(limits, SETS_MAX)
-    for (const chunk of pieces(bytes, dice)) {
+    for (const chunk of randomChunks(bytes, dice)) {
       refusing.push(chunk)
       if (dice.chance(0.5)) refusing.refuse()
     }

@@ -7,18 +7,18 @@ import {
   CHOSEN_UNIQUES,
   DELTAS,
   exptime,
+  type Features,
   FLAGS,
   key,
   noreply,
   number,
   ODD_DELTAS,
   ODD_FLAGS,
-  type Taste,
   unique,
   value,
 } from './words.ts'
 
-export type Generate = (dice: Dice, taste: Taste) => Request
+export type Generate = (dice: Dice, taste: Features) => Request
 
 export function simple(line: string): Request {
   return { line, lineEnd: '\r\n', block: '', framing: 'tight' }
@@ -188,7 +188,7 @@ const META_FLAGS: Readonly<Record<'mg' | 'ms' | 'md' | 'ma', MetaFlags>> = {
   },
 }
 
-function metaWords(command: keyof typeof META_FLAGS, dice: Dice, taste: Taste): string[] {
+function metaWords(command: keyof typeof META_FLAGS, dice: Dice, taste: Features): string[] {
   const { always, marks } = META_FLAGS[command]
   const count = dice.chance(0.01) ? 25 : dice.pick([0, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 5, 5, 5, 9])
   const chosen = dice.some(taste.marks ? [...always, ...marks, ...marks] : always, count)
@@ -204,7 +204,12 @@ function metaWords(command: keyof typeof META_FLAGS, dice: Dice, taste: Taste): 
 }
 
 /** Key and flags; `b` where the key is base64. */
-function metaLine(command: keyof typeof META_FLAGS, dice: Dice, taste: Taste, bytes = ''): string {
+function metaLine(
+  command: keyof typeof META_FLAGS,
+  dice: Dice,
+  taste: Features,
+  bytes = '',
+): string {
   const words = metaWords(command, dice, taste)
   const isBinary = dice.chance(0.15)
   if (isBinary) words.splice(dice.integer(0, words.length), 0, 'b')
@@ -233,7 +238,7 @@ const metaDebug: Generate = (dice) =>
   simple(dice.chance(0.2) ? `me ${base64Key(dice)} b` : `me ${key(dice)}`)
 
 /** A request as a client would write it. */
-export function goodRequest(dice: Dice, taste: Taste): Request {
+export function goodRequest(dice: Dice, taste: Features): Request {
   const generate = dice.weighted<Generate>([
     [22, store],
     [14, get],

@@ -40,7 +40,7 @@ export function findFault({ text, count }: Input, dice: Dice): string | null {
     const whole = new Decoding()
     whole.push(Buffer.from(text, 'latin1'))
     const cut = new Decoding()
-    for (const chunk of pieces(Buffer.from(text, 'latin1'), dice)) cut.push(chunk)
+    for (const chunk of randomChunks(Buffer.from(text, 'latin1'), dice)) cut.push(chunk)
     // The line limit applies only to incomplete lines, so fragmentation matters for long ones.
     const mustEqual = count !== null || !hasLongLine(text)
     if (mustEqual && !isDeepStrictEqual(whole.requests, cut.requests)) {
@@ -89,7 +89,7 @@ function isVersion(request: Request | undefined): boolean {
   return request?.kind === 'answer' && request.line.startsWith('VERSION ')
 }
 
-export function pieces(bytes: Buffer, dice: Dice): Buffer[] {
+export function randomChunks(bytes: Buffer, dice: Dice): Buffer[] {
   if (bytes.length <= 200 && dice.chance(0.1)) return [...bytes].map((byte) => Buffer.of(byte))
   const count = dice.integer(1, 4)
   const cuts = Array.from({ length: count }, () => dice.integer(0, bytes.length))

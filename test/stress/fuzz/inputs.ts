@@ -4,7 +4,7 @@ import type { Dice } from '../../support/random.ts'
 import { mutate, rawBytes } from './mutate.ts'
 import { countOf, render, SAMPLE, textOf } from './request.ts'
 import { randomRequest } from './requests.ts'
-import { EVERYTHING, type Taste } from './words.ts'
+import { EVERYTHING, type Features } from './words.ts'
 
 export interface Input {
   readonly text: string
@@ -13,7 +13,7 @@ export interface Input {
 }
 
 /** Near-maximum values take a thousand times as long as others. */
-const MODEST: Taste = { ...EVERYTHING, big: false }
+const MODEST: Features = { ...EVERYTHING, big: false }
 const REQUESTS_MAX = 5
 
 export function randomInput(dice: Dice): Input {

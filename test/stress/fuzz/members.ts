@@ -4,7 +4,7 @@
  * authenticated, must not crash any process.
  */
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
-import { Gate } from '../../../src/auth/peer-transport.ts'
+import { PeerTransport } from '../../../src/auth/peer-transport.ts'
 import { headOf, KINDS, subkeyOf, unseal } from '../../../src/auth/seal.ts'
 import type { Address } from '../../../src/io/io.ts'
 import { encodeFrame, FrameDecoder } from '../../../src/protocol/cluster/frames.ts'
@@ -67,11 +67,11 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
   await cluster.pass(1_000)
   cluster.network.onSent = null
   const stateOf = () =>
-    JSON.stringify(cluster.servers.map(({ node }) => [node?.raft.term, node?.raft.config]))
+    JSON.stringify(cluster.servers.map(({ replica }) => [replica?.raft.term, replica?.raft.config]))
   const before = stateOf()
 
   const io = new Host(cluster.world, cluster.network, 'fuzzer').boot()
-  const transport = new Gate(io, QUIET, who === 'member with a key' ? KEYS : undefined)
+  const transport = new PeerTransport(io, QUIET, who === 'member with a key' ? KEYS : undefined)
   const socket = await transport.bindDatagrams({ host: 'fuzzer', port: 1 }, (answer) => {
     if (who === 'stranger') throw new Error(`a sender without the key received ${answer}`)
   })

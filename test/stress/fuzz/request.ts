@@ -17,7 +17,7 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 export const LINE_BYTES_MAX = 2_048
 
 /** The most bytes that a loose request may be missing. */
-export const OWED_BYTES_MAX = 100
+export const MISSING_BYTES_MAX = 100
 
 export interface Request {
   /** Without the line terminator. */

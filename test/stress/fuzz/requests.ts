@@ -6,14 +6,14 @@ import {
   hasUnique,
   isLong,
   LINE_BYTES_MAX,
-  OWED_BYTES_MAX,
+  MISSING_BYTES_MAX,
   PREFIX,
   PREFIX_BASE64,
   type Request,
   textOf,
   wordsOf,
 } from './request.ts'
-import { key, type Taste } from './words.ts'
+import { type Features, key } from './words.ts'
 
 const LONE_WORDS = ['GET', 'getx', 'a', '', '  ', 'set', 'get', 'mg', 'gat', 'k v']
 
@@ -56,7 +56,7 @@ function isOwnKey([verb = '', name = PREFIX]: readonly string[]): boolean {
 /** A request that announces more data than will come waits until the connection closes. */
 function framingOf(words: readonly string[]): Request['framing'] {
   const bytes = Number(words[words[0] === 'ms' ? 2 : 4])
-  return bytes > OWED_BYTES_MAX ? 'closes' : 'loose'
+  return bytes > MISSING_BYTES_MAX ? 'closes' : 'loose'
 }
 
 const otherSpaces: Generate = (dice, taste) => {
@@ -102,8 +102,8 @@ const ending: Generate = (dice) => {
   return { line, lineEnd: '\r\n', block: textOf(simple(`get ${PREFIX}a`)), framing: 'closes' }
 }
 
-export function randomRequest(dice: Dice, taste: Taste): Request {
-  if (!dice.chance(taste.spoiltPercent / 100)) return goodRequest(dice, taste)
+export function randomRequest(dice: Dice, taste: Features): Request {
+  if (!dice.chance(taste.malformedPercent / 100)) return goodRequest(dice, taste)
   const generate = dice.weighted<Generate>([
     [3, nonsense],
     [4, otherWords],

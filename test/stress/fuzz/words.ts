@@ -13,7 +13,7 @@ import {
   PREFIX_BYTES,
 } from './request.ts'
 
-export interface Taste {
+export interface Features {
   /** incr, decr, ma. */
   readonly arithmetic: boolean
   /** Item state bits: stale, vivified, won and hit. */
@@ -22,15 +22,15 @@ export interface Taste {
   readonly big: boolean
   readonly flush: boolean
   /** Percentage of malformed requests. */
-  readonly spoiltPercent: number
+  readonly malformedPercent: number
 }
 
-export const EVERYTHING: Taste = {
+export const EVERYTHING: Features = {
   arithmetic: true,
   marks: true,
   big: true,
   flush: true,
-  spoiltPercent: 15,
+  malformedPercent: 15,
 }
 
 const KEY_ENDS = ['a', 'a', 'a', 'a', 'b', 'b', 'c']
@@ -45,7 +45,7 @@ const LONG_KEY_ENDS = ['k'.repeat(KEY_BYTES_MAX - PREFIX_BYTES + 1), 'k'.repeat(
 
 const BINARY_KEY_END = 'x y\n\0\xff'
 /** Expressible only in the binary protocol. */
-export const UNSPOKEN_KEY_END = ' \r\n\0\x80'
+export const BINARY_ONLY_KEY_END = ' \r\n\0\x80'
 
 const EXPTIMES = ['0', '0', '0', '0', '1000', '100000', '2592000', '2147483647', '-1', '-5000']
 export const ODD_EXPTIMES = ['2592001', '1000000000', '+1000', '01000', '-0', '-2147483648']
@@ -73,7 +73,7 @@ const OTHER_UNIQUES = ['0', '999999999999999', '+1000000000000000', ...CHOSEN_UN
 
 /** All keys that a sequence may have used. */
 export const ALL_KEYS = [...new Set([...KEY_ENDS, ...ODD_KEY_ENDS, 'k'.repeat(180)])]
-  .concat(BINARY_KEY_END, UNSPOKEN_KEY_END)
+  .concat(BINARY_KEY_END, BINARY_ONLY_KEY_END)
   .map((end) => PREFIX + end)
 
 /** Deletes every key, to guarantee the effect of flush_all. */
@@ -122,7 +122,7 @@ export function unique(dice: Dice): string {
   return dice.chance(0.5) ? EARLIER_UNIQUE : number(dice, OTHER_UNIQUES, ODD_DELTAS)
 }
 
-export function value(dice: Dice, taste: Taste): string {
+export function value(dice: Dice, taste: Features): string {
   if (taste.big && dice.chance(0.3)) {
     return 'v'.repeat(dice.pick([1_000_000, 1_047_552, 1_048_577, 1_100_000]))
   }

@@ -14,7 +14,7 @@ export const anySize = (dice: Dice, max: number) => Math.ceil(max ** (dice.integ
  * @param breaks Whether to reset or close connections, half of them during the handshake.
  * @returns the proxy's port.
  */
-export async function thinLink(dice: Dice, port: number, breaks = false): Promise<number> {
+export async function unreliableProxy(dice: Dice, port: number, breaks = false): Promise<number> {
   const options = { allowHalfOpen: true, noDelay: true }
   const server = net.createServer(options, (near) => {
     const far = net.connect({ ...options, host: HOST, port })

@@ -1,10 +1,10 @@
 /** Builders for cluster observations. The defaults describe three healthy servers. */
 
-import type { Observation, Sample, Silence } from '../../../src/admin/observation.ts'
+import type { Observation, QueryFailure, Sample } from '../../../src/admin/observation.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
 
-export const LOGIN: Silence = { code: 'loginRequired', text: 'wants a login' }
-export const REFUSED: Silence = {
+export const LOGIN: QueryFailure = { code: 'loginRequired', text: 'wants a login' }
+export const REFUSED: QueryFailure = {
   code: 'serverUnreachable',
   text: "can't be reached (ECONNREFUSED)",
 }
@@ -29,7 +29,7 @@ export function status(overrides: Partial<ClusterStatus> = {}): ClusterStatus {
 }
 
 /** The status that one server reports directly. */
-export function toldBy(at: number, status: ClusterStatus): Observation['told'] {
+export function reportedBy(at: number, status: ClusterStatus): Observation['told'] {
   return new Map([[`0000000${at}`, status]])
 }
 

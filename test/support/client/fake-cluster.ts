@@ -145,7 +145,7 @@ export function statusAnswer(
 }
 
 export class FakeNode {
-  door: ConnectBehavior = 'open'
+  onConnect: ConnectBehavior = 'open'
   answer: Answer
   /** The reply to the client's handshake. */
   greeting = 'VERSION 1.6.45\r\n'
@@ -162,8 +162,8 @@ export class FakeNode {
 
   accept(connection: FakeConnection): void {
     this.connectCount++
-    if (this.door === 'refuses') return connection.lose('ECONNREFUSED')
-    if (this.door === 'silent') return
+    if (this.onConnect === 'refuses') return connection.lose('ECONNREFUSED')
+    if (this.onConnect === 'silent') return
     this.connections.add(connection)
     connection.open(this)
   }
@@ -189,7 +189,7 @@ export class FakeConnection {
   /** The buffers passed to `writeAll`, not copied. */
   readonly chunks: Uint8Array[] = []
   /** What `write` returns from now on. */
-  isRoomy = true
+  acceptsWrites = true
 
   constructor(cluster: FakeCluster, handler: StreamHandler) {
     this.#cluster = cluster
@@ -206,7 +206,7 @@ export class FakeConnection {
       const text = typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString('latin1')
       this.#writes.push(text)
       this.#cluster.happen(() => this.#take(text))
-      return this.isRoomy
+      return this.acceptsWrites
     }
     return {
       remote,
@@ -238,7 +238,7 @@ export class FakeConnection {
   }
 
   drain(): void {
-    this.isRoomy = true
+    this.acceptsWrites = true
     this.#cluster.happen(() => this.#handler.onDrain?.())
   }
 

@@ -46,12 +46,12 @@ async function scrape(): Promise<{ server: string; balancer: string }> {
   await cluster.ask(`set ${keyOf(0, 'k')} 0 0 1\r\nv\r\n`)
   const gateway = cluster.leaderOf(0)?.server?.gateway
   if (!gateway) throw new Error('shard 0 has no leader')
-  const { gate, node } = gateway
-  const source = { gate, node, version: '0', statsReply: gateway.statsReply.bind(gateway) }
+  const { transport, replica } = gateway
+  const source = { transport, replica, version: '0', statsReply: gateway.statsReply.bind(gateway) }
   const shards = [{ shard: 0, leader: null }]
   return {
     server: metricsText(source, new Map([[200, 1]])) + problemMetricsText([]),
-    balancer: balancerMetricsText({ gate, servers: [], whyNoLeader: null, shards }),
+    balancer: balancerMetricsText({ transport, servers: [], whyNoLeader: null, shards }),
   }
 }
 

@@ -20,7 +20,7 @@ const STATUS = { problems: [] }
 /** Polls a value for up to 30 seconds. */
 export const expectSoon = <T>(get: () => T) => expect.poll(get, { timeout: 30_000 })
 
-export class WillingStore extends ReplicaStore {
+export class AutoReplyStore extends ReplicaStore {
   /** Whether reads and writes wait for `confirm` and `finishWrite`. */
   isHeld = false
 
@@ -64,19 +64,19 @@ interface RequestParts {
 }
 
 export class Served {
-  readonly store: WillingStore
+  readonly store: AutoReplyStore
   readonly front: HttpFront
   readonly events: EventLog
   readonly #wires: Wire[] = []
 
-  private constructor(store: WillingStore, front: HttpFront, events: EventLog) {
+  private constructor(store: AutoReplyStore, front: HttpFront, events: EventLog) {
     this.store = store
     this.front = front
     this.events = events
   }
 
   static async start(options: Partial<FrontOptions> = {}): Promise<Served> {
-    const store = new WillingStore()
+    const store = new AutoReplyStore()
     const silent = { info: () => {}, warn: () => {}, error: () => {} }
     const events = new EventLog(silent, io.clock)
     const front = await HttpFront.start({

@@ -161,15 +161,15 @@ export class Machine {
 /** A replica and its messages to and from the peers that the test plays. */
 export class Member {
   readonly machine: Machine
-  readonly node: Replica
+  readonly replica: Replica
   readonly #sent: PeerMessage[]
   readonly #writer = new RecordWriter(CLUSTER)
   /** Request IDs of the forwarded writes, by name. */
   readonly #ids = new Map<string, number>()
 
-  private constructor(machine: Machine, node: Replica, sent: PeerMessage[]) {
+  private constructor(machine: Machine, replica: Replica, sent: PeerMessage[]) {
     this.machine = machine
-    this.node = node
+    this.replica = replica
     this.#sent = sent
   }
 
@@ -184,7 +184,7 @@ export class Member {
     await io.disk.makeDirectory(DATA)
     await VoteFile.create(io.disk, DATA, SELF)
     await createLog(io, DATA, 0, CLUSTER)
-    const node = await Replica.open(
+    const replica = await Replica.open(
       {
         io,
         logger: SILENT,
@@ -203,8 +203,8 @@ export class Member {
       },
       null,
     )
-    node.start()
-    return new Member(machine, node, sent)
+    replica.start()
+    return new Member(machine, replica, sent)
   }
 
   /** The messages of this type sent since the last call. */
@@ -226,7 +226,7 @@ export class Member {
 
   /** The writes in its log, in order. */
   proposed(): string[] {
-    const { log } = this.node.raft
+    const { log } = this.replica.raft
     const bodies = log.slice(1, log.lastIndex, Number.POSITIVE_INFINITY).map(({ body }) => body)
     return bodies.flatMap((body) =>
       [...body.toString().matchAll(/^set (\S+)/gm)].map(([, name]) => `${name}`),
@@ -236,18 +236,18 @@ export class Member {
   /** @param outcomes Receives the outcome. */
   write(lane: ClientState, name: string, outcomes: WriteOutcome[] = []): void {
     const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
-    this.node.write(commandOf(name), waiterOf(lane, done))
+    this.replica.write(commandOf(name), waiterOf(lane, done))
   }
 
   /** Submits consecutive sets. @returns whether they were accepted as one batch. */
   writeSets(lane: ClientState, names: readonly string[], outcomes: WriteOutcome[] = []): boolean {
     const commands = Buffer.concat(names.map(commandOf))
     const done = (outcome: WriteOutcome) => void outcomes.push(outcome)
-    return this.node.writeSets(commands, waiterOf(lane, done, names.length))
+    return this.replica.writeSets(commands, waiterOf(lane, done, names.length))
   }
 
   async hearLeader(from: string, term: number): Promise<void> {
-    this.node.receive({ type: 'heartbeat', from, to: SELF, term, commitIndex: 0, round: 0 })
+    this.replica.receive({ type: 'heartbeat', from, to: SELF, term, commitIndex: 0, round: 0 })
     await this.machine.advance()
   }
 
@@ -255,13 +255,13 @@ export class Member {
   async hearAnswer(from: string, name: string, outcome: WriteOutcome): Promise<void> {
     const id = this.#ids.get(name)
     if (id === undefined) throw new Error(`${name} was not forwarded`)
-    this.node.receive({ type: 'forwardResp', from, to: SELF, results: [{ id, outcome }] })
+    this.replica.receive({ type: 'forwardResp', from, to: SELF, results: [{ id, outcome }] })
     await this.machine.advance()
   }
 
   async hearForward(from: string, term: number, ...names: string[]): Promise<void> {
     const requests = names.map((name, id) => ({ id, command: commandOf(name) }))
-    this.node.receive({ type: 'forward', from, to: SELF, term, requests })
+    this.replica.receive({ type: 'forward', from, to: SELF, term, requests })
     await this.machine.advance()
   }
 
@@ -272,7 +272,7 @@ export class Member {
     entries: LogEntry[],
     commitIndex = 0,
   ): Promise<void> {
-    this.node.receive({ type: 'append', from, to: SELF, term, prev, commitIndex, entries })
+    this.replica.receive({ type: 'append', from, to: SELF, term, prev, commitIndex, entries })
     await this.machine.advance()
   }
 
@@ -293,12 +293,12 @@ export class Member {
   /** Wins the election for `term`, which must be the next term, with the vote of `voter`. */
   async becomeLeader(term: number, voter: string): Promise<void> {
     const answer = { from: voter, to: SELF, term, granted: true }
-    this.node.admin.campaign()
-    this.node.receive({ type: 'preVoteResp', ...answer })
+    this.replica.admin.campaign()
+    this.replica.receive({ type: 'preVoteResp', ...answer })
     await this.machine.advance()
-    this.node.receive({ type: 'voteResp', ...answer, wallMs: 0 })
+    this.replica.receive({ type: 'voteResp', ...answer, wallMs: 0 })
     await this.machine.advance()
-    if (this.node.raft.role !== 'leader') throw new Error(`${SELF} was not elected`)
+    if (this.replica.raft.role !== 'leader') throw new Error(`${SELF} was not elected`)
   }
 }
 

@@ -7,7 +7,7 @@ import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { LogStore } from '../../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../../src/server/log/record.ts'
 import { VoteFile } from '../../../src/server/log/vote-file.ts'
-import { DEFAULT_RETURNING, type ReturningRules } from '../../../src/server/members/catching-up.ts'
+import { type CatchUpRules, DEFAULT_CATCH_UP } from '../../../src/server/members/catching-up.ts'
 import type { PeerMessage, WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
 import type { Config } from '../../../src/server/raft/types.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
@@ -75,7 +75,7 @@ export class ThreeNodes {
   #hexCount = 0
   readonly #segmentBytes: number
   /** Rules for followers that are far behind. */
-  returning: ReturningRules = DEFAULT_RETURNING
+  returning: CatchUpRules = DEFAULT_CATCH_UP
   #timers: { readonly atMs: number; readonly disk: MemoryDisk; readonly fn: () => void }[] = []
   #messages: PeerMessage[] = []
 
@@ -106,14 +106,14 @@ export class ThreeNodes {
         ...{ io: this.#ioOf(id, disk), logger: SILENT, directory: DATA, group: 0 },
         ...{ clusterId: CLUSTER, self: { id, cip: id, cport: 1, sip: id, sport: 1 } },
         ...{ requestTimeoutMs: TIMEOUT_MS, segmentBytes: this.#segmentBytes },
-        ...{ snapshotPieceBytes: 200, returning: this.returning },
+        ...{ snapshotChunkBytes: 200, returning: this.returning },
         protocol: this.#protocolOf(id),
         protocolOf: (other) => this.#protocolOf(other),
         send: (message) => {
           if (!this.nodes.has(message.to)) return null
           return (message.to === this.stuck ? this.unsent : this.#messages).push(message)
         },
-        hasAllLeft: () => !this.unsent.some(({ from }) => from === id),
+        isDrained: () => !this.unsent.some(({ from }) => from === id),
         onChange: () => {},
         onRelease: () => {},
         onLeave: () => {},

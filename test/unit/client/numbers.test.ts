@@ -31,7 +31,7 @@ test('writes in flight on a lost connection go to another server, in order', asy
   leader.answer = () => null
   const calls = ['a', 'b'].map((key) => watch(client.incr(key)))
   await cluster.settle()
-  leader.door = 'refuses'
+  leader.onConnect = 'refuses'
   leader.connection.lose('ECONNRESET')
   await cluster.settle()
   expect(calls).toEqual([1, 2].map(() => ({ isOver: true, value: 1n })))

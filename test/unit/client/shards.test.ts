@@ -127,7 +127,7 @@ test('stats are summed over the leaders', async () => {
 test('stats of another shard are not mistaken for those of a shard that is gone', async () => {
   const { cluster, servers, client } = await play()
   for (const server of servers[0] ?? []) server.answer = () => 'STAT shard 0\r\nEND\r\n'
-  for (const server of servers[1] ?? []) server.door = 'refuses'
+  for (const server of servers[1] ?? []) server.onConnect = 'refuses'
   const call = watch(client.stats())
   await cluster.advance(1_000)
   expect(String(call.error)).toContain('stats: no server of shard 1 can be reached')
@@ -152,7 +152,7 @@ test('a shard without a leader does not delay calls to other shards', async () =
 
 test('if no server of a shard is reachable, servers of other shards forward its calls', async () => {
   const { cluster, servers, client, requests } = await play()
-  for (const server of servers[1] ?? []) server.door = 'refuses'
+  for (const server of servers[1] ?? []) server.onConnect = 'refuses'
   const call = watch(client.incr(B))
   await cluster.advance(1_000)
   expect(call).toEqual({ isOver: true, value: 1n })
@@ -163,7 +163,7 @@ test('servers of other shards are not used while one of the right shard is reach
   const { cluster, servers, client, requests } = await play([11, null])
   for (const server of servers[1] ?? []) server.answer = () => null
   const [dead] = servers[1] ?? []
-  if (dead) dead.door = 'refuses'
+  if (dead) dead.onConnect = 'refuses'
   const calls = Promise.allSettled([client.incr(B), client.get(B)])
   await cluster.advance(5_100)
   await calls
@@ -173,11 +173,11 @@ test('servers of other shards are not used while one of the right shard is reach
 
 test('calls return to the right shard once one of its servers is back', async () => {
   const { cluster, servers, client, requests } = await play()
-  for (const server of servers[1] ?? []) server.door = 'refuses'
+  for (const server of servers[1] ?? []) server.onConnect = 'refuses'
   const call = watch(client.incr(B))
   await cluster.advance(1_000)
   expect(call.value).toBe(1n)
-  for (const server of servers[1] ?? []) server.door = 'open'
+  for (const server of servers[1] ?? []) server.onConnect = 'open'
   for (let count = 0; count < 5; count++) {
     await cluster.run(client.incr(B))
     await cluster.advance(2_000)
@@ -191,7 +191,7 @@ test('calls return to the right shard once one of its servers is back', async ()
 
 test('the servers of a shard are known when it is first needed, though the load balancer is gone', async () => {
   const { cluster, balancer, client } = await play()
-  balancer.door = 'refuses'
+  balancer.onConnect = 'refuses'
   expect(await cluster.run(client.incr(B))).toBe(1n)
 })
 

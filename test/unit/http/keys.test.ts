@@ -109,11 +109,11 @@ describe('PUT and GET', () => {
     served.store.isHeld = true
     try {
       expect((await ask('GET', `${path}?read=local`)).body).toBe('hello')
-      served.store.whyNothingHere = 'it has not joined yet'
+      served.store.whyNoLocalReads = 'it has not joined yet'
       const { status, body } = await ask('GET', `${path}?read=local`)
       expect([status, codeOf(body)]).toEqual([503, 'notRead'])
     } finally {
-      served.store.whyNothingHere = null
+      served.store.whyNoLocalReads = null
       served.store.release()
     }
   })

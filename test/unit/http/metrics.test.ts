@@ -34,10 +34,10 @@ async function shown(member: Member | null, ...beginnings: string[]) {
   const server = await new Machine().startServer()
   const source = {
     statsReply: server.gateway.statsReply.bind(server.gateway),
-    gate: server.gateway.gate,
+    transport: server.gateway.transport,
     version: '1.2.3',
   }
-  const text = metricsText({ ...source, node: member?.node ?? null }, new Map([[200, 7]]))
+  const text = metricsText({ ...source, replica: member?.replica ?? null }, new Map([[200, 7]]))
   await server.stop()
   const all = [...parseMetrics(text).values()].flatMap(({ samples }) => [...samples])
   const isAsked = ([name]: [string, number]) => beginnings.some((start) => name.startsWith(start))
@@ -91,13 +91,13 @@ test('commands have the names of memcached_exporter', async () => {
 
 test('a leader shows its followers, and how long writes took', async () => {
   const member = await Member.start()
-  const { node, machine } = member
+  const { replica, machine } = member
   await member.joinVoters('b', 1)
   await member.becomeLeader(2, 'b')
   member.write(new ClientState(), 'x')
   await machine.advance(20)
-  const matchIndex = node.raft.log.lastIndex
-  node.receive({ type: 'appendResp', from: 'b', to: 'me', term: 2, matchIndex })
+  const matchIndex = replica.raft.log.lastIndex
+  replica.receive({ type: 'appendResp', from: 'b', to: 'me', term: 2, matchIndex })
   await machine.advance()
   const figures = await shown(member, 'raftcached')
   expect(figures).toMatchObject({
@@ -113,13 +113,13 @@ test('a leader shows its followers, and how long writes took', async () => {
     'raftcached_write_seconds_bucket{le="0.025"}': 1,
     raftcached_write_seconds_sum: 0.02,
   })
-  await node.stop()
+  await replica.stop()
 })
 
 test('refusals are counted by reason', async () => {
   const member = await Member.start()
   member.write(new ClientState(), 'x')
-  member.node.barrier(readerOf(() => {}))
+  member.replica.barrier(readerOf(() => {}))
   await member.machine.advance(REQUEST_TIMEOUT_MS)
   await member.joinVoters('b', 1)
   await member.becomeLeader(2, 'b')
@@ -132,5 +132,5 @@ test('refusals are counted by reason', async () => {
     'raftcached_refused_total{reason="outcome_unknown"}': 1,
     'raftcached_refused_total{reason="other"}': 0,
   })
-  await member.node.stop()
+  await member.replica.stop()
 })

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import os from 'node:os'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
-import { Gate } from '../../../src/auth/peer-transport.ts'
+import { PeerTransport } from '../../../src/auth/peer-transport.ts'
 import { isFreePort, listenHttp } from '../../../src/io/http.ts'
 import type { Address } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
@@ -179,7 +179,10 @@ test('send errors are logged with their cause, once a minute for each', async ()
   let nowMs = 0
   const lines: string[] = []
   const logger = { warn: (_: object, line: string) => lines.push(line) } as unknown as Logger
-  const gate = new Gate({ ...io, clock: { ...io.clock, monotonicMs: () => nowMs } }, logger)
+  const gate = new PeerTransport(
+    { ...io, clock: { ...io.clock, monotonicMs: () => nowMs } },
+    logger,
+  )
   const local = { host: '127.0.0.1', port: await freePorts(1) }
   const socket = await gate.bindDatagrams(local, () => {})
   opened.push(socket)

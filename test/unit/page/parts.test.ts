@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { merged } from '../../../src/page/history.ts'
 import { readItem, saveItem } from '../../../src/page/items.ts'
 import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../../src/page/replies.ts'
-import type { Reign, Snapshot } from '../../../src/page/snapshot.ts'
+import type { LeadershipPeriod, Snapshot } from '../../../src/page/snapshot.ts'
 import { type Question, Sources } from '../../../src/page/sources.ts'
 import { bytesOf, SHOWN_BYTES_MAX, shownAs } from '../../../src/page/values.ts'
 
@@ -198,7 +198,7 @@ describe('history', () => {
     const shard = { shard: 0, leader: null, membership: '', items: null, ranges: [], servers: [] }
     const told = { term: 2, leader: 'b', fromMs: 700, untilMs: null, gapMs: 700 }
     const vague = { ...told, fromMs: 9_000, untilMs: 9_500, gapMs: 9_000, seenBy: 'a' }
-    const of = (reign: Reign) => ({ ...WELL, shards: [{ ...shard, reigns: [reign] }] })
+    const of = (reign: LeadershipPeriod) => ({ ...WELL, shards: [{ ...shard, reigns: [reign] }] })
     expect(merged(of(told), of(vague), 0)).toEqual(of({ ...told, untilMs: 9_500 }))
   })
 

@@ -5,10 +5,14 @@
 import type { Io, Timer } from '../../../io/io.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
-import { firstSettings, type Gift, type ShardState } from '../../../protocol/cluster/shard-map.ts'
+import {
+  initialSettings,
+  type OutgoingMigration,
+  type ShardState,
+} from '../../../protocol/cluster/shard-map.ts'
 import { commandEnd, GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
 import {
-  isKnownMovingLine,
+  isKnownMigrationLine,
   loadLine,
   WIPED_MAX,
   wipeLine,
@@ -24,8 +28,8 @@ import {
   type Offer,
   outcomeOf,
   type Step,
-  withGift,
-  withoutGift,
+  withDeclined,
+  withImported,
 } from './planner.ts'
 import { type BatchSize, Throttle } from './throttle.ts'
 
@@ -145,7 +149,7 @@ export class Migrator {
 
   #nextStep(others: readonly (KnownShard | null)[]): Step | null {
     const { replica, group, io } = this.#options
-    const { config, items, appliedPlace: place } = replica.machine
+    const { config, items, appliedSequence: place } = replica.machine
     const { shard: own = UNSHARDED, itemSizeMax, reads } = config
     const settings = { ...(itemSizeMax && { itemSizeMax }), ...(reads && { reads }) }
     const nowMs = io.clock.monotonicMs()
@@ -164,10 +168,10 @@ export class Migrator {
       wallMs: io.clock.wallMs(),
       itemCount: items.count,
       itemBytes: items.bytes,
-      pieceSize: this.throttle.size,
+      batchSize: this.throttle.size,
       fits: (range, size) => this.#fits(range, size),
       votersMin: this.#votersMin(own, nowMs),
-      mayGive: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
+      mayMigrateTo: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
     })
   }
 
@@ -206,7 +210,7 @@ export class Migrator {
         this.#imports.delete(source)
     }
     if (gone.length > 0 && !this.#wipe(gone)) return
-    const settings = before ? firstSettings(before, shard) : {}
+    const settings = before ? initialSettings(before, shard) : {}
     if (!replica.admin.changeConfig({ ...replica.raft.config, ...settings, shard })) return
     const nowMs = io.clock.monotonicMs()
     const [previous, next] = [before?.moves?.gift, shard.moves?.gift]
@@ -342,8 +346,8 @@ export class Migrator {
     const { firstPlace = 0 } = own.moves ?? {}
     const next = Math.max(firstPlace, (place ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
     const shard = isDeclined
-      ? withoutGift(own, outgoing, from)
-      : withGift(own, outgoing, from, next)
+      ? withDeclined(own, outgoing, from)
+      : withImported(own, outgoing, from, next)
     if (replica.admin.changeConfig({ ...config, shard })) this.#imports.delete(from.group)
   }
 
@@ -355,7 +359,7 @@ export class Migrator {
     const head = { type: 'pullResp', from: self, to: from, giver: group, gift: id, after } as const
     const respond = (why: string | null) => {
       const { machine } = replica
-      const { flushes, appliedPlace: place } = machine
+      const { flushes, appliedSequence: place } = machine
       const outgoing = machine.config.shard?.moves?.gift
       const failure = why ?? (outgoing?.id === id ? null : 'this hash range is not being migrated')
       const part = failure === null && outgoing ? this.#partOf(outgoing, after) : NO_PART
@@ -375,7 +379,7 @@ export class Migrator {
     else replica.barrier(readerOf(respond))
   }
 
-  #partOf({ range }: Gift, after: string | null): Pick<PullResp, 'last' | 'lines'> {
+  #partOf({ range }: OutgoingMigration, after: string | null): Pick<PullResp, 'last' | 'lines'> {
     const { machine } = this.#options.replica
     const { items, last } = machine.itemsAfter(after, PART_LOOKS, range)
     const lines: Buffer[] = []
@@ -421,7 +425,7 @@ function entriesOf(lines: Buffer): EntryPart[] | null {
   let end = 0
   while (end < lines.length) {
     const next = commandEnd(lines, end, lines.length)
-    if (next === -1 || !isKnownMovingLine(lines.subarray(end, next))) return null
+    if (next === -1 || !isKnownMigrationLine(lines.subarray(end, next))) return null
     const isFull = count === GROUP_COMMANDS_MAX || next - start > ENTRY_BYTES
     if (count > 0 && isFull) {
       parts.push({ part: lines.subarray(start, end), count })

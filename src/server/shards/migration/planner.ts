@@ -18,23 +18,28 @@ import {
   overlap,
   widthOf,
   without,
-  withPiece,
+  withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
 import {
   ENDED_MAX,
-  equalFirsts,
-  type Gift,
+  equalBoundaries,
   groupsOf,
-  type Moves,
-  movesOf,
+  type MigrationOutcome,
+  type MigrationState,
+  migrationStateOf,
+  type OutgoingMigration,
   type Plan,
   type PlanSettings,
   rangesOf,
   type ShardState,
   shardOfGroup,
-  type Taken,
 } from '../../../protocol/cluster/shard-map.ts'
-import { isAnyRecovering, sureAgain, withoutSuperseded, withRecoveryHeard } from './recovery.ts'
+import {
+  isAnyRecovering,
+  recoveredOwnership,
+  withoutSuperseded,
+  withRecoveryLogged,
+} from './recovery.ts'
 import type { BatchSize } from './throttle.ts'
 
 /** A shard's committed state, as reported by its leader. */
@@ -65,18 +70,18 @@ export interface MigrationSituation {
   /** Upper bound of this shard's command sequence numbers. */
   readonly place: number
   readonly wallMs: number
-  readonly pieceSize: BatchSize
+  readonly batchSize: BatchSize
   /** Whether the items of a range are within `size`. */
   readonly fits: (range: HashRange, size: BatchSize) => boolean
   /** A target with fewer voters receives no keys. */
   readonly votersMin: number
   /** Whether a shard may be offered another batch now. */
-  readonly mayGive: (group: string) => boolean
+  readonly mayMigrateTo: (group: string) => boolean
 }
 
 /** Another shard's outgoing migration to this shard. */
 export interface Offer {
-  readonly outgoing: Gift
+  readonly outgoing: OutgoingMigration
   readonly from: KnownShard
 }
 
@@ -89,16 +94,16 @@ export type Step =
 export function nextStep(input: MigrationSituation): Step | null {
   const situation = { ...input, others: withoutSuperseded(input.own, input.others) }
   const { own, group, others } = situation
-  const moves = movesOf(own)
+  const moves = migrationStateOf(own)
   const plan = newestPlan([own, ...others.map((other) => other?.state), situation.ended])
   if (plan && plan !== moves.plan) {
     // Shard 0 makes all plans. If it lacks one, it was recovered from data that predates sharding.
     return withPlan(own.index === 0 ? { ...moves, isUnsure: true } : moves, plan, own)
   }
-  const heard = withRecoveryHeard(situation)
+  const heard = withRecoveryLogged(situation)
   if (heard) return change(heard, own, moves.isUnsure ? [] : foreignRanges(moves))
   if (moves.isUnsure) {
-    const recovered = sureAgain(situation)
+    const recovered = recoveredOwnership(situation)
     return recovered && change(recovered, own, foreignRanges(recovered))
   }
   const updated = own.index === 0 && plan && updatedPlan(plan, situation)
@@ -114,7 +119,7 @@ export function nextStep(input: MigrationSituation): Step | null {
     return change(next ?? rest.moves, own, [outgoing.range])
   }
   if (first && isAnyRecovering(situation)) {
-    const state = withoutGift(own, first.outgoing, first.from)
+    const state = withDeclined(own, first.outgoing, first.from)
     return { kind: 'change', state, gone: [first.outgoing.range] }
   }
   // Imports come first: clients are blocked on offered ranges, but not on ranges still owned here.
@@ -123,11 +128,11 @@ export function nextStep(input: MigrationSituation): Step | null {
   return next && change(next, own)
 }
 
-function change(moves: Moves, own: ShardState, gone: readonly HashRange[] = []): Step {
+function change(moves: MigrationState, own: ShardState, gone: readonly HashRange[] = []): Step {
   return { kind: 'change', state: { ...own, moves }, gone }
 }
 
-function withPlan(moves: Moves, plan: Plan, own: ShardState): Step {
+function withPlan(moves: MigrationState, plan: Plan, own: ShardState): Step {
   const isSame = `${plan.firsts}` === `${moves.plan?.firsts}`
   const rest = isSame ? own : withoutServersMin(own)
   return change({ ...moves, plan }, { ...rest, count: plan.groups.length })
@@ -138,7 +143,7 @@ function withoutServersMin({ serversMin: _, ...rest }: ShardState): ShardState {
 }
 
 /** The ranges in which a shard must keep no items. */
-function foreignRanges({ ranges, gift: outgoing }: Moves): readonly HashRange[] {
+function foreignRanges({ ranges, gift: outgoing }: MigrationState): readonly HashRange[] {
   return difference([ALL_HASHES], outgoing ? [...ranges, outgoing.range] : ranges)
 }
 
@@ -163,10 +168,10 @@ export function planned(
   group: string,
   flush: number,
 ): ShardState {
-  const moves = movesOf(own)
+  const moves = migrationStateOf(own)
   const { plan } = moves
   const known = groupsOf(own, group)
-  const wanted = firsts ?? plan?.firsts ?? equalFirsts(own.count)
+  const wanted = firsts ?? plan?.firsts ?? equalBoundaries(own.count)
   const groups = Array.from({ length: Math.max(known.length, wanted.length) }, (_, shard) => {
     return known[shard] ?? null
   })
@@ -205,10 +210,10 @@ export function hasEnded(
 
 /** Whether the target has accepted or declined an outgoing migration; null if undecided. */
 export function outcomeOf(
-  outgoing: Gift,
+  outgoing: OutgoingMigration,
   group: string,
   others: MigrationSituation['others'],
-): Taken | null {
+): MigrationOutcome | null {
   const target = others.find((other) => other && originOf(other.group) === outgoing.to)
   if (target?.state?.moves?.isUnsure) return null
   const taken = target?.state?.moves?.taken[originOf(group)]
@@ -280,45 +285,49 @@ function isOver(
 // ---------------------------------------------------------------- changes
 
 /** The target's state once it has imported the items. */
-export function withGift(
+export function withImported(
   own: ShardState,
-  { id, range }: Gift,
+  { id, range }: OutgoingMigration,
   from: KnownShard,
   firstPlace: number,
 ): ShardState {
-  const moves = movesOf(own)
+  const moves = migrationStateOf(own)
   const epoch = Math.max(moves.epoch, id, from.state?.moves?.epoch ?? 0) + 1
   const taken = { ...moves.taken, [originOf(from.group)]: { id, isTaken: true } }
-  return { ...own, moves: { ...withRange(moves, range, epoch), taken, firstPlace } }
+  return { ...own, moves: { ...withOwned(moves, range, epoch), taken, firstPlace } }
 }
 
 /** The target's state once it has declined the batch. */
-export function withoutGift(own: ShardState, { id }: Gift, { group }: KnownShard): ShardState {
-  const moves = movesOf(own)
+export function withDeclined(
+  own: ShardState,
+  { id }: OutgoingMigration,
+  { group }: KnownShard,
+): ShardState {
+  const moves = migrationStateOf(own)
   const taken = { ...moves.taken, [originOf(group)]: { id, isTaken: false } }
   return { ...own, moves: { ...moves, taken } }
 }
 
-function withRange(moves: Moves, range: HashRange, epoch: number): Moves {
+function withOwned(moves: MigrationState, range: HashRange, epoch: number): MigrationState {
   const isBack = moves.had.some((before) => overlap(before, range))
   return {
     ...moves,
     epoch,
-    ranges: withPiece(moves.ranges, range),
-    had: withPiece(moves.had, range),
+    ranges: withRange(moves.ranges, range),
+    had: withRange(moves.had, range),
     returned: isBack ? { range, epoch } : moves.returned,
     since: isBack ? (moves.returned?.epoch ?? moves.since) : moves.since,
   }
 }
 
-function takeBack(moves: Moves, { range }: Gift): Moves {
-  return { ...withRange(moves, range, moves.epoch + 1), gift: null }
+function takeBack(moves: MigrationState, { range }: OutgoingMigration): MigrationState {
+  return { ...withOwned(moves, range, moves.epoch + 1), gift: null }
 }
 
-function startNextBatch(situation: MigrationSituation): Moves | null {
+function startNextBatch(situation: MigrationSituation): MigrationState | null {
   const batch = nextBatch(situation)
   if (!batch) return null
-  const moves = movesOf(situation.own)
+  const moves = migrationStateOf(situation.own)
   const epoch = moves.epoch + 1
   const outgoing = { id: epoch, ...batch }
   return { ...moves, epoch, gift: outgoing, ranges: without(moves.ranges, batch.range) }
@@ -335,16 +344,16 @@ export function wantedRange({ firsts }: Plan, shard: number): HashRange | null {
 }
 
 /** Picks the next batch. It adjoins the target's ranges, which keeps the number of ranges low. */
-function nextBatch(situation: MigrationSituation): Pick<Gift, 'range' | 'to'> | null {
-  const { own, others, mayGive, votersMin } = situation
-  const { plan, ranges } = movesOf(own)
+function nextBatch(situation: MigrationSituation): Pick<OutgoingMigration, 'range' | 'to'> | null {
+  const { own, others, mayMigrateTo, votersMin } = situation
+  const { plan, ranges } = migrationStateOf(own)
   if (!plan || plan.isHeld || isAnyRecovering(situation)) return null
   for (const shard of plan.firsts.keys()) {
     const wanted = shard === own.index ? null : wantedRange(plan, shard)
     const other = others[shard]
     if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
     const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
-    if (other.leader === null || !isAble || !mayGive(other.group)) continue
+    if (other.leader === null || !isAble || !mayMigrateTo(other.group)) continue
     // A shard that has logged no plan may have members of an older version, which cannot import.
     if (!other.state.moves) continue
     if (other.state.moves.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
@@ -373,10 +382,10 @@ function isKnownToAll(
 
 /** Cuts a batch from one end of a range, assuming evenly spread items. Halves it until it fits. */
 function cut([first, last]: HashRange, isLow: boolean, situation: MigrationSituation): HashRange {
-  const { own, itemCount, itemBytes, pieceSize, fits } = situation
-  const bySize = Math.max(itemCount / pieceSize.count, itemBytes / pieceSize.bytes)
+  const { own, itemCount, itemBytes, batchSize, fits } = situation
+  const bySize = Math.max(itemCount / batchSize.count, itemBytes / batchSize.bytes)
   const batchCount = Math.max(1, Math.min(bySize, itemCount))
-  const most = { count: 2 * pieceSize.count, bytes: 2 * pieceSize.bytes }
+  const most = { count: 2 * batchSize.count, bytes: 2 * batchSize.bytes }
   let width = Math.min(last - first + 1, Math.ceil(widthOf(rangesOf(own)) / batchCount))
   for (; ; width = Math.ceil(width / 2)) {
     const batch: HashRange = isLow ? [first, first + width - 1] : [last - width + 1, last]

@@ -9,7 +9,7 @@ import { whyNotLeader } from '../../peers/refusals.ts'
 import { memberOf } from '../../raft/config.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { type Divided, WHY_NO_BALANCER } from './reshard.ts'
+import { type ReshardResult, WHY_NO_BALANCER } from './reshard.ts'
 
 /** How long a shard may be short of servers before rebalancing: new ones may be about to join. */
 const GRACE_MS = { planned: 500, otherwise: 10_000 } as const
@@ -111,7 +111,7 @@ export class Rebalancer {
   }
 
   /** Takes one step in moving a member to `shard`. The caller repeats it until it is done. */
-  reassign(id: ServerId, shard: number): Divided {
+  reassign(id: ServerId, shard: number): ReshardResult {
     const { replica, self, own } = this.#options
     const { role, leaderId, config } = replica.raft
     if (role !== 'leader') return { isDone: false, why: whyNotLeader(leaderId) }
@@ -131,7 +131,7 @@ export class Rebalancer {
     if (replica.members.liveCount <= needed)
       return { isDone: false, why: 'too few other servers are reachable' }
     if (id === self) {
-      void replica.admin.handOver()
+      void replica.admin.transferLeadership()
       return { isDone: false, why: 'the server is the leader: transferring leadership first' }
     }
     if (this.#leaving && this.#leaving.id !== id)
@@ -171,7 +171,7 @@ export class Rebalancer {
   #advance(leaving: Leaving, nowMs: number): void {
     const { replica } = this.#options
     const { id, untilMs, isReady, shard } = leaving
-    if (isReady && replica.admin.letGo(id)) {
+    if (isReady && replica.admin.removeForReassignment(id)) {
       this.#send(id, 'done', shard)
       this.#leftMs.push(nowMs)
       this.#leaving = null

@@ -18,10 +18,10 @@ import {
   overlap,
 } from '../../../protocol/cluster/hash-ranges.ts'
 import {
-  equalFirsts,
+  equalBoundaries,
   groupsOf,
-  type Moves,
-  movesOf,
+  type MigrationState,
+  migrationStateOf,
   type Plan,
   type ShardState,
 } from '../../../protocol/cluster/shard-map.ts'
@@ -59,7 +59,12 @@ export function withoutSuperseded<T extends ShardReport>(
 }
 
 /** The state to log after learning of another shard's recovery; null if there is no new one. */
-export function withRecoveryHeard({ own, group, others, place }: Situation): Moves | null {
+export function withRecoveryLogged({
+  own,
+  group,
+  others,
+  place,
+}: Situation): MigrationState | null {
   const before = own.moves?.heard?.groups ?? []
   const recovering = others.find(
     (other) => other?.state?.moves?.isUnsure && !before.includes(other.group),
@@ -71,7 +76,7 @@ export function withRecoveryHeard({ own, group, others, place }: Situation): Mov
   const start =
     recovering.stateIndex * GROUP_COMMANDS_MAX + (recovering.state?.moves?.firstPlace ?? 0)
   const highest = Math.max(place, start, own.moves?.heard?.place ?? 0)
-  return { ...movesOf(own), heard: { groups, place: highest } }
+  return { ...migrationStateOf(own), heard: { groups, place: highest } }
 }
 
 /** Whether another shard may still be recovering. */
@@ -84,11 +89,11 @@ export function isAnyRecovering({ own, group, others }: Situation): boolean {
 }
 
 /** The state with which a shard ends its recovery; null while it must wait for other shards. */
-export function sureAgain(situation: Situation): Moves | null {
+export function recoveredOwnership(situation: Situation): MigrationState | null {
   const { own, group, others, place, wallMs } = situation
   const answers = answersTo(situation)
   if (!answers) return null
-  const moves = movesOf(own)
+  const moves = migrationStateOf(own)
   const self = originOf(group)
   const all = [...answers.values()]
   const held = all.flatMap((their) => (their.isUnsure ? [] : their.ranges))
@@ -135,15 +140,15 @@ export function sureAgain(situation: Situation): Moves | null {
 function planAfterGap(own: ShardState, group: string): Plan | null {
   if (own.count === 1 && !own.moves?.plan) return null
   const plan = own.moves?.plan ?? {
-    ...{ number: 0, firsts: equalFirsts(own.count), groups: groupsOf(own, group) },
+    ...{ number: 0, firsts: equalBoundaries(own.count), groups: groupsOf(own, group) },
     ...{ ended: [], flush: 0, isHeld: false, settings: {} },
   }
   return { ...plan, number: plan.number + PLAN_GAP }
 }
 
 /** The other shards' states by original group ID; null until all have logged this recovery. */
-function answersTo({ own, group, others }: Situation): Map<string, Moves> | null {
-  const answers = new Map<string, Moves>()
+function answersTo({ own, group, others }: Situation): Map<string, MigrationState> | null {
+  const answers = new Map<string, MigrationState>()
   for (const [shard, origin] of groupsOf(own, group).entries()) {
     if (origin === null || shard === own.index) continue
     const their = others[shard]?.state?.moves
@@ -153,6 +158,6 @@ function answersTo({ own, group, others }: Situation): Map<string, Moves> | null
   return answers
 }
 
-function remembered({ ranges, gift: outgoing }: Moves): readonly HashRange[] {
+function remembered({ ranges, gift: outgoing }: MigrationState): readonly HashRange[] {
   return outgoing ? [...ranges, outgoing.range] : ranges
 }

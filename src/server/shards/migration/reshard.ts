@@ -11,7 +11,7 @@ import {
   without,
 } from '../../../protocol/cluster/hash-ranges.ts'
 import {
-  equalFirsts,
+  equalBoundaries,
   type Plan,
   rangesOf,
   SHARDS_MAX,
@@ -31,7 +31,7 @@ export const WHY_NO_BALANCER =
   'no load balancer is reachable, and servers need one to change shards'
 
 /** Whether resharding is complete. If not, `why` is its progress or the reason for a refusal. */
-export interface Divided extends Changed {
+export interface ReshardResult extends Changed {
   readonly isRefused?: boolean
 }
 
@@ -44,7 +44,7 @@ export interface BalancersNow {
 }
 
 export interface ReshardSituation extends BalancersNow {
-  readonly node: Replica
+  readonly replica: Replica
   readonly group: string
   /** The number of reachable servers in all shards. */
   readonly liveCount: number
@@ -53,17 +53,17 @@ export interface ReshardSituation extends BalancersNow {
 }
 
 /** @param wanted A shard count, the first hash of each shard, or null to stop resharding. */
-export function divide(
+export function reshard(
   situation: ReshardSituation,
   wanted: number | readonly number[] | null,
-): Divided {
-  const { node, group, liveCount, shards } = situation
-  const { raft } = node
+): ReshardResult {
+  const { replica, group, liveCount, shards } = situation
+  const { raft } = replica
   if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
   const shard = raft.config.shard ?? { index: 0, count: 1 }
   if (shard.index !== 0) return { isDone: false, why: 'only the leader of shard 0 can reshard' }
   const refuse = (why: string) => ({ isDone: false, isRefused: true, why })
-  const firsts = typeof wanted === 'number' ? equalFirsts(wanted) : wanted
+  const firsts = typeof wanted === 'number' ? equalBoundaries(wanted) : wanted
   const count = firsts?.length ?? shard.count
   if (count < 1 || count > SHARDS_MAX) return refuse(`a cluster has 1 to ${SHARDS_MAX} shards`)
   const plan = shard.moves?.plan ?? null
@@ -90,8 +90,8 @@ export function divide(
     const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
   }
-  const next = planned(shard, firsts, group, node.machine.flushes.done)
-  const isProposed = node.admin.changeConfig({ ...raft.config, shard: next })
+  const next = planned(shard, firsts, group, replica.machine.flushes.done)
+  const isProposed = replica.admin.changeConfig({ ...raft.config, shard: next })
   return {
     isDone: false,
     why: isProposed
@@ -101,10 +101,10 @@ export function divide(
 }
 
 /** An older load balancer would bootstrap shards that wrongly believe they own keys. */
-function whyOlder({ node, olderBalancers }: ReshardSituation): string | null {
-  const areServersNew = configProtocol(node.raft.config) >= SINCE.shards
+function whyOlder({ replica, olderBalancers }: ReshardSituation): string | null {
+  const areServersNew = configProtocol(replica.raft.config) >= SINCE.shards
   if (areServersNew && olderBalancers.length === 0) return null
-  const servers = areServersNew ? [] : node.members.olderThan(SINCE.shards)
+  const servers = areServersNew ? [] : replica.members.olderThan(SINCE.shards)
   const names = [
     ...servers.map((id) => `server ${id}`),
     ...olderBalancers.map((name) => `load balancer ${name}`),
@@ -114,7 +114,7 @@ function whyOlder({ node, olderBalancers }: ReshardSituation): string | null {
 }
 
 function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardState): boolean {
-  if (!plan) return `${firsts}` === `${equalFirsts(count)}`
+  if (!plan) return `${firsts}` === `${equalBoundaries(count)}`
   return !plan.isHeld && `${plan.firsts}` === `${firsts}`
 }
 

@@ -1,7 +1,7 @@
 /** Where a shard's requests go: to this server's own replica, or to a `RemoteShard`. */
 import type { Io } from '../../../io/io.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
-import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../../protocol/cluster/status.ts'
 import type { PeerMessage, ShardView } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
@@ -16,7 +16,7 @@ const QUICK_READ_MS = 500
 export interface RoutingOptions {
   readonly io: Io
   readonly self: ServerAddress
-  readonly place: ShardPlace
+  readonly place: ShardPosition
   /** The replica of this server's own shard. */
   readonly replica: Replica
   readonly requestTimeoutMs: number
@@ -85,14 +85,14 @@ export class Destinations {
     const { place, replica, table } = this.#options
     if (shard !== place.index) return table.view(shard)
     const { term, leaderId: leader } = replica.raft
-    const told = table.toldOfOwn
+    const told = table.reportedOwnView
     return told && (leader === null ? told : { ...told, term, leader })
   }
 
   /** Whether the shard has no reachable leader, so that requests may take long. */
   isUnavailable(shard: number): boolean {
     const remote = this.remoteOf(shard)
-    return remote ? remote.isTroubled : this.#options.replica.raft.leaderId === null
+    return remote ? remote.isUnavailable : this.#options.replica.raft.leaderId === null
   }
 
   /** null if the shard's requests are served here. */
@@ -113,7 +113,7 @@ export class Destinations {
       ...this.#options,
       shard,
       self: self.id,
-      tally: replica.tally,
+      metrics: replica.metrics,
       view: () => this.viewOf(shard),
       discoverLeader: () => discoverLeader(shard),
       epoch: () => this.routes.epochOf(shard),

@@ -16,7 +16,7 @@ import { type FoundItems, RemoteReads } from './remote-reads.ts'
 const ASK_MS = 50
 
 export interface RemoteShardOptions
-  extends Pick<ForwarderOptions, 'tally' | 'requestTimeoutMs' | 'epoch' | 'onMoved' | 'send'> {
+  extends Pick<ForwarderOptions, 'metrics' | 'requestTimeoutMs' | 'epoch' | 'onMoved' | 'send'> {
   readonly io: Io
   readonly shard: number
   readonly self: ServerId
@@ -58,7 +58,7 @@ export class RemoteShard {
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     this.#writes.write(command, waiter, nowMs, deadlineMs)
-    if (this.isTroubled) this.#wake() // to discover the leader
+    if (this.isUnavailable) this.#wake() // to discover the leader
   }
 
   /** @param done Receives the results for at least some keys, or the reason for a failure. */
@@ -81,7 +81,7 @@ export class RemoteShard {
     this.#arm()
   }
 
-  get isTroubled(): boolean {
+  get isUnavailable(): boolean {
     return this.#leadership.leaderId === null
   }
 
@@ -169,7 +169,7 @@ export class RemoteShard {
       nowMs,
       `shard ${shard} did not confirm the read within ${requestTimeoutMs} ms`,
     )
-    this.#options.tally.refuse('no_leader', failedCount)
+    this.#options.metrics.refuse('no_leader', failedCount)
     this.send(nowMs)
     this.#options.flush()
     this.#options.onSettled()

@@ -1,7 +1,7 @@
 /** Routes writes to the shards that own their keys, preserving the order of writes to a key. */
-import { hasHash, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
-import { goalOf, hashOfCommand } from '../../../protocol/commands/command-shard.ts'
-import { MOVED_NUMBER } from '../../../protocol/commands/migration-lines.ts'
+import { ownsHash, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
+import { hashOfCommand, routeOfCommand } from '../../../protocol/commands/command-shard.ts'
+import { KEY_MOVED_ERROR } from '../../../protocol/commands/migration-lines.ts'
 import { PlainCommand } from '../../../protocol/commands/plain-commands.ts'
 import {
   isOnceAt,
@@ -73,7 +73,7 @@ export class WriteRouter {
     const { destinations, place, retrySoon } = this.#options
     const { routes } = destinations
     const { client } = waiter
-    const goal = goalOf(command)
+    const goal = routeOfCommand(command)
     const hash = 'hash' in goal ? goal.hash : null
     const shard = 'hash' in goal ? routes.shardOf(goal.hash) : goal.shard
     if (client.openCount === 0) client.routes = routes.version
@@ -106,11 +106,11 @@ export class WriteRouter {
   #reportingShard(command: Buffer, waiter: Waiter): Waiter {
     const hash = hashOfCommand(withoutNumber(command))
     const done = (outcome: WriteOutcome) => {
-      const isMoved = outcome.kind === 'applied' && outcome.reply === MOVED_NUMBER
+      const isMoved = outcome.kind === 'applied' && outcome.reply === KEY_MOVED_ERROR
       const shard =
         isMoved && hash !== null ? this.#options.destinations.routes.shardOf(hash) : null
       if (shard === null) waiter.done(outcome)
-      else waiter.done({ ...outcome, reply: `${MOVED_NUMBER} ${shard}` } as WriteOutcome)
+      else waiter.done({ ...outcome, reply: `${KEY_MOVED_ERROR} ${shard}` } as WriteOutcome)
     }
     return waiterOf(waiter.client, done, waiter.count)
   }
@@ -170,7 +170,7 @@ export class WriteRouter {
     for (let at = 0; at < commands.length; at = plain.end) {
       if (!plain.readFirst(commands, at, commands.length)) return false
       const hash = hashOfBytes(commands, plain.keyStart, plain.keyEnd)
-      if (!hasHash(shard, hash)) return false
+      if (!ownsHash(shard, hash)) return false
     }
     return true
   }

@@ -1,8 +1,8 @@
 /** Exchanges leaders, membership, shard state and liveness between servers of different shards. */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
-import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
-import type { PeerMessage, ShardNews, ShardView } from '../../peers/peer-messages.ts'
+import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
+import type { PeerMessage, ShardGossip, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { progressMark } from '../migration/reshard.ts'
@@ -16,7 +16,7 @@ export interface GossipOptions {
   readonly io: Io
   readonly self: ServerId
   /** The shard count may change. */
-  readonly place: ShardPlace
+  readonly place: ShardPosition
   /** The replica of this server's own shard. */
   readonly replica: Replica
   readonly group: string
@@ -102,7 +102,7 @@ export class Gossip {
 
   // ---------------------------------------------------------------- receiving
 
-  receive({ from, asks, views }: ShardNews): void {
+  receive({ from, asks, views }: ShardGossip): void {
     const { table, onAddresses, onLeaders } = this.#options
     this.markAlive(from)
     let hasChanged = false
@@ -185,7 +185,7 @@ export class Gossip {
   /** @param asks Whether the recipients should reply with their own views. */
   sendToShard(shard: number, asks: boolean): void {
     const { table, place, self } = this.#options
-    const view = shard === place.index ? table.toldOfOwn : table.view(shard)
+    const view = shard === place.index ? table.reportedOwnView : table.view(shard)
     for (const { id } of view?.members ?? []) if (id !== self) this.#send(id, asks)
   }
 

@@ -7,14 +7,14 @@
 import type { Io } from '../../../io/io.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../../protocol/checked-line.ts'
-import type { ShardPlace } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
 import type { ShardView } from '../../peers/peer-messages.ts'
 
 const NAME = 'shard'
 const LINE = /^shard (\d+) (\d+) (\[.*\])$/
 
 export interface KnownShards {
-  readonly place: ShardPlace
+  readonly place: ShardPosition
   readonly views: readonly ShardView[]
 }
 

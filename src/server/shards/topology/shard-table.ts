@@ -48,7 +48,7 @@ export class ShardTable {
     return (groups[shard] ?? origin) === origin && !ended.includes(origin)
   }
 
-  get toldOfOwn(): ShardView | null {
+  get reportedOwnView(): ShardView | null {
     return this.#toldOfOwn
   }
 

@@ -223,12 +223,12 @@ test('corruption is located where startup locates it, whichever byte is flipped'
       const { damage, survey } = await surveyOf(disk)
       const next = harness.fork(disk)
       await next.openOnly()
-      const { damage: found, owed } = next.summary
+      const { corruption: found, repairTarget } = next.summary
       expect(damage.map(({ kind, what, ...place }) => place)).toEqual(found ? [found] : [])
       if (found) damagedCount++
       // Until another server has brought it, this one owes it.
       const after = await surveyOf(disk)
-      expect(after.survey.owed).toEqual(owed)
+      expect(after.survey.repairTarget).toEqual(repairTarget)
       expect(survey.segmentCount).toBeGreaterThan(0)
       await next.close()
     }

@@ -7,12 +7,12 @@ import { type FileReport, verify } from '../../../../src/server/inspect/verify.t
 import { VoteFile } from '../../../../src/server/log/vote-file.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
-import { appendTo, type Made, makeData } from '../../../support/server/inspect/data.ts'
+import { appendTo, type DataOptions, makeData } from '../../../support/server/inspect/data.ts'
 
 const DATA = 'data'
 const GROUP = `${DATA}/groups/0`
 
-async function madeDisk(made: Made = {}): Promise<MemoryDisk> {
+async function madeDisk(made: DataOptions = {}): Promise<MemoryDisk> {
   const disk = new MemoryDisk()
   await makeData(disk, DATA, made)
   return disk
@@ -28,7 +28,7 @@ async function verified(disk: MemoryDisk, directory = DATA) {
   })
   expect(disk.mutationCount).toBe(before)
   const damage = findings.filter(({ kind }) => kind === 'damage')
-  expect(verdict.damageCount).toBe(damage.length)
+  expect(verdict.corruptionCount).toBe(damage.length)
   return { files, findings, damage, verdict }
 }
 
@@ -83,7 +83,7 @@ test('intact data passes, with one line per file', async () => {
     `${GROUP}/log/000000000004.log: entry 8, 2 seals, n bytes`,
     `${DATA}/vote: term 2, vote for a; 2 of 2 copies good`,
   ])
-  expect(verdict).toEqual({ damageCount: 0, lastIndex: 8, commitIndex: 4 })
+  expect(verdict).toEqual({ corruptionCount: 0, lastIndex: 8, commitIndex: 4 })
 })
 
 test('subdirectories can be verified, including the group directory of a recovered cluster', async () => {
@@ -236,7 +236,7 @@ test('random bytes anywhere produce only a corruption report or a note', async (
 })
 
 describe('inconsistent files', () => {
-  const CASES: readonly (readonly [why: string, made: Made, expected: RegExp])[] = [
+  const CASES: readonly (readonly [why: string, made: DataOptions, expected: RegExp])[] = [
     [
       'a vote of before the log',
       { vote: { term: 1, vote: '' } },
@@ -327,7 +327,7 @@ describe('a log that continued after corruption', () => {
   test('passes once it is fully repaired', async () => {
     const { findings, verdict } = await verified(await reopened([6, 7]))
     expect(findings).toMatchObject([{ kind: 'note', index: 6 }])
-    expect(verdict).toMatchObject({ damageCount: 0, lastIndex: 7 })
+    expect(verdict).toMatchObject({ corruptionCount: 0, lastIndex: 7 })
   })
 })
 
@@ -347,7 +347,7 @@ describe('snapshots', () => {
       ['note', `${GROUP}/snapshot`],
       ['note', `${GROUP}/snapshot.part`],
     ])
-    expect(verdict.damageCount).toBe(0)
+    expect(verdict.corruptionCount).toBe(0)
   })
 
   test('a corrupt snapshot is reported', async () => {
@@ -359,7 +359,7 @@ describe('snapshots', () => {
   test('a log that begins after a snapshot is valid, whatever precedes it', async () => {
     const disk = await madeDisk({
       keystore: { index: 20, term: 3 },
-      beginsBehind: [3, 20],
+      beginsAfter: [3, 20],
       vote: { term: 3, vote: '' },
     })
     const { findings, verdict } = await verified(disk)
@@ -398,6 +398,6 @@ describe('leftovers of a crash are only notes', () => {
     expect(findings.map(({ kind, path }) => [kind, path])).toEqual(
       paths.map((path) => ['note', path]),
     )
-    expect(verdict.damageCount).toBe(0)
+    expect(verdict.corruptionCount).toBe(0)
   })
 })

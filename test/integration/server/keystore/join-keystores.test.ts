@@ -1,6 +1,6 @@
 /** Merging the keystore files of several shards: expiry times, sequence numbers and sessions. */
 import { expect, test } from 'vitest'
-import { movesOf } from '../../../../src/protocol/cluster/shard-map.ts'
+import { migrationStateOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import { type Item, STALE } from '../../../../src/server/keystore/item-store.ts'
 import { joinKeystores, type KeystorePart } from '../../../../src/server/keystore/join-keystores.ts'
 import {
@@ -129,7 +129,7 @@ test('settings that only some shards have applied', async () => {
 
 test('the merged index exceeds the CAS uniques that a shard continued from another shard', async () => {
   const place = { index: 1, count: 2 }
-  const shard = { ...place, moves: { ...movesOf(place), firstPlace: 256e10 } }
+  const shard = { ...place, moves: { ...migrationStateOf(place), firstPlace: 256e10 } }
   const { header } = await join(
     { items: [] },
     { items: [], header: { config: { ...headerOf(1).config, shard } } },

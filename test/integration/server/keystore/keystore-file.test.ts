@@ -12,7 +12,7 @@ import {
   WON,
 } from '../../../../src/server/keystore/item-store.ts'
 import {
-  KeystoreDamagedError,
+  KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
   readKeystoreHeader,
@@ -290,7 +290,7 @@ describe('formats', () => {
   ])('a file with %s is corrupt', async (_, first, lines) => {
     const disk = await emptyDisk()
     disk.put(PATH, fileOf(first, lines))
-    await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+    await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
   })
 
   test('the header comes with each item', async () => {
@@ -316,10 +316,10 @@ describe('the first line alone', () => {
     const disk = await written(SMALL)
     const bytes = disk.bytes(PATH)
     disk.put(PATH, bytes.subarray(0, bytes.indexOf('\n')))
-    await expect(readKeystoreHeader(disk, PATH)).rejects.toThrow(KeystoreDamagedError)
+    await expect(readKeystoreHeader(disk, PATH)).rejects.toThrow(KeystoreCorruptError)
     disk.put(PATH, bytes)
     disk.flipBit(PATH, 12)
-    await expect(readKeystoreHeader(disk, PATH)).rejects.toThrow(KeystoreDamagedError)
+    await expect(readKeystoreHeader(disk, PATH)).rejects.toThrow(KeystoreCorruptError)
   })
 })
 
@@ -336,7 +336,7 @@ describe('corruption', () => {
         for (let bit = 0; bit < 8; bit++) {
           const damaged = disk.crash(KEEP)
           damaged.flipBit(PATH, offset, bit)
-          await expect(read(damaged)).rejects.toThrow(KeystoreDamagedError)
+          await expect(read(damaged)).rejects.toThrow(KeystoreCorruptError)
         }
       }
     },
@@ -351,7 +351,7 @@ describe('corruption', () => {
         const damaged = Buffer.from(bytes)
         damaged[offset] = value
         disk.put(PATH, damaged)
-        await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+        await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
       }
     }
   })
@@ -361,7 +361,7 @@ describe('corruption', () => {
     const bytes = disk.bytes(PATH)
     for (let length = 0; length < bytes.length; length++) {
       disk.put(PATH, bytes.subarray(0, length))
-      await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+      await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
       await expect(read(disk)).rejects.toThrow(PATH)
     }
   })
@@ -376,7 +376,7 @@ describe('corruption', () => {
       [Buffer.alloc(300_000), '300000 bytes'],
     ] as const) {
       disk.put(PATH, Buffer.concat([bytes, more]))
-      await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+      await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
       await expect(read(disk)).rejects.toThrow(
         `${PATH}: ${byteCount} after its end at byte ${length}`,
       )
@@ -397,7 +397,7 @@ describe('corruption', () => {
     ]) {
       const disk = await emptyDisk()
       disk.put(PATH, Buffer.from(changed.join('\n'), 'latin1'))
-      await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+      await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
     }
   })
 
@@ -411,7 +411,7 @@ describe('corruption', () => {
     for (let at = 1; at < 20; at++) {
       const offset = Math.floor((length * at) / 20)
       disk.flipBit(PATH, offset)
-      await expect(read(disk)).rejects.toThrow(KeystoreDamagedError)
+      await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
       disk.flipBit(PATH, offset)
     }
     expect((await read(disk))?.items).toHaveLength(3000)
@@ -428,7 +428,7 @@ describe('corruption', () => {
         readBytes += byteCount
       })
       const reading = readKeystore(counting, PATH, () => {})
-      await expect(reading).rejects.toThrow(KeystoreDamagedError)
+      await expect(reading).rejects.toThrow(KeystoreCorruptError)
       expect(readBytes).toBeLessThanOrEqual(512 * 1024)
     }
   })

@@ -144,8 +144,8 @@ test.each(CONFIGS)('any commands at any times, a keystore file in between: %j', 
         expect(place).toBeGreaterThan(lastPlace)
         lastPlace = place
       }
-      expect(first.appliedPlace).toBeGreaterThanOrEqual(lastPlace)
-      lastPlace = first.appliedPlace
+      expect(first.appliedSequence).toBeGreaterThanOrEqual(lastPlace)
+      lastPlace = first.appliedSequence
     }
   })
   await fc.assert(property, { seed: 1, numRuns: isGroup ? 200 : 400 })

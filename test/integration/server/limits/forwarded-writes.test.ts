@@ -1,6 +1,6 @@
 /** Forwarded writes and idempotent client writes while disks are low on space. */
 import { expect, test } from 'vitest'
-import { takesEntries } from '../../../../src/server/limits/capacity-rules.ts'
+import { acceptsEntries } from '../../../../src/server/limits/capacity-rules.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
 import { CONFIG, createDisks, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
@@ -15,7 +15,7 @@ test.each(['', 'by 513 1 0 1\r\n', 'once 513 1 0\r\n', 'by 513 1 0 1\r\nonce 513
     const space = { reserveBytes: 160, dataBytes: 40, freeBytes: 79 }
     const entries = [{ body: Buffer.from(`${line}delete k\r\n`) }]
     const rest = { fileBytes: 0, isFileUnderWay: false }
-    expect(takesEntries('low', { ...space, ...rest }, 20, entries)).toBe(true)
+    expect(acceptsEntries('low', { ...space, ...rest }, 20, entries)).toBe(true)
   },
 )
 

@@ -3,7 +3,7 @@
  * units. Runs in simulated time on in-memory disks.
  */
 import { expect, test } from 'vitest'
-import { DEFAULT_RETURNING } from '../../../../src/server/members/catching-up.ts'
+import { DEFAULT_CATCH_UP } from '../../../../src/server/members/catching-up.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import {
@@ -115,7 +115,7 @@ test('a server that waits for space can stop, and has all data after a restart',
 
 test('the log is retained for a follower only while that causes no refusals', async () => {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: 20_000 })
-  world.returning = { ...DEFAULT_RETURNING, nearBytes: 50_000 }
+  world.returning = { ...DEFAULT_CATCH_UP, nearBytes: 50_000 }
   // Of this 2 MiB are the reserve.
   for (const disk of world.disks.values()) disk.freeBytes = async () => 2_600_000 - disk.usedBytes
   for (const id of IDS) await world.start(id)

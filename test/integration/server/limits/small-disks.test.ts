@@ -108,7 +108,7 @@ test('a clean stop while discarding the log leaves nothing to repair', async () 
     await world.advance(waitMs)
     await world.stop('c')
     await world.start('c')
-    expect(world.node('c').raft.log.owedIndex).toBe(0)
+    expect(world.node('c').raft.log.repairIndex).toBe(0)
   }
 })
 
@@ -125,8 +125,8 @@ test('a crash while discarding the log loses nothing', async () => {
     world.kill('c')
     resize(world.disks.get('c') as MemoryDisk, 2.5 * DATA_BYTES)
     await world.start('c')
-    owedCounts.add(world.node('c').raft.log.owedIndex)
-    await world.until(() => world.node('c').raft.log.owedIndex === 0 && areSame(world))
+    owedCounts.add(world.node('c').raft.log.repairIndex)
+    await world.until(() => world.node('c').raft.log.repairIndex === 0 && areSame(world))
   }
   expect(owedCounts.size).toBeGreaterThan(1) // before and behind the new keystore file
 })

@@ -5,7 +5,7 @@ import { checkedLine } from '../../../../src/protocol/checked-line.ts'
 import { LogStore, type LogStoreOptions } from '../../../../src/server/log/log-store.ts'
 import { RecordReader, RecordWriter } from '../../../../src/server/log/record.ts'
 import type { ReadableFile } from '../../../../src/server/log/segment.ts'
-import { LogDamagedError } from '../../../../src/server/log/stored-entries.ts'
+import { LogCorruptError } from '../../../../src/server/log/stored-entries.ts'
 import { NO_ENTRY } from '../../../../src/server/raft/term-runs.ts'
 import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
 import {
@@ -396,7 +396,7 @@ describe('reading', () => {
     await settle()
     const offset = harness.disk.bytes(segmentPath(1)).indexOf('set key2')
     harness.disk.flipBit(segmentPath(1), offset)
-    await expect(harness.log.read(1, 3, Infinity)).rejects.toThrow(LogDamagedError)
+    await expect(harness.log.read(1, 3, Infinity)).rejects.toThrow(LogCorruptError)
     await expect(harness.log.read(1, 3, Infinity)).rejects.toThrow(/000000000001\.log.*entry 2 /)
     await harness.checkRead(1, 1)
   })
@@ -569,7 +569,7 @@ describe('reopening', () => {
     await expect(LogStore.open({ ...options, clusterId: 'cluster-2' })).rejects.toThrow(
       /000000000001\.log: belongs to cluster cluster-1, group 0/,
     )
-    await expect(LogStore.open({ ...options, group: 1 })).rejects.toThrow(LogDamagedError)
+    await expect(LogStore.open({ ...options, group: 1 })).rejects.toThrow(LogCorruptError)
   })
 
   test('a log of another format is refused, and named', async () => {
@@ -632,7 +632,7 @@ describe('many segments', () => {
       await settle()
     }
     harness.commit(81)
-    harness.cut(80)
+    harness.compact(80)
     await settle()
     await harness.checkRead(81, 100)
     expect((await segments(harness.disk)).length).toBeLessThan(15)
@@ -724,14 +724,14 @@ describe('crash', () => {
     ...story.slice(0, 4),
     (harness) => harness.append(300, 40),
     (harness) => harness.commit(6),
-    (harness) => harness.cut(2),
+    (harness) => harness.compact(2),
     (harness) => harness.append(400, 30),
-    (harness) => harness.cut(6),
+    (harness) => harness.compact(6),
     (harness) => harness.supersede(8, 500, 10),
     (harness) => harness.append(60),
     reopen,
     (harness) => harness.commit(9),
-    (harness) => harness.cut(9),
+    (harness) => harness.compact(9),
     (harness) => harness.append(200, 10),
     (harness) => harness.timers.fire(),
   ]
@@ -749,7 +749,7 @@ describe('crash', () => {
     },
     (harness) => harness.append(20, 30),
     (harness) => harness.commit(24),
-    (harness) => harness.cut(24),
+    (harness) => harness.compact(24),
     reopen,
     (harness) => harness.reset(40),
   ]
@@ -767,8 +767,8 @@ describe('crash', () => {
 
   /** What the next start must find again; what is cut off may differ. */
   function lasting({ summary, covered }: LogHarness) {
-    const { lastIndex, owed, damage } = summary
-    return covered.index === 0 ? summary : { lastIndex, owed, damage }
+    const { lastIndex, repairTarget, corruption } = summary
+    return covered.index === 0 ? summary : { lastIndex, repairTarget, corruption }
   }
 
   test.each(STORIES)(
@@ -990,10 +990,10 @@ describe('corruption', () => {
       const at = starts.findLastIndex((start) => start <= flipped)
       // The first seal stands before entry 3.
       const [index = 0, offset] = [[1, 2, 3, 3][at], starts[at]]
-      const owed = { term: 1, index: 5 }
-      for (const damage of [{ path: segmentPath(1), offset, index }, null]) {
+      const repairTarget = { term: 1, index: 5 }
+      for (const corruption of [{ path: segmentPath(1), offset, index }, null]) {
         const { log, summary } = await open(disk)
-        expect(summary).toMatchObject({ lastIndex: index - 1, owed, damage })
+        expect(summary).toMatchObject({ lastIndex: index - 1, repairTarget, corruption })
         const found = await log.read(1, index - 1, Infinity)
         expect(found.map((entry) => entry.index)).toEqual([1, 2].slice(0, index - 1))
         await log.close()
@@ -1044,8 +1044,12 @@ describe('corruption', () => {
         const disk = harness.disk.crash(KEEP)
         disk.flipBit(segmentPath(1), offset, bit)
         const { summary } = await open(disk)
-        const damage = { path: segmentPath(1), offset: 0, index: 1 }
-        expect(summary).toMatchObject({ lastIndex: 0, owed: { term: 1, index: 5 }, damage })
+        const corruption = { path: segmentPath(1), offset: 0, index: 1 }
+        expect(summary).toMatchObject({
+          lastIndex: 0,
+          repairTarget: { term: 1, index: 5 },
+          corruption,
+        })
       }
     }
   })
@@ -1065,7 +1069,7 @@ describe('corruption', () => {
         const disk = harness.disk.crash(KEEP)
         disk.flipBit(segmentPath(2), offset, bit)
         const { summary } = await open(disk)
-        expect(summary).toMatchObject({ lastIndex: 1, owed: { term: 1, index: 2 } })
+        expect(summary).toMatchObject({ lastIndex: 1, repairTarget: { term: 1, index: 2 } })
       }
     }
   })
@@ -1077,18 +1081,18 @@ describe('corruption', () => {
     harness.append(10)
     await settle()
     expect(await segments(harness.disk)).toHaveLength(2)
-    const owed = { term: 1, index: 6 }
+    const repairTarget = { term: 1, index: 6 }
     const damaged = harness.disk.crash(KEEP)
     damaged.flipBit(segmentPath(1), damaged.bytes(segmentPath(1)).indexOf('set key2'))
     expect((await open(damaged)).summary).toMatchObject({
-      ...{ lastIndex: 1, owed },
-      damage: { path: segmentPath(1), index: 2 },
+      ...{ lastIndex: 1, repairTarget },
+      corruption: { path: segmentPath(1), index: 2 },
     })
     const missing = harness.disk.crash(KEEP)
     await missing.remove(segmentPath(1))
     expect((await open(missing)).summary).toMatchObject({
-      ...{ lastIndex: 0, owed },
-      damage: { path: segmentPath(2), offset: 0, index: 1 },
+      ...{ lastIndex: 0, repairTarget },
+      corruption: { path: segmentPath(2), offset: 0, index: 1 },
     })
   })
 
@@ -1105,7 +1109,7 @@ describe('corruption', () => {
     await harness.close()
     harness.disk.flipBit(segmentPath(1), harness.disk.bytes(segmentPath(1)).indexOf('set key2'))
     await harness.openOnly()
-    expect(harness.summary).toMatchObject({ lastIndex: 1, owed: { term: 1, index: 6 } })
+    expect(harness.summary).toMatchObject({ lastIndex: 1, repairTarget: { term: 1, index: 6 } })
     expect(await harness.heal()).toBe(true)
     harness.append(10)
     await settle()
@@ -1117,7 +1121,7 @@ describe('corruption', () => {
     // Until a keystore covers it, the damaged segment stays.
     expect((await segments(harness.disk))[0]).toBe('000000000001.log')
     harness.commit(7)
-    harness.cut(7)
+    harness.compact(7)
     await harness.close()
     await harness.open()
     expect((await segments(harness.disk)).length).toBeLessThan(3)
@@ -1136,15 +1140,15 @@ describe('corruption', () => {
     disk.flipBit(segmentPath(1), disk.bytes(segmentPath(1)).indexOf('set key2'))
     for (const entry of entries.slice(1)) {
       const { log, summary } = await open(disk, { segmentBytes: 160 })
-      const owed = { term: 1, index: 6 }
-      expect(summary).toMatchObject({ lastIndex: entry.index - 1, owed })
-      expect(log.cutTo(1)).toBe(0) // nothing goes while something is owed
+      const repairTarget = { term: 1, index: 6 }
+      expect(summary).toMatchObject({ lastIndex: entry.index - 1, repairTarget })
+      expect(log.cutTo(1)).toBe(0) // nothing goes while something is repairTarget
       log.append([entry])
       await settle()
       disk = disk.crash(LOSE)
     }
     const { log, summary } = await open(disk, { segmentBytes: 160 })
-    expect(summary).toMatchObject({ lastIndex: 6, owed: NO_ENTRY, damage: null })
+    expect(summary).toMatchObject({ lastIndex: 6, repairTarget: NO_ENTRY, corruption: null })
     const found = await log.read(1, 6, Infinity)
     expect(found.map(({ record }) => `${record}`)).toEqual(entries.map(({ record }) => `${record}`))
   })
@@ -1157,7 +1161,7 @@ describe('corruption', () => {
     for (let index = 6; index < 9; index++) {
       await harness.close()
       await harness.openOnly()
-      expect(harness.summary).toMatchObject({ lastIndex: index - 1, owed: NO_ENTRY })
+      expect(harness.summary).toMatchObject({ lastIndex: index - 1, repairTarget: NO_ENTRY })
       harness.append(10)
       await settle()
       expect(harness.reports.at(-1)?.index).toBe(index)
@@ -1174,7 +1178,7 @@ describe('corruption', () => {
       await settle()
       expect(await segments(harness.disk)).toHaveLength(isCut ? 1 : 2)
       const { summary } = await open(harness.disk.crash(LOSE))
-      expect(summary).toMatchObject({ lastIndex: isCut ? 0 : 5, owed: base })
+      expect(summary).toMatchObject({ lastIndex: isCut ? 0 : 5, repairTarget: base })
     }
   })
 
@@ -1187,7 +1191,7 @@ describe('corruption', () => {
       disk.flipBit(segmentPath(1), offset, offset % 8)
       for (let round = 0; round < 2; round++) {
         const { log, summary } = await open(disk, { covered })
-        expect(summary).toMatchObject({ lastIndex: 5, owed: NO_ENTRY })
+        expect(summary).toMatchObject({ lastIndex: 5, repairTarget: NO_ENTRY })
         await log.close()
       }
     }
@@ -1220,7 +1224,7 @@ describe('corruption', () => {
     const offset = harness.disk.bytes(segmentPath(1)).lastIndexOf('set key3')
     harness.disk.flipBit(segmentPath(1), offset)
     await harness.openOnly()
-    expect(harness.summary).toMatchObject({ lastIndex: 5, owed: { term: 2, index: 5 } })
+    expect(harness.summary).toMatchObject({ lastIndex: 5, repairTarget: { term: 2, index: 5 } })
     expect((await harness.log.read(5, 5, Infinity)).map(({ term }) => term)).toEqual([1])
     expect(await harness.heal()).toBe(true)
     await harness.close()
@@ -1307,7 +1311,7 @@ describe('scrub', () => {
         const found = await harness.log.scrub(asItIs)
         const next = harness.fork(harness.disk.kill())
         await next.openOnly()
-        expect(found).toEqual(next.summary.damage)
+        expect(found).toEqual(next.summary.corruption)
         if (found) damagedCount++
       }
     }
@@ -1346,7 +1350,7 @@ describe('scrub', () => {
       waiting.shift()?.()
     }
     await write()
-    harness.cut(harness.commitIndex)
+    harness.compact(harness.commitIndex)
     await settle()
     expect(isOver).toBe(false)
     waiting.shift()?.()
@@ -1630,7 +1634,7 @@ describe('against a model', () => {
       }
       case 'cut': {
         await settle()
-        return harness.cut(harness.commitIndex)
+        return harness.compact(harness.commitIndex)
       }
       case 'reset': {
         if (action.ahead % 2 === 0) await settle() // else something is on its way
@@ -1646,14 +1650,14 @@ describe('against a model', () => {
           harness.disk.flipBit(path, action.at % harness.disk.bytes(path).length, action.bit)
         } else harness.loseKeystore()
         await harness.openOnly()
-        const { owed } = harness.summary
+        const { repairTarget } = harness.summary
         for (let count = 0; count < action.startCount; count++) {
           harness.log.cutTo(harness.covered.index)
           await settle()
           const { disk } = harness
           harness.restartOn(count === 0 ? disk.crash(LOSE) : disk.kill())
           await harness.openOnly()
-          expect(harness.summary.owed).toEqual(owed)
+          expect(harness.summary.repairTarget).toEqual(repairTarget)
         }
         if (await harness.heal()) outcomes.healed++
         else outcomes.harmless++

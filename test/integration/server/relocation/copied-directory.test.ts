@@ -19,11 +19,11 @@ const SETTINGS: Settings = {
   slowness: SLOWNESS,
   evictAfterMs: 60_000,
   segmentBytes: 1_000_000,
-  snapshotPieceBytes: 100_000,
+  snapshotChunkBytes: 100_000,
   oldRatio: 0,
   oldProtocol: 6,
   scrubIntervalMs: 1_000_000,
-  gatherBytes: 0,
+  batchBytes: 0,
 }
 
 class RelocationCluster {
@@ -64,17 +64,17 @@ class RelocationCluster {
   }
 
   get leader(): ServerProcess | undefined {
-    return this.servers.find(({ node }) => node?.raft.role === 'leader')
+    return this.servers.find(({ replica }) => replica?.raft.role === 'leader')
   }
 
   get follower(): ServerProcess {
-    const found = this.servers.find(({ node }) => node?.raft.role === 'follower')
+    const found = this.servers.find(({ replica }) => replica?.raft.role === 'follower')
     if (!found) throw new Error('no follower')
     return found
   }
 
   get voterCount(): number {
-    return this.leader?.node?.raft.config.members.filter(({ voter }) => voter).length ?? 0
+    return this.leader?.replica?.raft.config.members.filter(({ voter }) => voter).length ?? 0
   }
 
   run(ms: number): Promise<void> {
@@ -99,9 +99,11 @@ class RelocationCluster {
   }
 
   /** Whether a server has what its leader has. */
-  follows({ node }: ServerProcess): boolean {
-    const commitIndex = this.leader?.node?.raft.log.commitIndex ?? Infinity
-    return node?.raft.leaderId === this.leader?.id && node?.machine.appliedIndex === commitIndex
+  follows({ replica }: ServerProcess): boolean {
+    const commitIndex = this.leader?.replica?.raft.log.commitIndex ?? Infinity
+    return (
+      replica?.raft.leaderId === this.leader?.id && replica?.machine.appliedIndex === commitIndex
+    )
   }
 }
 
@@ -118,7 +120,7 @@ test.each([false, true])(
     expect(cluster.ends[0]).toMatch(
       `${copy.host.name}: another process runs as server ${follower.id}, at ${follower.host.name}:6001`,
     )
-    expect(copy.node).toBe(null)
+    expect(copy.replica).toBe(null)
     expect(cluster.follows(follower)).toBe(true)
   },
 )
@@ -150,9 +152,9 @@ test('if a voter is down, a moved server waits, reports it, and an operator can 
   const moved = cluster.copy(server)
   moved.startAfter(0)
   await cluster.run(10_000)
-  expect(moved.node).toBe(null)
-  expect(moved.server?.gateway.whyNothingHere).toContain(`waits until ${gone.id} confirms`)
-  expect(moved.server?.gateway.whyNothingHere).toContain('store moved data')
+  expect(moved.replica).toBe(null)
+  expect(moved.server?.gateway.whyNoLocalReads).toContain(`waits until ${gone.id} confirms`)
+  expect(moved.server?.gateway.whyNoLocalReads).toContain('store moved data')
   expect(cluster.leader).toBe(undefined)
 
   moved.kill(NEVER_MS)
@@ -181,7 +183,7 @@ test('a server at a new address announces it to its peers when no load balancer 
   const moved = cluster.copy(follower)
   moved.startAfter(0)
   await cluster.until(() => cluster.follows(moved), 12_000)
-  const sip = () => moved.node?.raft.config.members.find(({ id }) => id === moved.id)?.sip
+  const sip = () => moved.replica?.raft.config.members.find(({ id }) => id === moved.id)?.sip
   await cluster.until(() => sip() === moved.host.name)
 })
 
@@ -201,7 +203,7 @@ test('of two servers that cannot detect that they are copies, the later one is s
   // What that one acknowledged meanwhile the copy has not: once it is gone others have to say so.
   follower.kill(NEVER_MS)
   copy.startAfter(0)
-  await cluster.until(() => copy.server?.gateway.whyNothingHere?.includes('confirm') === true)
+  await cluster.until(() => copy.server?.gateway.whyNoLocalReads?.includes('confirm') === true)
   await cluster.until(() => cluster.follows(copy))
 })
 
@@ -258,7 +260,7 @@ test.each([
     third.kill(NEVER_MS)
     const outcomes: string[] = []
     const waiter = waiterOf(new ClientState(), ({ kind }) => void outcomes.push(kind))
-    cluster.leader?.node?.write(Buffer.from('set k 0 0 1\r\nx\r\n'), waiter)
+    cluster.leader?.replica?.write(Buffer.from('set k 0 0 1\r\nx\r\n'), waiter)
     await cluster.until(() => outcomes.length > 0)
     expect(outcomes).toEqual(['applied'])
 
@@ -267,6 +269,6 @@ test.each([
     await cluster.run(20_000)
     expect(cluster.leader).toBe(undefined)
     for (const server of [leader, moved]) server.startAfter(0)
-    await cluster.until(() => third.node?.machine.get('k') !== undefined)
+    await cluster.until(() => third.replica?.machine.get('k') !== undefined)
   },
 )

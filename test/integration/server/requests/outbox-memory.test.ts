@@ -24,7 +24,7 @@ async function heldAfter(protocol: number): Promise<number> {
   await member.joinVoters('b', 1, protocol)
   const write = (bytes: number) => {
     const set = Buffer.from(`set k 0 0 ${bytes}\r\n${'x'.repeat(bytes)}\r\n`)
-    member.node.write(
+    member.replica.write(
       set,
       waiterOf(new ClientState(), () => {}),
     )
@@ -33,7 +33,7 @@ async function heldAfter(protocol: number): Promise<number> {
   await member.machine.advance(10)
   const id = member.sent('forward')[0]?.requests[0]?.id ?? 0
   const outcome = { kind: 'applied', reply: 'OPEN', index: 513 } as const
-  member.node.receive({ type: 'forwardResp', from: 'b', to: 'me', results: [{ id, outcome }] })
+  member.replica.receive({ type: 'forwardResp', from: 'b', to: 'me', results: [{ id, outcome }] })
   const before = await heldBytes()
   // The leader lives, but commits nothing: its followers' disks are full, or hang.
   for (let at = 0; at < 100; at++) {

@@ -65,7 +65,7 @@ for (const dead of ['leader', 'followers'] as const) {
     const seen: (boolean | undefined)[] = []
     for (let at = 0; at < 20; at++) {
       await cluster.pass(130)
-      seen.push(server.server?.gateway.isTroubled(lost))
+      seen.push(server.server?.gateway.isUnavailable(lost))
     }
     expect(seen).toEqual(seen.map(() => true))
     const client = cluster.connect(server)
@@ -199,7 +199,7 @@ test('outcomes of writes refused for lack of space are discarded while other wri
   expect(client.replies).toMatch(
     /^SERVER_ERROR out of memory storing object\r\n(NOT_FOUND\r\n){60}$/,
   )
-  const kept = [...(leader.node?.machine.sessions.encoded() ?? [])].map(([, text]) => {
+  const kept = [...(leader.replica?.machine.sessions.encoded() ?? [])].map(([, text]) => {
     return JSON.parse(text).outcomes.length
   })
   expect(Math.max(...kept)).toBeLessThan(5)

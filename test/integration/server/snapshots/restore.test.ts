@@ -164,12 +164,12 @@ async function checkStart({ entries, commitIndex, states }: Scene, disk: MemoryD
     expect(log.termAt(index)).toBe(term)
     const isSame = entries[index - 1]?.record.equals(record)
     // What had been replaced may be back in its place where it was not committed.
-    if (!isSame) expect(log.isOwing && index > log.commitIndex).toBe(true)
+    if (!isSame) expect(log.needsRepair && index > log.commitIndex).toBe(true)
   }
-  if (log.isOwing) expect(warnings.join('\n')).toMatch(/must be replicated from another server/)
+  if (log.needsRepair) expect(warnings.join('\n')).toMatch(/must be replicated from another server/)
   else expect(log.last).toMatchObject({ term: last.term, index: last.index })
   await store.close()
-  return log.isOwing ? 'owing' : 'whole'
+  return log.needsRepair ? 'owing' : 'whole'
 }
 
 /** Each byte of one file in turn, and what comes of it. */

@@ -61,7 +61,7 @@ export const ITEMS: readonly (readonly [string, Item])[] = [
   ],
 ]
 
-export interface Made {
+export interface DataOptions {
   readonly keystore?: {
     readonly index: number
     readonly term: number
@@ -73,11 +73,15 @@ export interface Made {
   /** false: the log ends with entry 7. */
   readonly lastOpening?: boolean
   /** Resets the log to start after this entry. */
-  readonly beginsBehind?: readonly [term: number, index: number]
+  readonly beginsAfter?: readonly [term: number, index: number]
 }
 
 /** Creates the data of server `a` in `directory`. */
-export async function makeData(disk: Disk, directory: string, made: Made = {}): Promise<void> {
+export async function makeData(
+  disk: Disk,
+  directory: string,
+  made: DataOptions = {},
+): Promise<void> {
   const clusterId = made.clusterId ?? 'c1'
   const group = groupDirectory(directory, 0, clusterId)
   await disk.makeDirectory(`${group}/log`)
@@ -88,8 +92,8 @@ export async function makeData(disk: Disk, directory: string, made: Made = {}): 
   await file.close()
   const openings = made.lastOpening === false ? WRITTEN.slice(0, -1) : WRITTEN
   for (const entries of openings) await writeLog(disk, `${group}/log`, clusterId, entries)
-  if (made.beginsBehind) {
-    const [term, index] = made.beginsBehind
+  if (made.beginsAfter) {
+    const [term, index] = made.beginsAfter
     const { log } = await open(disk, `${group}/log`, clusterId)
     await log.reset({ term, index })
     await log.close()

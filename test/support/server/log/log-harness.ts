@@ -135,7 +135,7 @@ export class LogHarness {
     const { disk, timers } = this
     const { log, summary } = await LogStore.open({
       ...{ disk, timers, directory: DIRECTORY, clusterId: CLUSTER, group: 0 },
-      ...{ covered: this.covered, isCoverNews: this.#isCoveredBySnapshot },
+      ...{ covered: this.covered, isCoveredBySnapshot: this.#isCoveredBySnapshot },
       ...(this.segmentBytes ? { segmentBytes: this.segmentBytes } : {}),
     })
     this.#log = log
@@ -169,7 +169,7 @@ export class LogHarness {
   }
 
   /** Simulates a keystore file at a committed entry, and compacts the log up to that entry. */
-  cut(index: number): void {
+  compact(index: number): void {
     if (index > this.#commitIndex) throw new Error(`${index} is not committed`)
     if (index <= this.covered.index) return
     this.covered = idAt(this.#stable, index)
@@ -206,7 +206,7 @@ export class LogHarness {
 
   /** Checks the newly opened log, and makes its contents the model's state. */
   async check(): Promise<void> {
-    expect(this.summary).toMatchObject({ damage: null, owed: NO_ENTRY })
+    expect(this.summary).toMatchObject({ corruption: null, repairTarget: NO_ENTRY })
     this.#adopt(await this.#readAll())
   }
 
@@ -223,11 +223,11 @@ export class LogHarness {
       base.index >= model.base.index || idsEqual(idAt(found, model.base.index), model.base)
     const isWhole = hasBase && sameEntries(entries, entriesAfter(model, base.index))
     if (isWhole) {
-      expect(this.summary.owed).toEqual(NO_ENTRY)
+      expect(this.summary.repairTarget).toEqual(NO_ENTRY)
       this.#adopt(found)
       return false
     }
-    expect(isUpToDate(this.summary.owed, this.stableLast)).toBe(true)
+    expect(isUpToDate(this.summary.repairTarget, this.stableLast)).toBe(true)
     this.log.onStable = () => {}
     if (hasBase) {
       const differs = (entry: LogEntry) => !idsEqual(entry, idAt(model, entry.index))
@@ -347,8 +347,8 @@ export class LogHarness {
 
 const NOTHING: LogSummary = {
   base: { term: 0, index: 0 },
-  owed: { term: 0, index: 0 },
-  damage: null,
+  repairTarget: { term: 0, index: 0 },
+  corruption: null,
   termRuns: [],
   configs: [],
   lastIndex: 0,

@@ -76,13 +76,13 @@ export class ReplicaStore implements ClientStore {
     this.#remoteReadCount = readCount
   }
 
-  whyNothingHere: string | null = null
+  whyNoLocalReads: string | null = null
 
   canReadNow(): boolean {
     return this.isLeased
   }
 
-  get isDivided(): boolean {
+  get isSharded(): boolean {
     return this.#remoteKey !== null
   }
 
@@ -91,7 +91,7 @@ export class ReplicaStore implements ClientStore {
     failureOf: () => null,
   }
 
-  isTroubled(): boolean {
+  isUnavailable(): boolean {
     return false
   }
 
@@ -165,7 +165,7 @@ export class ReplicaStore implements ClientStore {
     return `remove ${server}\r\nend\r\n`
   }
 
-  handOver(server: string): string {
+  transferLeadership(server: string): string {
     return `waiting ${server}\r\nend\r\n`
   }
 

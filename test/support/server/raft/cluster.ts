@@ -63,7 +63,7 @@ type Detail = 'messages' | 'events'
 export class RaftCluster {
   readonly #servers = new Map<string, Server>()
   #commitDelayMs = 0
-  #gatherBytes = 0
+  #batchBytes = 0
   #network: Message<TestEntry>[] = []
   readonly #cut = new Set<string>()
   #lines: string[] = []
@@ -85,7 +85,7 @@ export class RaftCluster {
         this.#commitDelayMs = Number(id)
         return
       case 'gather':
-        this.#gatherBytes = Number(id)
+        this.#batchBytes = Number(id)
         return
       case 'cluster':
         return this.#create(args.join(' '))
@@ -118,7 +118,7 @@ export class RaftCluster {
       case 'handover':
         return this.#act(id, (raft) => {
           const isFit = (other: string) => rest.length === 0 || rest.includes(other)
-          if (!raft.handOver(isFit)) this.#say('nobody can take over')
+          if (!raft.transferLeadership(isFit)) this.#say('nobody can take over')
         })
       case 'propose':
         return this.#propose(id, rest.join(' '))
@@ -246,7 +246,7 @@ export class RaftCluster {
     server.raft = new Raft<TestEntry>({
       id,
       hardState,
-      log: { ...logState(server.disk, commitIndex), owed: server.owed },
+      log: { ...logState(server.disk, commitIndex), repairTarget: server.owed },
       nowMs,
       wallMs,
       passedMs: nowMs,
@@ -258,7 +258,7 @@ export class RaftCluster {
         ...DEFAULT_TIMING,
         heartbeatMs: 50,
         commitDelayMs: this.#commitDelayMs,
-        gatherBytes: this.#gatherBytes,
+        batchBytes: this.#batchBytes,
       },
     })
   }
@@ -355,7 +355,7 @@ export class RaftCluster {
       config: log.configAt(index),
       timeMs: log.lastTimeMs,
     }
-    this.#act(from, (raft) => raft.snapshotMoved(to))
+    this.#act(from, (raft) => raft.snapshotProgressed(to))
     this.#act(to, (raft) => {
       if (!raft.snapshotReceived(snapshot)) this.#say('no news')
     })
@@ -562,6 +562,6 @@ function describeStatus({ id, raft }: Server): string {
   const { last, commitIndex, stableIndex } = raft.log
   const stable = stableIndex < last.index ? ` stable=${stableIndex}` : ''
   const learner = raft.isVoter ? '' : ' (no vote)'
-  const repair = raft.log.isOwing ? ' (needs repair)' : ''
+  const repair = raft.log.needsRepair ? ' (needs repair)' : ''
   return `${id} ${describeRole(raft)} commit=${commitIndex} last=${describeId(last)}${stable}${learner}${repair}`
 }

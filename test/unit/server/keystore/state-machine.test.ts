@@ -547,7 +547,7 @@ describe('an entry of several commands', () => {
     expect(seen).toEqual([1, 1, 1, 1, 1])
     expect(machine.appliedIndex).toBe(2)
     expect(machine.get('l')).toMatchObject({ casUnique: 514, value: Buffer.from('\r\n') })
-    expect(machine.appliedPlace).toBe(2 * 256 + 255)
+    expect(machine.appliedSequence).toBe(2 * 256 + 255)
   })
 
   test('has the same effect as separate entries, for any number of commands', () => {
@@ -579,7 +579,7 @@ describe('an entry of several commands', () => {
     machine.apply(appliedEntry(1, timeMs, 'config\r\n', { ...GROUPS, protocol: 4 }))
     set('k', 'x')
     expect(machine.get('k')?.casUnique).toBe(2)
-    expect(machine.appliedPlace).toBe(2)
+    expect(machine.appliedSequence).toBe(2)
     machine.apply(appliedEntry(3, timeMs, 'config\r\n', GROUPS))
     set('l', 'x')
     expect(machine.get('l')?.casUnique).toBe(4 * 256)

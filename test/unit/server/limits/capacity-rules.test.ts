@@ -3,18 +3,18 @@ import { memberConditions } from '../../../../src/admin/legacy-status.ts'
 import { noted } from '../../../../src/protocol/cluster/conditions.ts'
 import { ItemStore, itemBytes } from '../../../../src/server/keystore/item-store.ts'
 import {
+  acceptsEntries,
   type Condition,
   defaultReserveBytes,
   diskFaults,
   growthUntilFile,
-  isWell,
+  isHealthy,
   keptBytes,
   Lag,
   lacksMemory,
   lacksQuorum,
   type Room,
   roomOf,
-  takesEntries,
   type VoterRoom,
 } from '../../../../src/server/limits/capacity-rules.ts'
 
@@ -72,7 +72,7 @@ describe('disk space', () => {
     const set = { body: Buffer.from('set k 0 0 1\r\nx\r\n') }
     const remove = { body: Buffer.from('delete k\r\n') }
     const takes = (freeBytes: number, taken: number) =>
-      [set, remove].map((entry) => takesEntries('low', { ...space, freeBytes }, taken, [entry]))
+      [set, remove].map((entry) => acceptsEntries('low', { ...space, freeBytes }, taken, [entry]))
     expect(takes(80, 1_000)).toEqual([true, true])
     expect(takes(79, 19)).toEqual([true, true])
     expect(takes(79, 20)).toEqual([false, true])
@@ -99,8 +99,8 @@ describe('disk space', () => {
   ])(
     'space %s, %i used: nothing %s, internal entries %s, a write among them %s',
     (room, taken, ...is) => {
-      const takes = (entries: Parameters<typeof takesEntries>[3]) =>
-        takesEntries(room, { ...space, freeBytes: 200 }, taken, entries)
+      const takes = (entries: Parameters<typeof acceptsEntries>[3]) =>
+        acceptsEntries(room, { ...space, freeBytes: 200 }, taken, entries)
       expect([takes([]), takes([...own, config]), takes([...own, shortest])]).toEqual(is)
     },
   )
@@ -298,6 +298,6 @@ describe('the conditions that a server reports', () => {
     expect(note).toBe(text)
     // An old load balancer passes only the note on.
     expect(memberConditions({ note })).toEqual(conditions)
-    expect(isWell(condition)).toBe(text === null)
+    expect(isHealthy(condition)).toBe(text === null)
   })
 })

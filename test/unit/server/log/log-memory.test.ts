@@ -3,7 +3,7 @@ import { LogMemory } from '../../../../src/server/log/log-memory.ts'
 
 /** Fills so many bytes. @returns the piece they stand in. */
 function fill(memory: LogMemory, length: number): Buffer {
-  memory.makeRoom(length)
+  memory.reserve(length)
   const { bytes, used } = memory
   bytes.fill('x', used, used + length)
   memory.used += length

@@ -80,11 +80,11 @@ describe('preallocated space in the newest segment', () => {
 
   test('is not added while the disk is low on space, and resumes later', async () => {
     const { harness } = await opened()
-    harness.log.hasRoomAhead = () => false
+    harness.log.mayPreallocate = () => false
     harness.append(400)
     await settle()
     expect(roomOf(harness.disk)).toBe(0)
-    harness.log.hasRoomAhead = () => true
+    harness.log.mayPreallocate = () => true
     harness.append(10)
     await settle()
     expect(roomOf(harness.disk)).toBeGreaterThan(0)
@@ -162,7 +162,7 @@ describe('preallocated space in the newest segment', () => {
     harness.disk.flipBit(segmentPath(1), 200)
     const next = harness.fork(harness.disk.kill())
     await next.openOnly()
-    expect(next.summary.damage).toMatchObject({ path: segmentPath(1), index: 1 })
+    expect(next.summary.corruption).toMatchObject({ path: segmentPath(1), index: 1 })
     expect(await next.heal()).toBe(true)
   })
 

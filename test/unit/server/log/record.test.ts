@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { checkedLine, crcHex, seedOf } from '../../../../src/protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
-import { PIECE_BYTES } from '../../../../src/server/log/log-memory.ts'
+import { BUFFER_BYTES } from '../../../../src/server/log/log-memory.ts'
 import {
   BODY_BYTES_MAX,
   coalesce,
@@ -331,11 +331,11 @@ describe('an entry of several commands', () => {
     ] as const) {
       for (let left = 0; left <= 8; left++) {
         const writer = new RecordWriter(CLUSTER)
-        const filler = command(Buffer.alloc(PIECE_BYTES - 2 * 16_000))
+        const filler = command(Buffer.alloc(BUFFER_BYTES - 2 * 16_000))
         const fillerBytes = writer.createEntry({ term: 1, index: 1 }, 5, filler).bytes
         // Another entry in between, so that the last ends `left` bytes before its memory does, or behind it.
         const joinedBytes = create5(3, Buffer.alloc(first + more)).length
-        const between = PIECE_BYTES - fillerBytes - joinedBytes - left + 4
+        const between = BUFFER_BYTES - fillerBytes - joinedBytes - left + 4
         writer.createEntry({ term: 1, index: 2 }, 5, command(bodyFor(2, between)))
         const entry = writer.createEntry({ term: 1, index: 3 }, 5, command(Buffer.alloc(first)))
         const isJoined = writer.extendEntry(entry, Buffer.alloc(more), 1)

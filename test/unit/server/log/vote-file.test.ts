@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { VoteDamagedError, VoteFile } from '../../../../src/server/log/vote-file.ts'
+import { VoteCorruptError, VoteFile } from '../../../../src/server/log/vote-file.ts'
 import type { HardState } from '../../../../src/server/raft/types.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
 import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
@@ -226,7 +226,7 @@ describe('corruption', () => {
       const damaged = disk.crash(KEEP)
       damaged.flipBit(PATH, at)
       damaged.flipBit(PATH, COPY_BYTES + at)
-      await expect(read(damaged)).rejects.toThrow(VoteDamagedError)
+      await expect(read(damaged)).rejects.toThrow(VoteCorruptError)
     }
   })
 
@@ -261,7 +261,7 @@ describe('corruption', () => {
       disk.flipBit(PATH, (1 - copy) * COPY_BYTES)
       expect(await read(disk)).toEqual({ term: 7, vote: 'abc' })
     }
-    await expect(read(losing(whole.crash(KEEP), [0, 1]))).rejects.toThrow(VoteDamagedError)
+    await expect(read(losing(whole.crash(KEEP), [0, 1]))).rejects.toThrow(VoteCorruptError)
   })
 
   test.each([0, 1, 16, 17, 4095])('a file truncated to %d bytes', async (length) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import {
   CatchingUp,
-  DEFAULT_RETURNING,
+  DEFAULT_CATCH_UP,
   type Follower,
 } from '../../../../src/server/members/catching-up.ts'
 
@@ -36,13 +36,13 @@ function write(returning: CatchingUp, fromMs: number): number {
 
 test('the log retains entries for the most lagging follower while it responds', () => {
   const returning = new CatchingUp()
-  returning.look(0, [follower(990), follower(400, { id: 'c', snapshotIndex: 960 })], LOG)
+  returning.poll(0, [follower(990), follower(400, { id: 'c', snapshotIndex: 960 })], LOG)
   expect(returning.keptFromIndex).toBe(960)
-  returning.look(500, [follower(990)], LOG)
+  returning.poll(500, [follower(990)], LOG)
   expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
-  returning.look(1_000, [follower(900)], { ...LOG, hasRoom: false })
+  returning.poll(1_000, [follower(900)], { ...LOG, hasRoom: false })
   expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
-  returning.look(20_000, [follower(900)], LOG)
+  returning.poll(20_000, [follower(900)], LOG)
   expect(returning.keptFromIndex).toBe(Number.POSITIVE_INFINITY)
 })
 
@@ -57,7 +57,7 @@ function writeBeside(
   let matchIndex = lastIndex - behind
   return Array.from({ length: looks }, (_, at) => {
     const nowMs = 500 * at
-    returning.look(nowMs, [follower(matchIndex, { contactMs: nowMs })], {
+    returning.poll(nowMs, [follower(matchIndex, { contactMs: nowMs })], {
       ...LOG,
       ...endingAt(lastIndex),
     })
@@ -87,7 +87,7 @@ test('writes are throttled to half the rate of a follower that does not gain, un
 test('an unresponsive follower is not waited for', () => {
   const returning = new CatchingUp()
   for (let nowMs = 0; nowMs < 9_000; nowMs += 500) {
-    returning.look(nowMs, [follower(100)], { ...LOG, ...endingAt(1_000 + nowMs) })
+    returning.poll(nowMs, [follower(100)], { ...LOG, ...endingAt(1_000 + nowMs) })
     expect(write(returning, nowMs)).toBe(50)
     expect(returning.keptFromIndex).toBe(100)
   }
@@ -97,7 +97,7 @@ test('writes during a snapshot transfer speed it up, and then wait for it', () =
   const returning = new CatchingUp()
   const look = (nowMs: number, lastIndex: number) => {
     const getsSnapshot = follower(0, { snapshotIndex: 1_000, contactMs: nowMs })
-    returning.look(nowMs, [getsSnapshot], { ...LOG, ...endingAt(lastIndex) })
+    returning.poll(nowMs, [getsSnapshot], { ...LOG, ...endingAt(lastIndex) })
     return [returning.isUrgent, write(returning, nowMs)]
   }
   expect(look(0, 1_040)).toEqual([false, 50])
@@ -108,7 +108,7 @@ test('writes during a snapshot transfer speed it up, and then wait for it', () =
 })
 
 test('a follower that still cannot keep up is abandoned, and causes no throttling for a long time', () => {
-  const { hopelessMs, againMs } = DEFAULT_RETURNING
+  const { hopelessMs, againMs } = DEFAULT_CATCH_UP
   const returning = new CatchingUp()
   const written = writeBeside(returning, 1, 400, againMs / 500)
   const slowed = written.filter((mib) => mib < 50)
@@ -123,7 +123,7 @@ test('small writes continue during a slow snapshot, even on a previously idle cl
   for (let nowMs = 0; nowMs < 60_000; nowMs += 10) {
     if (returning.isDue(nowMs)) {
       const getsSnapshot = follower(0, { snapshotIndex: 800, contactMs: nowMs })
-      returning.look(nowMs, nowMs < 30_000 ? [] : [getsSnapshot], LOG)
+      returning.poll(nowMs, nowMs < 30_000 ? [] : [getsSnapshot], LOG)
     }
     if (nowMs < 30_000 || returning.mustWait(nowMs)) continue
     returning.wrote(1_000)
@@ -139,7 +139,7 @@ test('a new leader throttles its clients too, although it has replicated much be
   const written = Array.from({ length: 10 }, (_, at) => {
     const nowMs = 10 * hourMs + 500 * at
     const far = follower(100 + at, { contactMs: nowMs })
-    returning.look(nowMs, [far], { ...LOG, ...endingAt(1_000 + 50 * at) })
+    returning.poll(nowMs, [far], { ...LOG, ...endingAt(1_000 + 50 * at) })
     return write(returning, nowMs)
   })
   expect(Math.max(...written.slice(4))).toBeLessThan(25)

@@ -20,17 +20,17 @@ function handOversIn(ms: number): number[] {
   const handedOverMs: number[] = []
   const members = ['a', 'b', 'c'].map((id) => ({ id, voter: true }))
   const raft = {
-    ...{ id: 'a', role: 'leader', leaderId: 'a', term: 1, isHandingOver: false },
+    ...{ id: 'a', role: 'leader', leaderId: 'a', term: 1, isTransferringLeadership: false },
     config: { members },
     log: { stableIndex: 9, lastIndex: 9, owedIndex: 0 },
     progressOf: (id: string) => (id === 'a' ? null : { matchIndex: 9, contactMs: nowMs }),
-    handOver: (isFit: (id: string) => boolean) => isFit('b'),
+    transferLeadership: (isFit: (id: string) => boolean) => isFit('b'),
   }
   const options = {
     ...{ raft, disk: FULL, slowness: DEFAULT_SLOWNESS, send: () => {} },
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: { warn: () => {} },
-    onHandOver: () => handedOverMs.push(nowMs),
+    onLeadershipTransfer: () => handedOverMs.push(nowMs),
   }
   const conditions = new DiskConditions(options as unknown as DiskConditionsOptions)
   for (const endMs = nowMs + ms; nowMs < endMs; nowMs += STEP_MS) {

@@ -21,7 +21,7 @@ interface Row {
   /** Who has been silent for how many seconds: `a:4 b:31`. */
   readonly silent?: string
   readonly leaving?: string
-  readonly insisted?: string
+  readonly forced?: string
   readonly stopping?: string
   readonly notes?: Readonly<Record<string, string>>
   readonly next: string | null
@@ -398,7 +398,7 @@ const ROWS: readonly Row[] = [
     registered: 'a b c',
     caughtUp: '',
     leaving: 'b',
-    insisted: 'b',
+    forced: 'b',
     next: 'a c floor 3',
     why: 'server b is removed: shall leave',
   },
@@ -408,7 +408,7 @@ const ROWS: readonly Row[] = [
     registered: 'a b c d',
     caughtUp: 'd',
     leaving: 'b',
-    insisted: 'b',
+    forced: 'b',
     next: 'a b c d floor 3',
     why: 'server d becomes a voter: in place of b, shall leave',
   },
@@ -418,7 +418,7 @@ const ROWS: readonly Row[] = [
     registered: 'a b',
     caughtUp: '',
     leaving: 'b',
-    insisted: 'b',
+    forced: 'b',
     next: null,
     why: ALL_VOTE,
     notes: { b: 'shall leave, kept: removing it would leave 1 voter' },
@@ -604,10 +604,10 @@ test.each([
   ['a b floor 2', 'b', '', null],
   ['a -b floor 1', 'a', '', null],
 ])('%s, with %j stopping and %j unreachable: %s', (config, stopping, silent, next) => {
-  const { change, handOver } = nextConfig(
+  const { change, transferLeadership } = nextConfig(
     situationOf({ config, stopping, silent, caughtUp: 'b d f' }),
   )
-  expect(handOver ? 'hand over' : change && describeConfig(change)).toBe(next)
+  expect(transferLeadership ? 'hand over' : change && describeConfig(change)).toBe(next)
 })
 
 function words(text: string): string[] {
@@ -655,7 +655,7 @@ function situationOf(row: Partial<Row>): Situation {
   })
   const config = configOf(row.config ?? 'a floor 2')
   const leaving = new Set(words(row.leaving ?? ''))
-  const insisted = new Set(words(row.insisted ?? ''))
+  const forced = new Set(words(row.forced ?? ''))
   const stopping = new Set(words(row.stopping ?? ''))
   return {
     config,
@@ -663,7 +663,7 @@ function situationOf(row: Partial<Row>): Situation {
     registered,
     health,
     leaving,
-    insisted,
+    forced,
     stopping,
     rules: DEFAULT_RULES,
   }

@@ -245,7 +245,7 @@ describe('reads that need no confirmation', () => {
 describe('local reads', () => {
   test('are refused while the server has no data yet', () => {
     const client = clientWith(K)
-    client.store.whyNothingHere = 'this server is starting'
+    client.store.whyNoLocalReads = 'this server is starting'
     client.receive('get-local k\r\nversion\r\n')
     expect(client.replies()).toMatch(/^SERVER_ERROR this server is starting\r\nVERSION /)
   })

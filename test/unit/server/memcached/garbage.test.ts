@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { Garbage } from '../../../../src/server/memcached/garbage.ts'
+import { GcTrigger } from '../../../../src/server/memcached/garbage.ts'
 
 const MIB = 1024 * 1024
 
 /** The seconds at which memory is freed, while clients hold so many MiB. */
 function freedAt(...held: number[]): number[] {
-  const garbage = new Garbage()
+  const garbage = new GcTrigger()
   return held.flatMap((mebibytes, at) => (garbage.check(mebibytes * MIB) ? [at] : []))
 }
 

@@ -84,7 +84,7 @@ describe('written data', () => {
       buffer.addText(text)
       expect(buffer.writeTo(stream)).toBe(text.length)
     }
-    expect(buffer.writePieces(stream, ['four ', Buffer.from('and'), ' five'])).toBe(13)
+    expect(buffer.writeFragments(stream, ['four ', Buffer.from('and'), ' five'])).toBe(13)
     expect(chunks.map(String)).toEqual(['one', 'two', 'and three', 'siX', 'four and five'])
     expect(buffer.writeTo(stream)).toBe(0)
     expect(chunks).toHaveLength(5)

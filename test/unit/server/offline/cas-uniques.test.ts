@@ -1,7 +1,7 @@
 /** CAS uniques after a restore or a recovery exceed all that were issued earlier. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
-import { movesOf, type ShardState } from '../../../../src/protocol/cluster/shard-map.ts'
+import { migrationStateOf, type ShardState } from '../../../../src/protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
@@ -13,7 +13,10 @@ import { recover } from '../../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
 import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { sureAgain, withRecoveryHeard } from '../../../../src/server/shards/migration/recovery.ts'
+import {
+  recoveredOwnership,
+  withRecoveryLogged,
+} from '../../../../src/server/shards/migration/recovery.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 
@@ -54,7 +57,7 @@ async function lastUnique(io: Io): Promise<number> {
     clusterId,
   })
   await store.close()
-  return machine.appliedPlace
+  return machine.appliedSequence
 }
 
 /** Restores a backup that has issued uniques up to `unique`. */
@@ -80,7 +83,10 @@ async function restored(wallMs: number, unique = 1_000): Promise<number> {
 async function recovered(wallMs: number, firstPlace = 0): Promise<number> {
   const disk = new MemoryDisk()
   const place = { index: 1, count: 2 }
-  const config = { ...CONFIG, shard: { ...place, moves: { ...movesOf(place), firstPlace } } }
+  const config = {
+    ...CONFIG,
+    shard: { ...place, moves: { ...migrationStateOf(place), firstPlace } },
+  }
   const group = { directory: DATA, clusterId: 'c-1', group: 0, last: { term: 1, index: 0 }, config }
   await beginGroup(ioAt(0, disk), { ...group, timeMs: 0, nowMs: 0, flushAtMs: 0 }, new ItemStore())
   await saveIdentity(disk, DATA, { serverId: 'a', clusterId: 'c-1' })
@@ -122,7 +128,7 @@ test('uniques that came with a migration are not added to the clock', async () =
 })
 
 function stateOf(index: number, moves: object): ShardState {
-  return { index, count: 2, moves: { ...movesOf({ index, count: 2 }), ...moves } }
+  return { index, count: 2, moves: { ...migrationStateOf({ index, count: 2 }), ...moves } }
 }
 
 /** Shard 1, which survives while shard 0 is lost and recovered. */
@@ -138,13 +144,13 @@ class Survivor {
     const place = await recoveredLost(wallMs)
     const own = stateOf(0, { isUnsure: true })
     const stateIndex = Math.floor(place / GROUP_COMMANDS_MAX)
-    const heard = withRecoveryHeard({
+    const heard = withRecoveryLogged({
       ...{ own: this.state, group: 'c-1', place: this.place, wallMs: START_MS },
       others: [{ group, state: own, stateIndex, flush: 0 }, null],
     })
     this.state = stateOf(1, heard ?? {})
     const others = [null, { group: 'c-1', state: this.state, stateIndex: 1, flush: this.flush }]
-    const moves = sureAgain({ own, group, others, place, wallMs: startedMs })
+    const moves = recoveredOwnership({ own, group, others, place, wallMs: startedMs })
     return place + (moves?.firstPlace ?? Number.NaN)
   }
 }

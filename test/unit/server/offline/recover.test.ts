@@ -126,7 +126,9 @@ test('the result is intact, even if the vote file was corrupt', async () => {
     if (isDamaged) for (const offset of [0, 4096]) disk.flipBit(`${DATA}/vote`, offset)
     await recover(ioOf(disk), QUIET, DATA, true)
     const lines: unknown[] = []
-    expect(await verify(disk, DATA, (line) => lines.push(line))).toMatchObject({ damageCount: 0 })
+    expect(await verify(disk, DATA, (line) => lines.push(line))).toMatchObject({
+      corruptionCount: 0,
+    })
   }
 })
 

@@ -61,7 +61,7 @@ async function expectRestored(disk: MemoryDisk): Promise<void> {
   const findings: unknown[] = []
   const verdict = await verify(disk, DATA, (line) => 'kind' in line && findings.push(line))
   expect(findings).toEqual([])
-  expect(verdict).toEqual({ damageCount: 0, lastIndex: NEXT, commitIndex: NEXT })
+  expect(verdict).toEqual({ corruptionCount: 0, lastIndex: NEXT, commitIndex: NEXT })
   const contents = await contentsOf(disk, `${DATA}/groups/0/keystore`)
   // A flush that was pending is not: who restores wants the items.
   expect(contents).toEqual({ flushAtMs: 0, items: ITEMS })

@@ -1,8 +1,8 @@
 /** A server that has just joined another shard announces its address before its peers report it. */
 import { expect, test } from 'vitest'
-import { Gate } from '../../../../src/auth/peer-transport.ts'
+import { PeerTransport } from '../../../../src/auth/peer-transport.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
-import { Twins } from '../../../../src/server/peers/duplicates.ts'
+import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 import { Peers } from '../../../../src/server/peers/peers.ts'
 import { Host } from '../../../simulation/host.ts'
 import { SimNetwork } from '../../../simulation/network.ts'
@@ -19,13 +19,19 @@ async function start() {
   const nothing = () => {}
   const [a, b] = ['a', 'b'].map((id) => {
     const io = new Host(world, network, id).boot()
-    const gate = new Gate(io, { info: nothing, warn: nothing, error: nothing })
+    const gate = new PeerTransport(io, { info: nothing, warn: nothing, error: nothing })
     const speaker = { id, sip: id, sport: PORT, protocol: PROTOCOL }
-    return new Peers({ io, gate }, { host: id, port: PORT }, speaker, new Twins(600), {
-      ...{ refusalOf: () => null, onMessage: nothing, onBalancer: nothing, onNotice: nothing },
-      ...{ onOutgoingLost: nothing, onOutgoingNeverOpened: nothing },
-      ...{ onReceiving: nothing, onIncomingClosed: nothing },
-    })
+    return new Peers(
+      { io, transport: gate },
+      { host: id, port: PORT },
+      speaker,
+      new Duplicates(600),
+      {
+        ...{ refusalOf: () => null, onMessage: nothing, onBalancer: nothing, onNotice: nothing },
+        ...{ onOutgoingLost: nothing, onOutgoingNeverOpened: nothing },
+        ...{ onReceiving: nothing, onIncomingClosed: nothing },
+      },
+    )
   }) as [Peers, Peers]
   for (const each of [a, b]) await each.start()
   b.join('c', 0)

@@ -14,7 +14,7 @@ test('no request in flight fails when another key becomes the primary', async ()
   await cluster.settle()
   await cluster.ask(`set k 0 0 10000\r\n${'x'.repeat(10_000)}\r\n`)
   const leaders = [cluster.leaderOf(0), cluster.leaderOf(1)]
-  const [owner, asker] = leaders[0]?.node?.machine.get('k') ? leaders : leaders.reverse()
+  const [owner, asker] = leaders[0]?.replica?.machine.get('k') ? leaders : leaders.reverse()
   if (!owner || !asker) throw new Error('two leaders expected')
   await cluster.ask('touch k 1000\r\n', asker)
 

@@ -1,11 +1,11 @@
 /** The life cycle of streams between two servers, on a simulated network. */
 
 import { expect, test } from 'vitest'
-import { Gate } from '../../../../src/auth/peer-transport.ts'
+import { PeerTransport } from '../../../../src/auth/peer-transport.ts'
 import type { Stream } from '../../../../src/io/io.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { RecordReader } from '../../../../src/server/log/record.ts'
-import { Twins } from '../../../../src/server/peers/duplicates.ts'
+import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 import { PeerCodec } from '../../../../src/server/peers/peer-codec.ts'
 import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import { Peers } from '../../../../src/server/peers/peers.ts'
@@ -27,16 +27,16 @@ async function start(...protocols: number[]) {
     const host = new Host(world, network, id)
     const bind = { host: id, port: PORT }
     const io = host.boot()
-    const gate = new Gate(io, {
+    const gate = new PeerTransport(io, {
       info: () => {},
       warn: (_, text) => void warnings.push(text),
       error: () => {},
     })
     const one = new Peers(
-      { io, gate },
+      { io, transport: gate },
       bind,
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
-      new Twins(600),
+      new Duplicates(600),
       {
         onMessage: (message) => void received.push(`${id} ${message.type}`),
         refusalOf: () => null,

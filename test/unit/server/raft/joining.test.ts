@@ -36,7 +36,7 @@ function start(voters: readonly string[], learners: readonly string[] = []) {
       ...{ termRuns: [first], tail: [first], lastIndex: 1, lastTimeMs: 0, commitIndex: 1 },
       configs: [{ index: 1, config }],
     },
-    timing: { ...DEFAULT_TIMING, gatherBytes: 1_000 },
+    timing: { ...DEFAULT_TIMING, batchBytes: 1_000 },
     createEntry: (id, timeMs, payload) => {
       const commands = payload.kind === 'command' ? [String(payload.command)] : []
       return { ...id, timeMs, bytes: 10, commands, isClosed: payload.kind !== 'command' }

@@ -87,7 +87,7 @@ describe('compaction', () => {
   test('at any entry keeps the later entries', () => {
     for (let index = 0; index <= 6; index++) {
       const terms = sixEntries()
-      terms.cutTo(index)
+      terms.compactTo(index)
       expect(terms.base).toEqual(id(sixEntries().termAt(index), index))
       expect(termsOf(terms, index, 6)).toEqual(termsOf(sixEntries(), index, 6))
       expect(termsOf(terms, 0, index - 1)).toEqual(Array.from({ length: index }, () => 0))
@@ -99,14 +99,14 @@ describe('compaction', () => {
 
   test('repeated', () => {
     const terms = sixEntries()
-    for (const index of [2, 2, 4, 6]) terms.cutTo(index)
+    for (const index of [2, 2, 4, 6]) terms.compactTo(index)
     expect(terms.base).toEqual(id(4, 6))
     expect(terms.runs.length).toBeLessThan(2)
   })
 
   test('of everything, then truncation of later entries', () => {
     const terms = sixEntries()
-    terms.cutTo(6)
+    terms.compactTo(6)
     terms.add(id(5, 7))
     terms.truncateFrom(7)
     expect(terms.lastTerm).toBe(4)
@@ -132,7 +132,7 @@ describe('the hint for a diverging log', () => {
 
   test('is never before the base', () => {
     const terms = sixEntries()
-    terms.cutTo(4)
+    terms.compactTo(4)
     expect(terms.findHint(9, 6)).toEqual(id(4, 6))
     expect(terms.findHint(3, 6)).toEqual(id(3, 5))
     expect(terms.findHint(2, 6)).toEqual(id(3, 4))

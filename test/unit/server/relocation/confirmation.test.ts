@@ -52,7 +52,7 @@ test('every other voter must see no duplicate, and then acknowledge this process
   expect(copy.hear('c', position('a b c', 2, 99), { term: 5 })).toEqual({
     kind: 'settled',
     term: 5,
-    owed: { term: 3, index: 8 },
+    repairTarget: { term: 3, index: 8 },
   })
 })
 

@@ -1,6 +1,6 @@
 /** How a server reacts to peer reports about its ID. */
 import { expect, test } from 'vitest'
-import { Twins } from '../../../../src/server/peers/duplicates.ts'
+import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 import type { InquiryResp, Notice } from '../../../../src/server/peers/peer-messages.ts'
 import { Presence } from '../../../../src/server/relocation/presence.ts'
 import { Machine, SELF } from '../../../support/server/node-harness.ts'
@@ -15,15 +15,15 @@ test('a newly confirmed copy is not mistaken for its original, which must exit',
   const presence = new Presence({
     ...{ io, logger: SILENT, directory: 'data', moveCommand: 'store moved data' },
     self: { id: SELF, cip: SELF, cport: 7001, sip: SELF, sport: 6001 },
-    ...{ life: 'life', protocol: 6, electionTimeoutMs: 600, twins: new Twins(600) },
+    ...{ life: 'life', protocol: 6, electionTimeoutMs: 600, duplicates: new Duplicates(600) },
     send: (notice) => void sent.push(notice),
     position: () => null,
     registered: () => [],
     onStillWaiting: () => {},
     onReplaced: () => {},
-    onTwin: () => {},
+    onDuplicate: () => {},
     remember: async () => {},
-    onTold: () => {},
+    onAnnounced: () => {},
     onSuperseded: (why) => void ends.push(why),
   })
   const members = [SELF, 'b'].map((id) => ({ id, voter: true, sip: id, sport: 6001 }))

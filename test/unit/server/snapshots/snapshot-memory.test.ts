@@ -104,7 +104,7 @@ test('while it is loaded, reads wait and lists are refused', async () => {
   const node = world.node('c')
   const io = { clock: { monotonicMs: () => 0 } }
   const gateway = new ClientGateway({ io, admission: { isServing: true } } as ClientGatewayOptions)
-  gateway.node = node
+  gateway.replica = node
   const answers: unknown[] = []
   gateway.lists.ofAllShards?.({ after: null, looksMax: 9, isLocal: true }, (part) => {
     answers.push(part)

@@ -1,0 +1,175 @@
+/** Which servers `store backup` queries and which data it accepts, against mock servers. */
+import { describe, expect, test } from 'vitest'
+import { type Backup, takeBackup } from '../../../../bin/lib/backup.ts'
+import type { ShardPosition } from '../../../../src/protocol/cluster/shard-map.ts'
+import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
+import {
+  type KeystoreHeader,
+  readKeystoreHeader,
+  writeKeystore,
+} from '../../../../src/server/keystore/keystore-file.ts'
+import { member, status } from '../../../support/bin/sightings.ts'
+import { FakeCluster, type FakeNode } from '../../../support/client/fake-cluster.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+
+const LB = { host: '10.0.0.9', port: 5002 }
+const PATH = 'backups/monday'
+
+/** A server's keystore file, without items. */
+async function fileOf(clusterId: string, shard?: ShardPosition): Promise<Buffer> {
+  const disk = new MemoryDisk()
+  await disk.makeDirectory('data')
+  const header: KeystoreHeader = {
+    ...{ format: 2, clusterId, group: 0, index: 5, term: 1, timeMs: 1_000, flushAtMs: 0 },
+    config: { members: [], floor: 2, protocol: 3, ...(shard ? { shard } : {}) },
+  }
+  await writeKeystore(disk, 'data', header, { count: 0, *[Symbol.iterator]() {} })
+  return disk.bytes('data/keystore')
+}
+
+function reply(file: Buffer): string {
+  return `BACKUP ${file.length}\r\n${file.toString('latin1')}\r\nEND\r\n`
+}
+
+/** A load balancer that says this, and who takes a backup by it. */
+async function play(said: ClusterStatus) {
+  const cluster = new FakeCluster()
+  const disk = new MemoryDisk()
+  await disk.makeDirectory('backups')
+  cluster.node(LB.port, () => `${JSON.stringify(said)}\r\nend\r\n`)
+  const io = { ...cluster.io, disk }
+  const take = (): Promise<Backup> =>
+    cluster.run(takeBackup({ io, servers: io, whom: 'load balancer', asked: [LB] }, PATH))
+  const server = (at: number, file: Buffer): FakeNode => cluster.node(7000 + at, () => reply(file))
+  return { disk, take, server }
+}
+
+describe('corrupt data from a server', () => {
+  async function rotted(): Promise<Buffer> {
+    const file = await fileOf('c1')
+    file.writeUInt8(file.readUInt8(file.length - 4) ^ 1, file.length - 4)
+    return file
+  }
+
+  test('makes the backup try the next server', async () => {
+    const { server, take, disk } = await play(status())
+    const bad = server(2, await rotted())
+    server(3, await fileOf('c1'))
+    const leader = server(1, await fileOf('c1'))
+    expect(await take()).toMatchObject({ parts: [{ from: { port: 7003 } }], header: { index: 5 } })
+    expect([bad.requests, leader.requests]).toEqual([['backup'], []])
+    expect(disk.bytes(PATH)).toEqual(await fileOf('c1'))
+  })
+
+  test('on all servers: each is named, and no file is left', async () => {
+    const { server, take, disk } = await play(status({ members: [member(1), member(2)] }))
+    server(1, await rotted())
+    server(2, Buffer.from('none'))
+    await expect(take()).rejects.toThrow(
+      /^server 10.0.0.1:7002: the received snapshot is corrupt: .* byte 4; server 10.0.0.1:7001: the received snapshot is corrupt: .* byte \d+$/,
+    )
+    expect(await disk.list('backups')).toEqual([])
+  })
+
+  test('a local disk failure does not make the backup try another server', async () => {
+    const { server, take, disk } = await play(status())
+    for (const at of [1, 2, 3]) server(at, await fileOf('c1'))
+    disk.fail('datasync')
+    await expect(take()).rejects.toThrow("can't be written (EIO)")
+    expect(await disk.list('backups')).toEqual([])
+  })
+})
+
+describe('a backup comes from the cluster of the load balancer', () => {
+  const stranger = member(3, { cluster: 'c2' })
+
+  test('a server of another cluster, which knows this load balancer too, is not asked', async () => {
+    const members = [member(1), member(2, { alive: false }), stranger]
+    const { server, take } = await play(status({ members }))
+    server(1, await fileOf('c1'))
+    const other = server(3, await fileOf('c2'))
+    const { parts, header } = await take()
+    expect([parts[0]?.from.port, header.clusterId]).toEqual([7001, 'c1'])
+    expect(other.connectCount).toBe(0)
+  })
+
+  test('no server is asked if all belong to other clusters', async () => {
+    const { server, take, disk } = await play(
+      status({ members: [stranger], leader: null, whyNoLeader: 'none for 9 ms' }),
+    )
+    server(3, await fileOf('c2'))
+    await expect(take()).rejects.toThrow('no server is known: none for 9 ms')
+    expect(await disk.list('backups')).toEqual([])
+  })
+
+  test('a server of another cluster at a known address is detected by its file', async () => {
+    const { server, take, disk } = await play(status({ members: [member(1)] }))
+    server(1, await fileOf('c2'))
+    await expect(take()).rejects.toThrow(
+      'server 10.0.0.1:7001: the received snapshot is from cluster c2, not c1',
+    )
+    expect(await disk.list('backups')).toEqual([])
+  })
+})
+
+describe('with several shards', () => {
+  /** Servers 1 and 2 have the first shard, 3 and 4 the second. */
+  const members = [1, 2, 3, 4].map((at) => {
+    const isLeader = at === 1 || at === 3
+    return member(at, { cluster: at < 3 ? 'c1' : 'c1-1', role: isLeader ? 'leader' : 'follower' })
+  })
+  const idsOf = (...ats: number[]) => ats.map((at) => `0000000${at}`)
+  const about = { whyNoLeader: null, membership: null }
+  const shards = [
+    { shard: 0, group: 'c1', leader: '00000001', ...about, members: idsOf(1, 2) },
+    { shard: 1, group: 'c1-1', leader: '00000003', ...about, members: idsOf(3, 4) },
+  ]
+  const second = () => fileOf('c1-1', { index: 1, count: 2 })
+  const first = () => fileOf('c1', { index: 0, count: 2 })
+
+  test('a follower of each shard is asked, and the result is one unsharded file', async () => {
+    const { server, take, disk } = await play(status({ members, shards }))
+    server(2, await first())
+    server(4, await second())
+    const { parts, header } = await take()
+    expect(parts.map(({ from }) => from.port)).toEqual([7002, 7004])
+    expect(header.config.shard).toBeUndefined()
+    expect(await disk.list('backups')).toEqual(['monday'])
+    expect(await readKeystoreHeader(disk, PATH)).toEqual(header)
+  })
+
+  test('a shard that cannot provide a backup is named, and no file is left', async () => {
+    const { server, take, disk } = await play(status({ members, shards }))
+    server(1, await first())
+    server(2, await first())
+    server(3, Buffer.from('none'))
+    server(4, await first())
+    await expect(take()).rejects.toThrow(
+      /^shard 1: server 10.0.0.1:7004: the received snapshot is from cluster c1, not c1-1; server 10.0.0.1:7003: the received snapshot is corrupt: /,
+    )
+    expect(await disk.list('backups')).toEqual([])
+  })
+
+  test('if one shard fails while another is in progress, only the failed one is named', async () => {
+    const { server, take } = await play(status({ members: members.slice(1), shards }))
+    for (const at of [2, 3, 4]) server(at, Buffer.from('none'))
+    await expect(take()).rejects.toThrow(/^shard 0: server /)
+  })
+
+  test('if a shard has no live server, no server is asked', async () => {
+    const [a, b, ...others] = members
+    const dead = others.map((each) => ({ ...each, alive: false }))
+    const all = [a, b, ...dead].filter((each) => each !== undefined)
+    const { server, take } = await play(status({ members: all, shards }))
+    const asked = server(2, await first())
+    await expect(take()).rejects.toThrow('shard 1: no server is known: none answers')
+    expect(asked.connectCount).toBe(0)
+  })
+
+  test('one shard is not accepted as a backup if the load balancer does not know the others', async () => {
+    const { server, take, disk } = await play(status({ members: [member(1)] }))
+    server(1, await first())
+    await expect(take()).rejects.toThrow('has shard 0 of 2, and did not name the others')
+    expect(await disk.list('backups')).toEqual([])
+  })
+})

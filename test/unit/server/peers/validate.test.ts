@@ -1,0 +1,131 @@
+/** A faulty follower in a simulated cluster sends messages that no correct member would. */
+import { expect, test } from 'vitest'
+import { encodeFrame } from '../../../../src/protocol/cluster/frames.ts'
+import { RecordWriter } from '../../../../src/server/log/record.ts'
+import { MessageValidator, TERMS_AHEAD } from '../../../../src/server/peers/validate.ts'
+import type { ServerProcess } from '../../../simulation/cluster.ts'
+import { Host } from '../../../simulation/host.ts'
+import { SmallCluster } from '../../../simulation/small-cluster.ts'
+
+const SET = 'set k 0 0 1\r\nv\r\n'
+const termOf = ({ replica }: ServerProcess) => replica?.raft.term ?? 0
+const droppedBy = ({ server }: ServerProcess) => server?.gateway.transport.status.dropped
+
+async function start() {
+  const cluster = new SmallCluster()
+  await cluster.settle()
+  await cluster.ask(SET)
+  const leader = cluster.leader as ServerProcess
+  const [broken, other] = cluster.servers.filter((each) => each !== leader) as [
+    ServerProcess,
+    ServerProcess,
+  ]
+  broken.retire()
+  const { network } = new Host(cluster.world, cluster.network, 'broken').boot()
+  const socket = await network.bindDatagrams({ host: 'broken', port: 6001 }, () => {})
+  const textOf = (to: ServerProcess, fields: object) =>
+    JSON.stringify({ cluster: to.group, group: 0, from: broken.id, to: to.id, ...fields })
+  const datagram = (to: ServerProcess, fields: object) => {
+    socket.send(Buffer.from(textOf(to, fields)), { host: to.host.name, port: 6001 })
+    return cluster.pass(50)
+  }
+  let streamCount = 0
+  const open = (to: ServerProcess, from = broken.id) => {
+    const state = { isClosed: false }
+    const onClose = () => void Object.assign(state, { isClosed: true })
+    const stream = network.connect(
+      { host: to.host.name, port: 6001 },
+      { onData: () => {}, onEnd: () => {}, onClose },
+    )
+    const hello = { type: 'hello', from, protocol: 10, sip: 'broken', sport: 6001, life: 'x' }
+    stream.writeAll(encodeFrame(textOf(to, { ...hello, stream: ++streamCount })))
+    return Object.assign(state, { stream })
+  }
+  /** @returns whether its stream was closed. */
+  const frame = async (to: ServerProcess, fields: object, ...payload: Buffer[]) => {
+    const opened = open(to)
+    opened.stream.writeAll(encodeFrame(textOf(to, fields), payload))
+    await cluster.pass(100)
+    return opened.isClosed
+  }
+  return { cluster, leader, other, datagram, frame, open }
+}
+
+test('a term that would exhaust the term counter is dropped', async () => {
+  const { cluster, leader, datagram } = await start()
+  const term = termOf(leader)
+  await datagram(leader, { type: 'heartbeatResp', term: Number.MAX_SAFE_INTEGER, round: 1 })
+  expect([termOf(leader), droppedBy(leader)]).toEqual([term, { senseless: 1 }])
+  expect(await cluster.ask(SET, leader)).toBe('STORED\r\n')
+})
+
+test('a server that is behind by more than the allowed number of terms recovers', async () => {
+  const { cluster, leader, other, datagram } = await start()
+  other.kill(1_000)
+  for (let jump = 0; jump < 3; jump++) {
+    await datagram(leader, { type: 'heartbeatResp', term: termOf(leader) + TERMS_AHEAD, round: 1 })
+  }
+  await cluster.pass(15_000)
+  expect(await cluster.ask(SET, other)).toBe('STORED\r\n')
+  expect(termOf(other)).toBeGreaterThan(3 * TERMS_AHEAD)
+})
+
+test('only the leader can tell a server that it was removed', async () => {
+  const { cluster, leader, other, frame } = await start()
+  const before = [leader, other].map(({ id, host }) => [id, host.epoch])
+  for (const to of [leader, other]) {
+    await frame(to, { type: 'leave' })
+    await frame(to, { type: 'leave', term: termOf(to) })
+    await frame(to, { type: 'release', step: 'done' })
+    expect(droppedBy(to)).toEqual({ foreign: 3 })
+  }
+  await cluster.pass(3_000)
+  expect([leader, other].map(({ id, host }) => [id, host.epoch])).toEqual(before)
+})
+
+test('an invalid message closes its stream and has no effect', async () => {
+  const { cluster, leader, other, frame } = await start()
+  const term = termOf(leader)
+  const writer = new RecordWriter(leader.group ?? '')
+  const { record } = writer.createEntry({ term: term + 1, index: 1 }, 1, { kind: 'time' })
+  const append = { type: 'append', term: term + 1, prev: { term: 0, index: 0 }, commitIndex: 0 }
+  expect(await frame(leader, { type: 'appendResp', term, matchIndex: 1 })).toBe(false)
+  expect(await frame(leader, { type: 'appendResp', term, matchIndex: 1e9 })).toBe(true)
+  expect(await frame(leader, { type: 'confirmResp', term, round: 1e9 })).toBe(true)
+  expect(await frame(other, { type: 'timeoutNow', term })).toBe(true)
+  expect(await frame(other, { type: 'leave', from: leader.id })).toBe(true)
+  expect(await frame(other, append, record)).toBe(true)
+  expect([leader, other].map(droppedBy)).toEqual([{ senseless: 2 }, { senseless: 3 }])
+  expect([await cluster.ask(SET, other), termOf(other)]).toEqual(['STORED\r\n', term])
+})
+
+test('an endless series of new IDs uses a bounded number of streams', async () => {
+  const { cluster, leader, other, open } = await start()
+  const streams = []
+  for (let at = 0; at < 1_000; at++) {
+    streams.push(open(leader, `id${at}`))
+    await cluster.pass(1)
+  }
+  expect(await cluster.ask(SET, other)).toBe('STORED\r\n')
+  expect(streams.filter(({ isClosed }) => !isClosed).length).toBeLessThan(600)
+})
+
+const ROUTE = { from: 'a', to: 'b' }
+const inTerm5 = (role: string, leaderId: string | null) => ({ term: 5, role, leaderId }) as never
+
+test('a partitioned leader is removed by a later leader', () => {
+  const leave = { type: 'leave', ...ROUTE, term: 6 } as const
+  expect(new MessageValidator().refusalOf(leave, inTerm5('leader', 'b'), 10)).toBeNull()
+})
+
+test('a 0.1.0 leader, which sends no term, can remove a server that does not know it', () => {
+  const leave = { type: 'leave', ...ROUTE } as const
+  expect(new MessageValidator().refusalOf(leave, inTerm5('follower', null), 6)).toBeNull()
+  expect(new MessageValidator().refusalOf(leave, inTerm5('follower', null), 10)).not.toBeNull()
+})
+
+test('the last chunk of a snapshot may have the term in which its sender was deposed', () => {
+  const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
+  const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
+  expect(new MessageValidator().refusalOf(snap, inTerm5('follower', 'c'), 10)).toBeNull()
+})

@@ -1,0 +1,120 @@
+/** Shards that get late gossip about each other, or were recovered from old data. */
+import { expect, test } from 'vitest'
+import { overlap, widthOf } from '../../../../../src/protocol/cluster/hash-ranges.ts'
+import {
+  groupIdOf,
+  migrationStateOf,
+  rangesOf,
+  type ShardState,
+} from '../../../../../src/protocol/cluster/shard-map.ts'
+import {
+  nextStep,
+  type Offer,
+  planned,
+  withImported,
+} from '../../../../../src/server/shards/migration/planner.ts'
+import { ShardTable } from '../../../../../src/server/shards/topology/shard-table.ts'
+
+const VOTERS = [{ voter: true }, { voter: true }]
+
+/** Two shards whose leaders take steps in turn. */
+class Pair {
+  states: ShardState[] = [0, 1].map((index) => ({ index, count: 2 }))
+  /** What was taken though it was there. */
+  readonly takenAgain: string[] = []
+
+  run(steps: number): void {
+    for (let at = 0; at < steps; at++) this.#step(at % 2)
+  }
+
+  #step(index: number): void {
+    const own = this.states[index] as ShardState
+    const others = this.states.map((state) => {
+      if (state.index === index) return null
+      return {
+        group: groupIdOf('c', state.index),
+        leader: 'x',
+        members: VOTERS,
+        state,
+        stateIndex: 1,
+        flush: 0,
+      }
+    })
+    const step = nextStep({
+      ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
+      ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, itemBytes: 0, mayMigrateTo: () => true },
+    })
+    if (!step) return
+    if (step.kind === 'change') this.states[index] = step.state
+    else {
+      const { outgoing, from } = step.offers[0] as Offer
+      const isThere = rangesOf(own).some((range) => overlap(range, outgoing.range))
+      if (isThere) this.takenAgain.push(`shard ${index} takes gift ${outgoing.id}`)
+      this.states[index] = withImported(own, outgoing, from, 0)
+    }
+  }
+}
+
+test.each([0, 5])(
+  'a shard recovered from data of step %i owns the ranges that the other lacks',
+  (steps) => {
+    const pair = new Pair()
+    const before = pair.states[0] as ShardState
+    pair.states[0] = planned(before, [0, 1_000], 'c', 0)
+    pair.run(steps)
+    const old = steps === 0 ? before : (pair.states[0] as ShardState)
+    pair.run(100)
+    pair.states[0] = { ...old, moves: { ...migrationStateOf(old), isUnsure: true } }
+    pair.run(200)
+    expect(pair.takenAgain).toEqual([])
+    expect(widthOf(pair.states.flatMap(rangesOf))).toBe(2 ** 32)
+  },
+)
+
+test('a migration older than the last one is not accepted again', () => {
+  const own = { index: 1, count: 2 }
+  const moves = { ...migrationStateOf(own), epoch: 10, taken: { c: { id: 9, isTaken: true } } }
+  const gift = { id: 5, range: [2 ** 31, 2 ** 31 + 99] as const, to: 'c-1' }
+  const theirs = { index: 0, count: 2 }
+  const state = { ...theirs, moves: { ...migrationStateOf(theirs), epoch: 5, gift } }
+  const step = nextStep({
+    ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
+    others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
+    ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+    ...{ votersMin: 2, mayMigrateTo: () => true },
+  })
+  expect(step).toBe(null)
+})
+
+test('another group replaces one whose bootstrap server was only reported and is gone', () => {
+  const address = (id: string) => ({ id, cip: id, cport: 7001, sip: id, sport: 6001 })
+  const table = new ShardTable(0)
+  table.setPlan({ groups: ['c', null], ended: [] })
+  table.hint({ ...address('x'), cluster: 'c-1-aaaa' })
+  const members = [{ ...address('y'), voter: true }]
+  const nothing = { state: null, stateIndex: 1, flush: 0 }
+  const view = { group: 'c-1-bbbb', term: 1, leader: 'y', configIndex: 3, members, ...nothing }
+  table.learn(view, 'y')
+  expect(table.view(1)).toMatchObject({ group: 'c-1-bbbb', leader: 'y' })
+})
+
+test('a group bootstrapped for an earlier plan retires once it learns the current plan', () => {
+  const own = planned({ index: 0, count: 1 }, [0], 'c', 0)
+  const endedWith = (known: object) => {
+    const moves = { ...migrationStateOf(own), ranges: [], had: [], ...known }
+    const state = { index: 1, count: 1, moves }
+    const step = nextStep({
+      ...{ own, group: 'c', settings: {}, itemCount: 0, itemBytes: 0, others: [null] },
+      surplus: [
+        { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
+      ],
+      ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
+      ...{ votersMin: 2, mayMigrateTo: () => true },
+    })
+    return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
+  }
+  expect(endedWith({})).toEqual(['c-1-aaaa'])
+  expect(endedWith({ plan: null })).toEqual([])
+  expect(endedWith({ had: [[0, 9]] })).toEqual([])
+})

@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest'
+import type { SentItem } from '../../../../../src/server/peers/peer-messages.ts'
+import { ClientPace } from '../../../../../src/server/requests/batch-delay.ts'
+import {
+  AnyRead,
+  type AnyReadsOptions,
+} from '../../../../../src/server/shards/routing/any-reads.ts'
+import { PrefetchedView } from '../../../../../src/server/shards/routing/prefetched-view.ts'
+import { Routes } from '../../../../../src/server/shards/routing/routes.ts'
+
+/** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
+function finishedRead(isOvertaken = false) {
+  const replica = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
+  const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
+  const typed = options as unknown as AnyReadsOptions
+  const read = new AnyRead(typed, [], new ClientPace(), 0, () => {})
+  read.version = options.destinations.routes.version
+  read.found.set('remote', { leftMs: 50 } as SentItem).set('missing', null)
+  return { options, read, view: new PrefetchedView(typed, read, isOvertaken) }
+}
+
+test('prefetched items are readable until the view is released, and are no misses afterwards', () => {
+  const { view } = finishedRead()
+  expect(view.itemsFor('remote')?.get('remote')).toEqual({ expiresAtMs: 1_050 })
+  expect(view.itemsFor('missing')?.find('missing', 0)).toBeNull()
+  view.release()
+  expect([view.itemsFor('remote'), view.itemsFor('missing')]).toEqual([null, null])
+})
+
+test('an overtaken read has no prefetched items', () => {
+  expect(finishedRead(true).view.itemsFor('remote')).toBeNull()
+})
+
+test.each<[string, (finished: ReturnType<typeof finishedRead>) => unknown]>([
+  ['the local shard did not confirm', ({ read }) => Object.assign(read, { isOwnRead: false })],
+  [
+    'a snapshot is loading',
+    ({ options }) => Object.assign(options.replica, { isLoadingSnapshot: true }),
+  ],
+  ['the key has left', ({ options }) => Object.assign(options.replica, { hasHash: () => false })],
+  ['its route has changed', ({ options }) => options.destinations.routes.allChanged()],
+  ['the server has left the shard', ({ options }) => Object.assign(options, { isStopped: true })],
+])('a local key is not readable if %s', (_, change) => {
+  const finished = finishedRead()
+  finished.read.isOwnRead = true
+  expect(finished.view.itemsFor('own')).toBe(finished.options.replica.machine)
+  change(finished)
+  expect(finished.view.itemsFor('own')).toBeNull()
+})
