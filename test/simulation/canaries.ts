@@ -32,10 +32,10 @@ export const CANARIES: readonly Canary[] = [
       ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
       [
         'server/service/client-gateway.js',
-        'if (!node || node.isLoadingSnapshot)',
+        'if (!replica || replica.isLoadingSnapshot)',
         `const kept = shards?.reads.kept;
         if (kept && kept.itemsFor(key) === kept) return kept;
-        if (!node || node.isLoadingSnapshot)`,
+        if (!replica || replica.isLoadingSnapshot)`,
       ],
     ],
   },

@@ -21,7 +21,7 @@ function fetchOne(prepare: (node: FakeNode) => void = () => {}) {
 }
 
 test.each<[string, (node: FakeNode) => void]>([
-  ['that is not reached', (node) => Object.assign(node, { door: 'silent' })],
+  ['that is not reached', (node) => Object.assign(node, { onConnect: 'silent' })],
   ['that never accepts the login', (node) => Object.assign(node, { greeting: '' })],
 ])('a server %s gets the same timeout as in other commands', async (_, prepare) => {
   const { cluster, fetched } = fetchOne(prepare)

@@ -88,7 +88,7 @@ test.each(['status', 'get-servers', 'stats', 'version'])('%j is for all', (reque
 test('each set in a batch has its own reply, and noreply has none', () => {
   const client = as('own')
   const replies = client.say(`${set('a/1')}${set('b')}${set('a/2')}delete b noreply\r\n`)
-  expect(replies).toMatch(/^STORED\r\nCLIENT_ERROR .* begin with a\/\r\nSTORED\r\n$/)
+  expect(replies).toMatch(/^STORED\r\nCLIENT_ERROR .* with prefix a\/\r\nSTORED\r\n$/)
   expect(client.store.log).toEqual([set('a/1'), set('a/2')])
 })
 
