@@ -15,12 +15,15 @@ export const WHY_UNAWARE =
   'this server does not know yet that keys have moved between shards: try again, or ask another server'
 
 /**
- * The code of a refusal after which the sender retries. Released versions send only the text, and
- * compare it too, so these two texts must not change.
+ * The code of a refusal after which the sender retries; if `unsupported`, with an older command.
+ * Only the text is sent, and released versions compare it too, so these texts must not change.
  */
-export function retryCode(outcome: WriteOutcome): 'unaware' | 'tooFewVoters' | null {
+export function retryCode(
+  outcome: WriteOutcome,
+): 'unaware' | 'unsupported' | 'tooFewVoters' | null {
   if (outcome.kind !== 'notStored') return null
   if (outcome.why === WHY_UNAWARE) return 'unaware'
+  if (outcome.why === WHY_OLDER || outcome.why === 'not a command') return 'unsupported'
   return outcome.why === refusalText('tooFewVoters') ? 'tooFewVoters' : null
 }
 

@@ -1,6 +1,7 @@
 /** Write latencies and refusal counts. The clock is read per input or entry, not for each write. */
 import { Durations } from '../../io/durations.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
+import { retryCode } from '../peers/refusals.ts'
 
 export type RefusalReason = 'memory' | 'disk' | 'no_leader' | 'outcome_unknown' | 'other'
 
@@ -29,7 +30,10 @@ export class RequestMetrics {
   wrote(arrivedUs: number, count: number, outcome: WriteOutcome, knowsLeader: boolean): void {
     this.writeTimes.add((this.#nowUs - arrivedUs) >>> 0, count)
     if (outcome.kind === 'applied') return
-    if (outcome.kind === 'unknown') this.refuse('outcome_unknown', count)
+    const code = retryCode(outcome)
+    // A healthy cluster gives these, for example during an upgrade, so they are only counted.
+    if (code === 'unsupported' || code === 'unaware') this.#refused.other += count
+    else if (outcome.kind === 'unknown') this.refuse('outcome_unknown', count)
     else if (outcome.kind === 'notStored' && outcome.lacks) this.refuse(outcome.lacks, count)
     else this.refuse(knowsLeader ? 'other' : 'no_leader', count)
   }
