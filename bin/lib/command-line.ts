@@ -28,9 +28,14 @@ function thisStart(): Start {
   }
 }
 
+/** The file that implements a program. */
+export function programPath(name: 'store' | 'client', { directory }: Start = thisStart()): string {
+  return join(directory, name + extname(OWN_PATH))
+}
+
 /** The shortest command line that runs the program from a shell. */
 export function commandLineOf(name: 'store' | 'client', start: Start = thisStart()): string {
-  const program = join(start.directory, name + extname(OWN_PATH))
+  const program = programPath(name, start)
   const path = start.path.filter(isOfUser)
   if (isSame(firstIn(path, name), program)) return name
   const beside = join(dirname(start.argv1), name)

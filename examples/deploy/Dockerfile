@@ -5,7 +5,7 @@ FROM ${NODE_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json prepare.mjs ./
 RUN npm ci --ignore-scripts
-COPY LICENSE README.md tsconfig.json tsconfig.build.json ./
+COPY LICENSE README.md build.mjs tsconfig.json tsconfig.build.json ./
 COPY bin bin
 COPY docs docs
 COPY src src

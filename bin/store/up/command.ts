@@ -1,7 +1,6 @@
-import { extname } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { warnAbout } from '../../lib/cluster-flags.ts'
+import { programPath } from '../../lib/command-line.ts'
 import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
@@ -87,13 +86,10 @@ Examples:
     .action((flags: UpOptions) =>
       runService('store up', () => {
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
-        const command = fileURLToPath(
-          new URL(`../../store${extname(import.meta.url)}`, import.meta.url),
-        )
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')
         warnAbout(flags.tlsKey, 'key')
-        return up(io, command, { ...flags, memoryLimit }).catch(throwOf(flags.data))
+        return up(io, programPath('store'), { ...flags, memoryLimit }).catch(throwOf(flags.data))
       }),
     )
 }
