@@ -59,7 +59,7 @@ export function commandOf({
   get,
 }: PutGetFlags): { readonly command: Command; readonly words: readonly string[] } | null {
   if (put !== undefined && get !== undefined) {
-    throw new UsageError('--put and --get are two commands: give one of them')
+    throw new UsageError('use either --put or --get, not both')
   }
   if (put === undefined && val !== undefined) {
     throw new UsageError('--val is the value of a key: name the key with --put')

@@ -106,7 +106,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
   const { voters, alive, majority } = votesOf(members)
   const facts = [
     ...(shards?.map(describeShard) ?? [
-      voters === 0 ? null : `voters: ${voters}, of them ${alive} answer; a majority is ${majority}`,
+      voters === 0 ? null : `voters: ${voters}, responding: ${alive}, quorum: ${majority}`,
       membership === null ? null : `membership: ${membership}`,
     ]),
     overview.isSingle ? 'each key is on one server: there is no failover' : null,
@@ -176,7 +176,7 @@ function behind(member: MemberOverview): Cell {
 /** A learner's state. Other conditions are shown above the table, as problems. */
 function learnerState({ voter, conditions }: MemberOverview): string {
   const has = (wanted: string) => !voter && conditions?.some(({ code }) => code === wanted)
-  return has('catchingUp') ? 'catching up' : has('standby') ? 'stands by' : ''
+  return has('catchingUp') ? 'catching up' : has('standby') ? 'standby' : ''
 }
 
 // ---------------------------------------------------------------- statistics

@@ -93,7 +93,7 @@ async function restoreFrom(
   if (part) {
     const { index, count } = part
     lines.unshift(
-      `The file has only the keys of shard ${index} of ${count}: store backup takes all.`,
+      `The file contains only shard ${index} of ${count}; store backup includes all shards.`,
     )
   }
   process.stdout.write(`${lines.join('\n')}\n`)

@@ -204,7 +204,7 @@ const DEFINITIONS = {
     kind: 'figures',
     summary: 'Not every server accepts new connections',
     impact: 'open connections are still served',
-    advice: 'Find the clients that hold so many, or raise --max-connections.',
+    advice: 'Find the clients with many connections, or raise --max-connections.',
   },
   statsUnavailable: {
     ...WARNING,

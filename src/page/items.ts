@@ -116,7 +116,7 @@ function compared(now: Item, value: Bytes): Saved {
     return { outcome: 'done', text: 'The key has this value already.', now }
   return {
     outcome: 'never',
-    text: 'Somebody else has changed the key. Your text is still above, and theirs below.',
+    text: 'Another client changed the key. Your text is above, and the current value is below.',
     now,
   }
 }

@@ -20,7 +20,7 @@ export function shownAs(form: Form, value: Bytes): Shown {
   if (part.length < value.length) {
     return {
       text,
-      whyFixed: 'These are its first 256 KiB. The client command reads and writes all of it.',
+      whyFixed: 'Only the first 256 KiB are shown. Use the client command for the whole value.',
     }
   }
   if (form === 'json') {

@@ -67,7 +67,11 @@ async function up(...flags: string[]): Promise<Running> {
     ...['--lbcport', firstPort + 10, '--lbsport', firstPort + 11],
     ...flags,
   )
-  await eventually('the table', () => running.output().includes('Ctrl-C stops all of it'), 30_000)
+  await eventually(
+    'the table',
+    () => running.output().includes('Press Ctrl-C to stop the cluster'),
+    30_000,
+  )
   return running
 }
 
@@ -273,7 +277,7 @@ describe('store up', () => {
     const code = await new Promise((resolve) => second.child.once('exit', resolve))
     expect(code).toBe(1)
     expect(second.output()).toMatch(/^store \w+: port \d+ of 127\.0\.0\.1 is in use: /m)
-    expect(second.output()).not.toContain('Ctrl-C stops all of it')
+    expect(second.output()).not.toContain('Press Ctrl-C to stop the cluster')
     expect(await memberPids()).toEqual(pids)
   })
 })

@@ -124,7 +124,7 @@ test('a shard without a majority is reported, and the other keeps serving', {
   await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
     ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 is pending: /m) },
   })
-  expect(await store('shards')).toMatch(/\nshard 1: .* nobody leads\n! no leader: 1 of 3 /)
+  expect(await store('shards')).toMatch(/\nshard 1: .* no leader\n! no leader: 1 of 3 /)
   for (const server of victims) cluster.startServer(server)
   expect(await store('status', '--wait')).toContain(': 2 shards, each has a leader\n')
   expect(await store('config', 'reads', 'quorum')).toMatch(/^reads: quorum, /)

@@ -114,7 +114,7 @@ test.each(['addsrv', 'up'])(
     const flags = command === 'up' ? upFlags() : serverFlags()
     const words = ['sh', session, process.execPath, store, command, ...flags.map(String)]
     terminal = new Terminal(words)
-    await terminal.until(command === 'up' ? 'Ctrl-C stops all of it' : 'for clients at')
+    await terminal.until(command === 'up' ? 'Press Ctrl-C to stop the cluster' : 'for clients at')
     await terminal.kill()
     const status = await eventually('its end', () => {
       const path = join(directory, 'status')
@@ -128,7 +128,7 @@ test('store up on a terminal prints what matters, and a stopped terminal does no
   timeout: 60_000,
 }, async () => {
   const screen = startOnTerminal('up', ...upFlags())
-  const first = await screen.until('Ctrl-C stops all of it')
+  const first = await screen.until('Press Ctrl-C to stop the cluster')
   expect(first.split('\n').length).toBeLessThan(20)
   expect(first).toMatch(new RegExp(`srv-${port} +127\\.0\\.0\\.1:${port} +(leads|follows)\r\n`))
   expect(first).not.toContain('"level"')

@@ -75,8 +75,8 @@ function problemOf(shard: ShardOverview, isSingle: boolean): string | null {
   if (leader === null) return `no leader: ${whyNoLeader}`
   if (isSingle || voters > 2) return null
   return voters === 1
-    ? 'too few servers: it takes no writes before it has two, and survives a failure only with three'
-    : 'too few servers: it survives a failure only with three'
+    ? 'too few servers: the shard needs two to accept writes, and three to tolerate a failure'
+    : 'too few servers: the shard needs three to tolerate a failure'
 }
 
 export function describePlan(plan: Plan): string {

@@ -100,7 +100,7 @@ export function examples(
     '',
     ...(isOnTerminal ? [logs] : []),
     ...elsewhere(options),
-    'Ctrl-C stops all of it.',
+    'Press Ctrl-C to stop the cluster.',
   ].join('\n')
 }
 

@@ -76,7 +76,7 @@ function removing(id: string, observation: Observation): Effects {
   if (typeof membership === 'string') return membership
   const { self, leader, others } = membership
   if (self.voter && overviewOf(observation).isSingle) {
-    return `Server ${id} is the only voter for its keys, and with single copies no other takes its place.`
+    return `Server ${id} is the only voter for its keys, and a single-copy cluster cannot replace it.`
   }
   const able = others.filter((one) => one.alive && !mayBeStuck(one))
   const successor = self.voter ? able.find(({ voter }) => !voter) : undefined

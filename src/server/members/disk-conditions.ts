@@ -171,7 +171,7 @@ export class DiskConditions {
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
     const why = noted(diskFaults(this.own)).note ?? `the log is ${Math.round(slowForMs)} ms behind`
-    this.#options.logger.warn({ term: raft.term }, `handing over leadership: ${why}`)
+    this.#options.logger.warn({ term: raft.term }, `transferring leadership: ${why}`)
     this.#options.onLeadershipTransfer()
   }
 

@@ -167,7 +167,7 @@ class Membership {
       if (id === self) {
         return {
           ...this.#nothing([]),
-          why: `server ${id} ${cause}: handing over`,
+          why: `server ${id} ${cause}: transferring leadership`,
           transferLeadership: true,
         }
       }
@@ -199,7 +199,7 @@ class Membership {
     if (id === self) {
       return {
         ...this.#nothing([]),
-        why: `server ${id} is stopping: handing over`,
+        why: `server ${id} is stopping: transferring leadership`,
         transferLeadership: true,
       }
     }

@@ -102,7 +102,7 @@ export class Admin {
   async transferLeadership(): Promise<void> {
     const { isStopped, conditions, options, raft, wake } = this.#parts
     if (isStopped || !conditions.transferLeadership()) return
-    options.logger.info({ term: raft.term }, 'handing over leadership')
+    options.logger.info({ term: raft.term }, 'transferring leadership')
     await new Promise<void>((resolve) => {
       this.#onDeposed = resolve
       wake()
@@ -130,7 +130,7 @@ export class Admin {
           why: 'no other reachable voter can become the leader',
         }
       }
-      this.#parts.options.logger.info({ term: raft.term }, `handing over leadership: ${reason}`)
+      this.#parts.options.logger.info({ term: raft.term }, `transferring leadership: ${reason}`)
     }
     return { isDone: false, why: `server ${id} is transferring leadership` }
   }

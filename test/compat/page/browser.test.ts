@@ -148,7 +148,7 @@ describe('with users', () => {
       headers: { 'Raftcached-Flags': '9' },
     })
     await press(page, 'Save')
-    await expectText(page, '#outcome').toMatch(/^Never stored\. Somebody else/)
+    await expectText(page, '#outcome').toMatch(/^Never stored\. Another client/)
     expect([await value().inputValue(), await page.locator('#theirs').inputValue()]).toEqual([
       'mine',
       'theirs',

@@ -76,7 +76,7 @@ test('conflicting flags are refused', async () => {
   for (const [flags, why] of [
     [{ put: 'a' }, '--put a has no value: give it with --val'],
     [{ val: 'v' }, '--val is the value of a key: name the key with --put'],
-    [{ put: 'a', val: 'v', get: 'a' }, '--put and --get are two commands: give one of them'],
+    [{ put: 'a', val: 'v', get: 'a' }, 'use either --put or --get, not both'],
   ] as const) {
     await expect(run(flags)).rejects.toThrow(new UsageError(why))
   }

@@ -34,7 +34,7 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
   00000003   123k     45M   2.0G        80G  2.8M       47M   23,456     1,234
   all                                                         70,368     3,702
 
-voters: 3, of them 3 answer; a majority is 2
+voters: 3, responding: 3, quorum: 2
 membership: every server is a voter
 reads: quorum
 load balancer: 10.0.0.9:5002
@@ -60,7 +60,7 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
   00000003  learner    10.0.0.1:7003       400     600   0.1 s  catching up
   00000004  no member  10.0.0.1:7004      1000       ?  10 min
 
-voters: 2, of them 1 answer; a majority is 2
+voters: 2, responding: 1, quorum: 2
 membership: 00000002 does not answer
 reads: quorum
 load balancer: 10.0.0.9:5002

@@ -188,7 +188,7 @@ shard 0: hashes 00000000 to 7fffffff (50.0 %), server 00000001 leads
   3 voters, 1 may fail; every server is a voter
 
 shard 1: hashes 80000000 to ffffffff (50.0 %), server 00000004 leads
-! too few servers: it survives a failure only with three
+! too few servers: the shard needs three to tolerate a failure
   00000004  leader    10.0.0.1:7004  zone a
   00000005  follower  10.0.0.1:7005  zone 10.0.0.1
   2 voters, none may fail; every server is a voter

@@ -430,7 +430,7 @@ const ROWS: readonly Row[] = [
     caughtUp: '',
     leaving: 'a',
     next: null,
-    why: 'server a shall leave: handing over',
+    why: 'server a shall leave: transferring leadership',
   },
   {
     title: 'of six healthy voters, one becomes a standby',
