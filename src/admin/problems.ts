@@ -40,7 +40,8 @@ const DEGRADED = { ...WARNING, blocksRestart: true } as const
 const ADD_MEMORY = 'Delete keys, raise --memory-limit, or add a shard.'
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
-const AWAIT_ELECTION = 'An election takes a moment. If it lasts, check the network between servers.'
+const AWAIT_ELECTION =
+  'An election takes a moment. If it lasts, check that a quorum of voters is running and connected.'
 const READ_LOG = 'Its log says what to do.'
 const RENEW = 'Replace the files of --tls-cert and --tls-key; no restart is needed.'
 const NO_ROOM = 'reads continue, writes that need space are refused'
