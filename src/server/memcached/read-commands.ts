@@ -37,6 +37,9 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
   }
   const keys = keysOf(request)
   const slot = replies.push(new Slot(bytes + keys.length * KEY_BYTES))
+  if (request.kind === 'get' && keys.length === 1 && !request.more) {
+    return queue.add(new SingleGet(context, slot, keys[0] as string, request.withCas), keys)
+  }
   // This server has no items of other shards, so a local read of one is executed as a `gets`.
   const isLocal =
     request.kind === 'getLocal' &&
@@ -44,6 +47,30 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
   const read = readOf(queue, request, slot, keys, isLocal)
   if (isLocal) queue.addLocal(read)
   else queue.add(read, keys)
+}
+
+/** The most common pipelined read. It is one small object, without a closure or a key list. */
+class SingleGet implements Read {
+  readonly #context: Context
+  readonly #withCas: boolean
+  readonly slot: Slot
+  readonly key: string
+  readonly keys = undefined
+  readonly packet = undefined
+
+  constructor(context: Context, slot: Slot, key: string, withCas: boolean) {
+    this.#context = context
+    this.#withCas = withCas
+    this.slot = slot
+    this.key = key
+  }
+
+  execute(items: Items): Reply {
+    const values = new Values(this.#context.shared.flushes.scratch, this.#withCas)
+    const found = find(this.#context, items, this.key)
+    if (found) values.addFound(items, this.key, found)
+    return values.take()
+  }
 }
 
 function keysOf(request: ReadRequest): readonly string[] {
