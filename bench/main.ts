@@ -1,6 +1,6 @@
 /**
  * Compares raftcached with etcd, Redis, memcached and bare Node on loopback: throughput, latency
- * and resource use. A full run takes over two hours. See docs/benchmarks.md.
+ * and resource use. A default run takes under ten minutes. See docs/benchmarks.md.
  *
  *     npm run bench -- --help
  */
@@ -10,14 +10,14 @@ import { parseCount } from '../bin/lib/flags.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { endOnSignals } from './ending.ts'
 import { describeLong, runLong } from './long.ts'
-import { describeTargets } from './musts.ts'
 import type { RowResult } from './results.ts'
-import { ROWS, type Row } from './rows.ts'
+import { DEFAULT_ROWS, ROWS, type Row } from './rows.ts'
 import { runCommand } from './run-command.ts'
-import { runRow } from './run-row.ts'
-import { drawResults } from './svg.ts'
+import { runRows } from './run-row.ts'
+import { drawSizes } from './size-chart.ts'
 import type { SystemName } from './systems/system.ts'
 import { describeResults, LEGEND } from './table.ts'
+import { describeTargets } from './targets.ts'
 
 interface Flags {
   readonly rows?: string
@@ -39,30 +39,24 @@ const PEERS: readonly SystemName[] = ['shards', 'key', 'tls', 'etcd', 'redis', '
 
 const flags = new Command('bench')
   .description('Compares raftcached with other stores.')
-  .option('--rows <regex>', 'run only the matching rows')
+  .option('--rows <regex>', 'run the matching rows instead of the default rows; . runs all')
   .option('--against <names>', 'systems to compare with, if installed', PEERS.join(','))
   .option('--against-build <dir>', 'also measure this built checkout or installed package')
   .option('--rounds <count>', 'measurements per system and row, after each start', parseCount, 3)
   .option('--starts <count>', 'fresh starts per system and row', parseCount, 1)
-  .option('--seconds <count>', 'duration of a measurement', Number, 3)
-  .option('--warm-up <seconds>', 'warm-up time per system and row', Number, 45)
+  .option('--seconds <count>', 'duration of a measurement', Number, 1.5)
+  .option('--warm-up <seconds>', 'warm-up time of a newly started Node.js system', Number, 20)
   .option('--generators <count>', 'number of load generator processes', parseCount, 1)
   .option('--others <percent>', 'repeat a measurement above this background CPU use', Number, 100)
   .option('--json <file>', 'write all measurements to this file; - for standard output')
-  .option('--svg <file>', 'write a chart of the results to this file')
+  .option('--svg <file>', 'write the chart of throughput against value size to this file')
   .option('--long', "measure throughput after an hour's worth of writes; no rows unless --rows")
   .option('--hour-of <rate>', 'writes per second that define that hour', parseCount, 10_000)
   .parse()
   .opts<Flags>()
 
-const TITLE = 'Operations per second, on one machine over loopback'
-/**
- * Unmeasured load before each measurement, capped at the warm-up time. After eight idle seconds,
- * throughput with 400 clients is 10 to 15 % lower for a second, and a new load generator spends
- * over two seconds on JIT compilation (p99 at half rate: 13.1 ms after 1.5 s, 10.6 ms after 4 s).
- */
-const LEAD_IN_MS = 3_000
-const NOTHING = '(?!)'
+/** Unmeasured load before each measurement, so that the load generator is up to speed. */
+const LEAD_IN_MS = 700
 
 /** Progress goes to standard error when the JSON goes to standard output. */
 const say = (text: string) =>
@@ -81,27 +75,26 @@ await runCommand('bench', async () => {
     othersShareMax: flags.others / 100,
   }
   const results: RowResult[] = []
-  for (const row of rows) {
-    const result = await runRow(row, { ...plan, peers, build, say })
-    if (!result) continue
+  await runRows(rows, { ...plan, peers, build, say }, (result) => {
     results.push(result)
     say(describeResults([result]))
-  }
+  })
   const writeCount = 3_600 * flags.hourOf
   const long = flags.long ? await runLong({ ...plan, writeCount, say }) : null
   if (results.length > 0) say(`${describeResults(results)}\n${LEGEND}\n`)
   if (long) say(`${describeLong(long)}\n`)
   say(describeTargets({ rows: results, longRatio: long?.ratio ?? null }))
-  if (flags.svg !== undefined) writeFileSync(flags.svg, drawResults(results, TITLE))
+  if (flags.svg !== undefined) writeFileSync(flags.svg, drawSizes(results))
   const json = JSON.stringify({ rows: results, long }, null, 1)
   if (flags.json === '-') process.stdout.write(`${json}\n`)
   else if (flags.json !== undefined) writeFileSync(flags.json, `${json}\n`)
 })
 
 function wantedRows(): readonly Row[] {
-  const pattern = new RegExp(flags.rows ?? (flags.long ? NOTHING : ''))
+  if (flags.rows === undefined) return flags.long ? [] : DEFAULT_ROWS
+  const pattern = new RegExp(flags.rows)
   const rows = ROWS.filter(({ name }) => pattern.test(name))
-  if (rows.length > 0 || flags.long) return rows
+  if (rows.length > 0) return rows
   throw new Error(`no row matches; there are: ${ROWS.map(({ name }) => name).join(', ')}`)
 }
 

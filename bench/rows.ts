@@ -23,51 +23,63 @@ export interface Row {
 }
 
 const KEY_COUNT = 10_000
-const LARGE_KEY_COUNT = 400
+/** The total size of the values in a row with large values. */
+const DATA_KIB = 25_600
 const KIB = 1024
 
-const ONE_BY_ONE = [1, 50, 400] as const
-
-const WRITE_PEERS = ['etcd', 'redis', 'bare'] as const
-const READ_PEERS = ['etcd', 'redis', 'memcached', 'bare'] as const
+const STORES = ['etcd', 'redis', 'memcached'] as const
 
 const BASE: Omit<Row, 'name'> = {
   ...{ kind: 'write', connectionCount: 50, inFlight: 1 },
   ...{ valueBytes: 100, keyCount: KEY_COUNT, reads: 'quorum', to: 'leader', isHalfRate: false },
   comesSingly: false,
   isBinary: false,
-  against: WRITE_PEERS,
+  against: ['etcd', 'redis', 'bare'],
 }
 
 function row(name: string, changes: Partial<Row> = {}): Row {
   return { ...BASE, name, ...changes }
 }
 
-const LEASE: Partial<Row> = { kind: 'read', reads: 'lease', against: READ_PEERS }
-const READ: Partial<Row> = { kind: 'read', against: READ_PEERS }
+const READ: Partial<Row> = { kind: 'read', against: [...STORES, 'bare'] }
+const LEASE: Partial<Row> = { ...READ, reads: 'lease' }
 const BINARY: Partial<Row> = { isBinary: true, against: [] }
 const SECURED: Partial<Row> = { against: ['key', 'tls'] }
 const MIX: Partial<Row> = { kind: 'mix', against: ['etcd', 'redis'] }
-const LARGE: Partial<Row> = { valueBytes: 64 * KIB, keyCount: LARGE_KEY_COUNT }
+const ONE_CONNECTION: Partial<Row> = { connectionCount: 1, inFlight: 64, against: [] }
+
+/** The rows of the chart of throughput against value size. */
+export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((kind) => [
+  row(`${kind} 50`, { kind, against: STORES }),
+  ...[4, 16, 64].map((kib) =>
+    row(`${kind} 50 ${kib}KiB`, {
+      ...{ kind, valueBytes: kib * KIB, keyCount: DATA_KIB / kib, against: STORES },
+    }),
+  ),
+])
+
+/** The rows of a run without `--rows`. Small values come first: large ones leave snapshots behind. */
+export const DEFAULT_ROWS: readonly Row[] = [
+  row('mix 50x16', { ...MIX, inFlight: 16, against: ['redis'] }),
+  row('write 50x16', { inFlight: 16, against: ['etcd', 'redis'] }),
+  row('mix 1x64', { ...ONE_CONNECTION, kind: 'mix' }),
+  row('even 1x64', { ...ONE_CONNECTION, kind: 'even' }),
+  ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
+]
 
 export const ROWS: readonly Row[] = [
-  ...ONE_BY_ONE.map((connectionCount) => row(`write ${connectionCount}`, { connectionCount })),
-  row('write 1 other', { connectionCount: 1, to: 'other', against: ['etcd'] }),
-  row('write 50x16', { inFlight: 16 }),
-  ...ONE_BY_ONE.map((connectionCount) =>
+  ...DEFAULT_ROWS,
+  ...[1, 400].flatMap((connectionCount) => [
+    row(`write ${connectionCount}`, { connectionCount }),
     row(`read ${connectionCount}`, { ...READ, connectionCount }),
-  ),
+  ]),
+  row('write 1 other', { connectionCount: 1, to: 'other', against: ['etcd'] }),
   row('read 50x16', { ...READ, inFlight: 16 }),
-  ...ONE_BY_ONE.map((connectionCount) =>
+  ...[1, 50, 400].map((connectionCount) =>
     row(`lease ${connectionCount}`, { ...LEASE, connectionCount }),
   ),
   row('lease 50x16', { ...LEASE, inFlight: 16 }),
   row('mix 50', MIX),
-  row('mix 50x16', { ...MIX, inFlight: 16 }),
-  row('write 50 1KiB', { valueBytes: KIB }),
-  row('read 50 1KiB', { ...READ, valueBytes: KIB }),
-  row('write 50 64KiB', LARGE),
-  row('read 50 64KiB', { ...READ, ...LARGE }),
   row('write 50 any', { to: 'any', against: ['shards', 'etcd'] }),
   row('read 50 any', { ...READ, to: 'any', against: ['shards', 'etcd'] }),
   row('write 50x16 any', { inFlight: 16, to: 'any', against: ['shards'] }),

@@ -1,7 +1,9 @@
 /**
- * Runs one row. Its systems are started fresh, filled and warmed up, so that earlier rows have no
- * effect. Each round measures every system in turn, so that drift in the machine's speed affects
+ * Runs rows. Each round measures every system in turn, so that drift in the machine's speed affects
  * them equally. The other systems stay running but idle during a measurement.
+ *
+ * Systems that run on Node.js stay up from row to row, because V8 needs long to optimize them. The
+ * others start afresh for each row.
  */
 import type { Place } from '../test/support/cluster.ts'
 import { fill, type Measurement, measure, type Plan, warmUp } from './measurement.ts'
@@ -20,8 +22,23 @@ const TRACE_MS = 1_000
 
 const WARM_UP_TURN_MS = 5_000
 
+/** A system that served the previous row gets this fraction of the warm-up time. */
+const WARM_SHARE = 0.15
+
+/**
+ * Unmeasured load before a measurement of tail latency. A new load generator spends over two seconds
+ * on JIT compilation (p99 at half rate: 13.1 ms after 1.5 s, 10.6 ms after 4 s).
+ */
+const HALF_RATE_LEAD_IN_MS = 3_000
+
+/** Compiled ahead of time, so they need no warm-up. */
+const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'memcached']
+
+/** The systems that stay up between rows. */
+const KEPT: readonly SystemName[] = ['raftcached', 'build']
+
 export interface RowOptions extends Plan {
-  /** Per system, before the first round. */
+  /** For each newly started Node.js system, before the first round. */
   readonly warmUpMs: number
   /** Measurements per system after each start. */
   readonly rounds: number
@@ -48,33 +65,63 @@ interface Subject {
   readonly row: Row
 }
 
-/** @returns null if raftcached does not support the row. */
-export async function runRow(row: Row, options: RowOptions): Promise<RowResult | null> {
-  const rounds = new Map<SubjectName, Measurement[]>()
-  for (let start = 0; start < options.starts; start++) {
-    const found = await runStart(row, options)
-    if (!found) return null
-    for (const [name, more] of found) rounds.set(name, [...(rounds.get(name) ?? []), ...more])
+export async function runRows(
+  rows: readonly Row[],
+  options: RowOptions,
+  onResult: (result: RowResult) => void,
+): Promise<void> {
+  const running = new Map<SystemName, System>()
+  const stopExcept = async (kept: readonly SystemName[]) => {
+    const ending = [...running.values()].filter(({ name }) => !kept.includes(name))
+    for (const { name } of ending) running.delete(name)
+    await Promise.all(ending.map((system) => system.stop()))
   }
-  return { row, subjects: Array.from(rounds, ([name, all]) => summarize(name, all)) }
+  try {
+    for (const [at, row] of rows.entries()) {
+      const rounds = new Map<SubjectName, Measurement[]>()
+      for (let start = 0; start < options.starts; start++) {
+        for (const [name, more] of await runStart(row, running, options)) {
+          rounds.set(name, [...(rounds.get(name) ?? []), ...more])
+        }
+        await stopExcept(options.starts === 1 && rows[at + 1]?.reads === row.reads ? KEPT : [])
+      }
+      if (rounds.size === 0) continue
+      onResult({ row, subjects: Array.from(rounds, ([name, all]) => summarize(name, all)) })
+    }
+  } finally {
+    await stopExcept([])
+  }
 }
 
-/** Starts, measures and stops all systems of a row. */
-async function runStart(row: Row, options: RowOptions): Promise<Rounds | null> {
+/**
+ * Adds the row's missing systems to `running`, and measures them all.
+ *
+ * @returns nothing if raftcached does not support the row.
+ */
+async function runStart(
+  row: Row,
+  running: Map<SystemName, System>,
+  options: RowOptions,
+): Promise<Rounds> {
   const peers = options.peers.filter((name) => row.against.includes(name))
-  const builds: SystemName[] = options.build ? ['raftcached', 'build'] : ['raftcached']
+  const names: SystemName[] = ['raftcached', ...(options.build ? ['build' as const] : []), ...peers]
+  const warm = [...running.keys()]
   const starts = await Promise.allSettled(
-    [...builds, ...peers].map((name) => start(name, row, options)),
+    names.map(async (name) => {
+      const system = running.get(name) ?? (await start(name, row, options))
+      if (system) running.set(name, system)
+    }),
   )
-  const systems = starts.flatMap((each) => (each.status === 'fulfilled' && each.value) || [])
-  try {
-    for (const each of starts) if (each.status === 'rejected') throw each.reason
-    if (systems[0]?.name !== 'raftcached') return null
-    for (const system of systems) if (system.name !== 'bare') await fill(system, row)
-    return await measureInTurn(subjectsOf(row, systems), options)
-  } finally {
-    await Promise.all(systems.map((system) => system.stop()))
-  }
+  for (const each of starts) if (each.status === 'rejected') throw each.reason
+  if (!running.has('raftcached')) return new Map()
+  const systems = names.flatMap((name) => running.get(name) ?? [])
+  await Promise.all(systems.filter(({ name }) => name !== 'bare').map((each) => fill(each, row)))
+  const subjects = subjectsOf(row, systems)
+  const warmUpMsOf = ({ system: { name } }: Subject) =>
+    NATIVE.includes(name) ? 0 : options.warmUpMs * (warm.includes(name) ? WARM_SHARE : 1)
+  await warmUpInTurn(subjects, warmUpMsOf)
+  const leadInMs = row.isHalfRate ? HALF_RATE_LEAD_IN_MS : options.leadInMs
+  return measureInTurn(subjects, { ...options, leadInMs: Math.min(leadInMs, options.warmUpMs) })
 }
 
 async function start(
@@ -98,6 +145,9 @@ function subjectsOf(row: Row, systems: readonly System[]): Subject[] {
     if (name === 'raftcached' && row.isBinary) {
       return [subject, { name: 'text', system, row: { ...row, isBinary: false } }]
     }
+    if (name === 'raftcached' && row.connectionCount === 1 && row.inFlight > 1) {
+      return [subject, { name: 'sets', system, row: { ...row, kind: 'write' } }]
+    }
     // Each shard gets as many clients as an unsharded system does.
     if (name === 'shards')
       return [{ ...subject, row: { ...row, connectionCount: 2 * row.connectionCount } }]
@@ -107,7 +157,6 @@ function subjectsOf(row: Row, systems: readonly System[]): Subject[] {
 }
 
 async function measureInTurn(subjects: readonly Subject[], options: RowOptions): Promise<Rounds> {
-  await warmUpInTurn(subjects, options.warmUpMs)
   const rounds = subjects.map((): Measurement[] => [])
   for (let round = 0; round < options.rounds; round++) {
     const rate = await rateFor(subjects[0], options)
@@ -130,10 +179,15 @@ async function measureInTurn(subjects: readonly Subject[], options: RowOptions):
 }
 
 /** Interleaves the warm-ups, because Node takes seconds to regain its speed after idling. */
-async function warmUpInTurn(subjects: readonly Subject[], ms: number): Promise<void> {
-  for (let leftMs = ms; leftMs > 0; leftMs -= WARM_UP_TURN_MS) {
-    const turnMs = Math.min(WARM_UP_TURN_MS, leftMs)
-    for (const { system, row } of subjects) await warmUp(system, row, turnMs)
+async function warmUpInTurn(
+  subjects: readonly Subject[],
+  msOf: (subject: Subject) => number,
+): Promise<void> {
+  for (let doneMs = 0; doneMs < Math.max(...subjects.map(msOf)); doneMs += WARM_UP_TURN_MS) {
+    for (const subject of subjects) {
+      const turnMs = Math.min(WARM_UP_TURN_MS, msOf(subject) - doneMs)
+      if (turnMs > 0) await warmUp(subject.system, subject.row, turnMs)
+    }
   }
 }
 

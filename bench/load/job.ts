@@ -1,6 +1,7 @@
 /** Messages between the benchmark and a load generator process. */
 export type Protocol = 'memcached' | 'binary' | 'redis' | 'etcd'
-export type Kind = 'read' | 'write' | 'mix'
+/** `mix` is nine reads to one write, and `even` one to one. */
+export type Kind = 'read' | 'write' | 'mix' | 'even'
 
 export interface Endpoint {
   readonly host: string

@@ -3,13 +3,13 @@
  * requests are contiguous, so sending them needs no copy. Each connection starts at a different
  * position and wraps around.
  */
-import type { Job } from './job.ts'
+import type { Job, Kind } from './job.ts'
 
 /** Target size of a script, subject to the length limits below. */
 const SCRIPT_BYTES = 32 * 1024 * 1024
 const LENGTH_MIN = 256
 const LENGTH_MAX = 32_768
-const WRITES_OF_TEN = 1
+const WRITES_OF_TEN: Readonly<Record<Kind, number>> = { read: 0, mix: 1, even: 5, write: 10 }
 
 export interface Script {
   readonly length: number
@@ -44,7 +44,7 @@ export function createScript(job: Job, format: RequestFormat): Script {
   const requests: Buffer[] = []
   for (let at = 0; at < length; at++) {
     const n = isFill ? at : dice(keyCount)
-    const isWrite = kind === 'write' || (kind === 'mix' && dice(10) < WRITES_OF_TEN)
+    const isWrite = dice(10) < WRITES_OF_TEN[kind]
     writes[at] = isWrite ? 1 : 0
     const key = keyOf(n)
     const request = isWrite ? format.write(key, valueFor(n, valueBytes)) : format.read(key)

@@ -1,12 +1,12 @@
 /**
- * The interface to a system under test. Each system is started for one row, runs on loopback, and
- * keeps its data in the temporary directory, so that all use the same disk.
+ * The interface to a system under test. Each system runs on loopback and keeps its data in the
+ * temporary directory, so that all use the same disk.
  */
 import type { Place } from '../../test/support/cluster.ts'
 import type { Endpoint, Kind, Protocol } from '../load/job.ts'
 
-/** `leader` and `text` are raftcached again: queried at its leader, or with the text protocol. */
-export type SubjectName = SystemName | 'leader' | 'text'
+/** raftcached again: queried at its `leader`, with the `text` protocol, or with `sets` alone. */
+export type SubjectName = SystemName | 'leader' | 'text' | 'sets'
 
 /** Variants of raftcached: another `build`, two `shards`, a cluster `key`, and key plus `tls`. */
 export type SystemName =

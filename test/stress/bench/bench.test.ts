@@ -52,7 +52,7 @@ const EXPECTED: Readonly<Record<string, readonly SubjectName[]>> = {
   ...(process.env.LONG
     ? {
         'mix 50 any': ['raftcached', 'leader', 'etcd'],
-        'write 50 64KiB': ['raftcached', 'etcd', 'redis', 'bare'],
+        'write 50 64KiB': ['raftcached', 'etcd', 'redis', 'memcached'],
         'write 400 half': ['raftcached', 'bare'],
       }
     : { 'write 50x16 half': ['raftcached', 'bare'] }),
@@ -89,12 +89,12 @@ longTest(
         expect(median.p50Ms, what).toBeGreaterThan(0)
         expect(median.p999Ms, what).toBeGreaterThanOrEqual(median.p50Ms)
         expect(median.processes.every(({ residentBytes }) => residentBytes > 0)).toBe(true)
-        const counts = subject !== 'redis' && row.kind !== 'read'
+        const counts = subject !== 'redis' && subject !== 'memcached' && row.kind !== 'read'
         if (counts) expect(median.syncsPerWrite, what).toBeGreaterThan(0)
       }
       expect(stdout).toContain(row.name)
     }
-    expect(stdout).toMatch(/durable writes, 50 clients +x etcd/)
+    expect(stdout).toMatch(/^write 400 half +p99.9 in ms +\d/m)
     expect(readFileSync(join(directory, 'figures.svg'), 'utf8')).toContain('</svg>')
     expect(readdirSync(temporary)).toEqual([])
   },
@@ -116,7 +116,7 @@ longTest(
     const started = readFileSync(join(other, 'started'), 'utf8')
     expect(started).toBe(`${MEMBER_NODE_FLAGS.join(' ')}\n`.repeat(4))
     expect(stdout).toMatch(/^ +build +[\d,]+ +\d+\.\d\d x .* \d+\.\d\d +\d+\.\d\d x /m)
-    expect(stdout).toMatch(/CPU time of a write, 50 clients +x the other build's +\d/)
+    expect(stdout).toMatch(/^write 50 +CPU time \/ build +\d/m)
   },
   120_000,
 )

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { describeTargets } from '../../../bench/musts.ts'
 import { cpuOf, median, ratioTo, summarize } from '../../../bench/results.ts'
 import { findRow, ROWS } from '../../../bench/rows.ts'
-import { drawResults } from '../../../bench/svg.ts'
+import { drawSizes } from '../../../bench/size-chart.ts'
 import { describeResults } from '../../../bench/table.ts'
+import { describeTargets } from '../../../bench/targets.ts'
 import { measurementFor, resultFor } from './results.ts'
 
 test('the median is the one in the middle, or between the two', () => {
@@ -72,61 +72,40 @@ test('the table has a line for each system, and how this store compares', () => 
   expect(rest).toEqual([''])
 })
 
-test('targets are reported as held, reached, missed or not measured', () => {
+test('the measured targets are reported as met or missed', () => {
   const rows = [
     resultFor('write 50', { raftcached: { rate: 45 }, etcd: { rate: 10 }, build: {} }),
     resultFor('write 1 other', { raftcached: { rate: 14, p95Ms: 2.5 }, etcd: { rate: 10 } }),
-    resultFor('write 400', {
-      ...{ raftcached: { rate: 60 }, etcd: { rate: 10 }, redis: { rate: 100 } },
-    }),
-    resultFor('mix 50 any', { raftcached: { rate: 80 }, leader: { rate: 100 } }),
+    resultFor('mix 1x64', { raftcached: { rate: 79 }, sets: { rate: 100 } }),
     resultFor('write 50 binary', { raftcached: {}, text: {} }),
     resultFor('write 50x16 half', { raftcached: { p999Ms: 15 } }),
     resultFor('write 400 half', { raftcached: { p999Ms: 21 } }),
   ]
   const lines = describeTargets({ rows, longRatio: 0.94 }).split('\n').slice(1, -1)
   expect(lines.map((line) => line.trim().split(/ {2,}/))).toEqual([
-    ['durable writes, 1 client', 'x etcd', '-', '2', '3', 'not measured'],
-    ['durable writes, 1 client of another server', 'x etcd', '1.40', '1.3', '2', 'holds'],
-    ['95 % of the writes of 1 client', 'x the median', '-', '2', '1.5', 'not measured'],
-    ['the same, of another server', 'x the median', '2.50', '2', '1.5', 'NOT REACHED'],
-    ['durable writes, 50 clients', 'x etcd', '4.50', '4', '5', 'holds'],
-    ['durable writes, 400 clients', 'x etcd', '6.00', '4', '5', 'stretch'],
-    ['durable writes, 400 clients', 'x redis', '0.60', '0.9', '1', 'NOT REACHED'],
-    ['durable writes, 50 x 16 in flight', 'x redis', '-', '1.3', '1.5', 'not measured'],
-    ['linearizable reads, 50 clients', 'x etcd', '-', '5', '6', 'not measured'],
-    ['reads under lease, 50 clients', 'x bare', '-', '0.9', '1', 'not measured'],
-    ['reads under lease, 50 x 16 in flight', 'x memcached', '-', '0.8', '1', 'not measured'],
-    ['any server, mixed load', "x the leader's", '0.80', '0.8', '1', 'holds'],
-    ['p99.9 of writes at half the rate of 50 clients', 'ms', '-', '20', '10', 'not measured'],
-    ['p99.9 of writes at half the rate of 50 x 16', 'ms', '15.00', '20', '10', 'holds'],
-    ['the same, writes that come one by one', 'ms', '-', '20', '10', 'not measured'],
-    ['p99.9 of writes at half the rate of 400 clients', 'ms', '21.00', '20', '10', 'NOT REACHED'],
-    ['CPU time of a write, 50 clients', "x the other build's", '1.00', '1.05', '1', 'stretch'],
-    [
-      ...['CPU time of a write, 50 x 16 in flight', "x the other build's"],
-      ...['-', '1.05', '1', 'not measured'],
-    ],
-    ['CPU time of a write, two shards', "x one shard's", '-', '1.8', '1.5', 'not measured'],
-    ['CPU time of a read, two shards', "x one shard's", '-', '2.2', '1.5', 'not measured'],
-    ['CPU time of a binary set, 50 clients', 'x text', '1.00', '1.25', '1', 'stretch'],
-    ['the same, 50 x 16 in flight', 'x text', '-', '1.25', '1', 'not measured'],
-    ['CPU time of a binary get, 50 clients', 'x text', '-', '1.25', '1', 'not measured'],
-    ['the same, 50 x 16 in flight', 'x text', '-', '1.25', '1', 'not measured'],
-    ["after an hour's worth of writes", 'x the first minute', '0.94', '0.95', '1', 'NOT REACHED'],
+    ['write 50', 'rate / etcd', '4.50', '>= 4', 'met'],
+    ['mix 1x64', 'rate / sets', '0.79', '>= 0.8', 'MISSED'],
+    ['write 1 other', 'rate / etcd', '1.40', '>= 1.3', 'met'],
+    ['write 1 other', 'p95 / p50', '2.50', '<= 2', 'MISSED'],
+    ['write 50x16 half', 'p99.9 in ms', '15.00', '<= 20', 'met'],
+    ['write 400 half', 'p99.9 in ms', '21.00', '<= 20', 'MISSED'],
+    ['write 50', 'CPU time / build', '1.00', '<= 1.05', 'met'],
+    ['write 50 binary', 'CPU time / text', '1.00', '<= 1.25', 'met'],
+    ["after an hour's worth of writes", 'rate / first minute', '0.94', '>= 0.95', 'MISSED'],
   ])
 })
 
-test('the chart has a bar for each system, relative to the fastest', () => {
-  const result = resultFor('read 50', {
-    ...{ raftcached: { rate: 30_000 }, memcached: { rate: 60_000 } },
-  })
-  const picture = drawResults([result], 'A < B & "C"')
-  expect(picture).toMatch(/^<svg [^>]*aria-label="A &lt; B &amp; &quot;C&quot;">/)
-  const bars = [...picture.matchAll(/<rect class="(\w+)"[^>]* width="([\d.]+)"/g)]
-  expect(bars.map(([, kind, width]) => [kind, Number(width)])).toEqual([
-    ['own', 170],
-    ['other', 340],
+test('the chart has a line for each system, on a logarithmic scale', () => {
+  const picture = drawSizes([
+    resultFor('read 50', { raftcached: { rate: 100_000 }, etcd: { rate: 10_000 } }),
+    resultFor('read 50 64KiB', { raftcached: { rate: 10_000 }, etcd: { rate: 1_000 } }),
+    resultFor('mix 50x16', { raftcached: { rate: 5 } }),
   ])
-  expect(picture).toContain('>60,000/s, raftcached 0.50 x<')
+  const lines = [...picture.matchAll(/<polyline [^>]*points="[\d.]+,([\d.]+) [\d.]+,([\d.]+)"/g)]
+  const heights = lines.flatMap(([, small, large]) => [Number(small), Number(large)])
+  const [ownSmall = 0, ownLarge = 0, etcdSmall = 0, etcdLarge = 0] = heights
+  expect(lines).toHaveLength(2)
+  expect(ownLarge).toBe(etcdSmall)
+  expect(ownLarge - ownSmall).toBeCloseTo(etcdLarge - etcdSmall, 0)
+  expect(ownSmall).toBeLessThan(ownLarge)
 })
