@@ -11,7 +11,7 @@ Usage: raftcached <command> [options]
 A durable, replicated key-value store that any memcached client can use.
 
 Run it:
-  up                      run a local cluster: a load balancer and three servers
+  up, serve               run a local cluster; run one server like memcached
   addlb, addsrv           run one load balancer, or one server
   node                    run both, with a JSON API for a sharded store
   status, shards          show problems, members and leaders; reshard

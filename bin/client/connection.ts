@@ -11,6 +11,7 @@ import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { type ClusterFlags, clusterWith, readCredentials } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
+import { throughSocket } from '../lib/standalone.ts'
 import type { Context } from './commands.ts'
 import { FileError } from './outcome.ts'
 
@@ -33,7 +34,7 @@ export async function withClient<T>(
     flags.server ? { servers: [flags.server] } : balancersOf(flags),
     {
       ...wayIn,
-      io,
+      io: throughSocket(io, flags.server),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },
   )

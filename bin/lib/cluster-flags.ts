@@ -9,6 +9,8 @@ import { firstLogin, readAuthFile } from './credentials/auth-file.ts'
 import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './flags.ts'
+import { io as realIo } from './io.ts'
+import { isOnlyStandalone, STANDALONE, socketAddress, throughSocket } from './standalone.ts'
 
 export interface ClusterFlags extends BalancersFlags, TlsFlags {
   readonly tls?: boolean
@@ -21,13 +23,29 @@ export function addClusterFlags(
   serverHelp = 'query this server instead of a load balancer',
 ): Command {
   return addBalancersFlags(command, 5002, 'clients')
-    .option('--server <host:port>', serverHelp, parseAddress)
+    .option('--server <host:port>', serverHelp, parseServer)
     .option('--auth-file <path>', 'log in to servers as the first user in this file')
     .option('--tls', 'connect with TLS; implied by the other --tls flags')
     .option('--tls-ca <path>', "CA certificate that verifies the servers' certificates (PEM)")
     .option('--tls-cert <path>', 'client certificate, for servers that require one (PEM)')
     .option('--tls-key <path>', 'private key for --tls-cert')
     .hook('preAction', () => warnAbout(command.opts().authFile))
+    .hook('preAction', () => defaultToStandalone(command))
+}
+
+/** A path names the Unix socket of `store serve -s`. */
+function parseServer(text: string): Address {
+  return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
+}
+
+/** If no address is given and no local load balancer runs, uses a local `store serve`. */
+async function defaultToStandalone(command: Command): Promise<void> {
+  const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
+  if (['server', 'lb', 'lbip', 'lbport'].some(isGiven)) return
+  const { lbip: host, lbport: port } = command.opts<BalancersFlags>()
+  if (await isOnlyStandalone(realIo, { host, port }, STANDALONE)) {
+    command.setOptionValueWithSource('server', STANDALONE, 'default')
+  }
 }
 
 /** Warns on standard error if a file of passwords or keys is world-readable. */
@@ -56,7 +74,7 @@ export async function readCredentials(
 }
 
 export function clusterWith(plain: Io, flags: ClusterFlags, { login, tls }: Credentials): Cluster {
-  const io = withTls(plain, tls && (() => tls))
+  const io = withTls(throughSocket(plain, flags.server), tls && (() => tls))
   const servers = withLogin(io, login)
   if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }
   return { asked: balancersOf(flags), whom: 'load balancer', io, servers }

@@ -6,6 +6,7 @@ import { reportFailure } from '../lib/errors.ts'
 /** In the order of `store --help`. */
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
   ['up', () => import('./up/command.ts')],
+  ['serve', () => import('./serve/command.ts')],
   ['addlb', () => import('./addlb.ts')],
   ['addsrv', () => import('./addsrv.ts')],
   ['node', () => import('./node.ts')],

@@ -52,6 +52,8 @@ interface Parts {
   readonly pageFiles: PageFiles
   /** This process's client port. */
   readonly client: Address
+  /** The address to listen on, if not that of the client port. */
+  readonly host?: string
   readonly flags: HttpFlags
   readonly httpConnectionsMax: number
 }
@@ -187,7 +189,7 @@ async function listen(
   const { io, tls, logger, client, flags, httpConnectionsMax: connectionsMax } = parts
   const { hport: port = defaultPort } = flags
   if (port === 0) return null
-  const address = { host: client.host, port }
+  const address = { host: parts.host ?? client.host, port }
   try {
     return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
   } catch (error) {

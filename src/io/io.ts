@@ -157,8 +157,9 @@ export interface Address {
   readonly port: number
 }
 
-/** `host:port`, with an IPv6 address in brackets. */
+/** `host:port`, with an IPv6 address in brackets; `unix:/run/store.sock` for a Unix socket. */
 export function addressText({ host, port }: Address): string {
+  if (host.startsWith('unix:')) return host
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
@@ -264,7 +265,10 @@ export interface Network {
     onStream: (stream: Stream) => void,
     hasSharedReads?: boolean,
   ): Promise<Listener>
-  /** Starts to connect. What is written before the connection is open is sent later. */
+  /**
+   * Starts to connect. What is written before the connection is open is sent later.
+   * @param remote For a Unix socket, `host` is `unix:` and its path, and `port` is 0.
+   */
   connect(remote: Address, handler: StreamHandler, tls?: ConnectTls): Stream
 }
 

@@ -289,9 +289,9 @@ const nodeNetwork: Network = {
   },
 
   connect(remote, handler, tls) {
+    const { host, port } = remote
     const socket = net.connect({
-      host: remote.host,
-      port: remote.port,
+      ...(port === 0 && host.startsWith('unix:') ? { path: host.slice(5) } : { host, port }),
       allowHalfOpen: true,
       noDelay: true,
       autoSelectFamily: true,

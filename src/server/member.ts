@@ -29,7 +29,7 @@ import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
-import { furthest, NO_ENTRY } from './raft/term-runs.ts'
+import { furthest, isUpToDate, NO_ENTRY } from './raft/term-runs.ts'
 import type { EntryId } from './raft/types.ts'
 import { ConfirmedMoves } from './relocation/confirmed-moves.ts'
 import { type Arrival, markSuperseded, writeFingerprint } from './relocation/fingerprint.ts'
@@ -42,6 +42,7 @@ import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
+import { assertStandalone, lead } from './standalone.ts'
 
 /** The only group so far. */
 const GROUP = 0
@@ -76,6 +77,12 @@ export interface MemberOptions extends ServerOptions {
   readonly before: { readonly id: string; readonly views: readonly ShardView[] } | null
   /** The shard to join, if an operator chose one. */
   readonly joins?: number | undefined
+}
+
+/** The addresses that a server advertises. */
+export function addressOf(options: ServerOptions): Omit<ServerAddress, 'id'> {
+  const { advertiseCip: cip, client, advertiseSip: sip, peer } = options
+  return { cip, cport: client.port, sip, sport: peer.port }
 }
 
 export class Member {
@@ -119,13 +126,7 @@ export class Member {
     this.#identity = identity
     this.#isLoading = identity.clusterId !== null
     this.#arrival = arrival
-    this.#self = {
-      id: identity.serverId,
-      cip: options.advertiseCip,
-      cport: options.client.port,
-      sip: options.advertiseSip,
-      sport: options.peer.port,
-    }
+    this.#self = { id: identity.serverId, ...addressOf(options) }
     this.#gateway = options.gateway
     this.#clients = options.clients
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
@@ -351,6 +352,7 @@ export class Member {
         ...(limits ? { limits } : {}),
         ...(slowness ? { slowness } : {}),
         ...(protocol ? { protocol } : {}),
+        isStandalone: this.#options.standalone !== undefined,
         protocolOf: (id) => this.#peers.protocolOf(id),
         onRecovered: (found) => this.#confirm(found),
         send: (message) => this.#peers.send(message),
@@ -516,12 +518,16 @@ export class Member {
   async #confirm({ hardState, raftLog }: InitialState): Promise<InitialState> {
     const { why, settlement } = this.#arrival
     const { base = NO_ENTRY, termRuns, lastIndex, configs } = raftLog
+    const last = { term: termRuns.at(-1)?.term ?? base.term, index: lastIndex }
     const withRepairTarget = (repairTarget: EntryId) => {
       return { ...raftLog, repairTarget: furthest(raftLog.repairTarget ?? NO_ENTRY, repairTarget) }
     }
+    if (this.#options.standalone) {
+      const needsRepair = !isUpToDate(last, withRepairTarget(settlement.repairTarget).repairTarget)
+      assertStandalone(this.#options.directory, this.id, configs.at(-1)?.config, needsRepair)
+    }
     if (why === null) return { hardState, raftLog: withRepairTarget(settlement.repairTarget) }
     if (this.#isStopped) return { hardState, raftLog } // nothing would end the wait
-    const last = { term: termRuns.at(-1)?.term ?? base.term, index: lastIndex }
     const members = configs.at(-1)?.config.members ?? []
     if (members.length === 0) {
       const { serverId } = await renew(this.#options)
@@ -599,7 +605,8 @@ export class Member {
 
   /** Rejoins the cluster named in the data directory, or waits to be assigned to one. */
   async begin(): Promise<void> {
-    await this.#peers.start()
+    const { io, standalone } = this.#options
+    if (!standalone) await this.#peers.start()
     // Loading may take minutes. Register first, or a load balancer that does not know this cluster
     // could let empty servers bootstrap a new one.
     this.#link.register()
@@ -611,6 +618,7 @@ export class Member {
       this.#joining = null
     })
     await this.#joining
+    if (standalone && this.#replica) await lead(io, this.#replica, this.#self, standalone)
   }
 
   /** Stops background activity. In-flight requests are still answered. */

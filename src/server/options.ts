@@ -5,6 +5,7 @@ import type { Logger } from '../io/logger.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
+import type { StandaloneSettings } from './standalone.ts'
 
 export interface ServerOptions {
   readonly io: Io
@@ -14,6 +15,8 @@ export interface ServerOptions {
   readonly directory: string
   /** Where clients connect. */
   readonly client: Address
+  /** The TCP addresses to listen on, if not just `client`. */
+  readonly listen?: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile
   /** The address for other servers and load balancers. */
@@ -25,6 +28,8 @@ export interface ServerOptions {
   readonly zone?: string
   /** Load balancers; the first one bootstraps the cluster. */
   readonly balancers: readonly Address[]
+  /** If present, the server runs alone and opens no peer port; see standalone.ts. */
+  readonly standalone?: StandaloneSettings
   readonly requestTimeoutMs: number
   readonly timing?: RaftTiming
   readonly membership?: MembershipRules

@@ -7,7 +7,7 @@ import { asError, type Lock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
-import { type Found, Member, type MemberOptions } from './member.ts'
+import { addressOf, type Found, Member, type MemberOptions } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
@@ -17,6 +17,7 @@ import { Admission } from './service/admission.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
+import { identifyStandalone } from './standalone.ts'
 
 export type { ServerOptions } from './options.ts'
 
@@ -72,7 +73,14 @@ export class Server {
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
     const whyRefused = () => admission.whyRefused
     this.#clients = new Clients(
-      { io, address, socket, tls: options.tls, whyRefused, ...limits },
+      {
+        io,
+        addresses: options.listen ?? [address],
+        socket,
+        tls: options.tls,
+        whyRefused,
+        ...limits,
+      },
       this.#gateway,
     )
     admission.onChange = () =>
@@ -88,7 +96,10 @@ export class Server {
     await io.disk.syncDirectory(directory)
     const lock = await io.disk.lock(`${directory}/lock`)
     if (!lock) throw new Error(`${directory} is in use by another process`)
-    const { identity, arrival } = await identify(options).catch(async (error) => {
+    const identifying = options.standalone
+      ? identifyStandalone(io, directory, addressOf(options))
+      : identify(options)
+    const { identity, arrival } = await identifying.catch(async (error) => {
       await lock.release()
       throw error
     })
@@ -104,8 +115,10 @@ export class Server {
   }
 
   async #listen(): Promise<void> {
+    // A standalone server has no peer to fail over to, so its port opens once it is ready.
+    if (this.#options.standalone) await this.#member.begin()
     await this.#clients.listen()
-    await this.#member.begin()
+    if (!this.#options.standalone) await this.#member.begin()
   }
 
   #createMember(found: Found, joins?: number, before: MemberOptions['before'] = null): Member {

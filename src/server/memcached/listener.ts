@@ -27,7 +27,7 @@ const DRAIN_MS = 1_000
 
 export interface ClientsOptions {
   readonly io: Io
-  readonly address: Address
+  readonly addresses: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile | undefined
   /** Absent if TLS is disabled. */
@@ -64,10 +64,12 @@ export class Clients {
   }
 
   async listen(): Promise<void> {
-    const { address, socket, tls } = this.#options
+    const { addresses, socket, tls } = this.#options
     const { network } = this.#options.io
     const onStream = (stream: Stream) => this.#accept(stream)
-    this.#listeners.push(await network.listen(address, onStream, true, tls))
+    for (const address of addresses) {
+      this.#listeners.push(await network.listen(address, onStream, true, tls))
+    }
     if (socket) this.#listeners.push(await network.listenAtFile(socket, onStream, true))
   }
 

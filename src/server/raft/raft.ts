@@ -136,6 +136,8 @@ export interface RaftOptions<E extends Entry> {
   /** Called before an entry is handed out: no more commands are added to it. */
   readonly closeEntry?: (entry: E) => void
   readonly timing?: RaftTiming
+  /** Accept commands as the only voter, whatever the minimum voter count. */
+  readonly isStandalone?: boolean
   /** Receives the reason for each granted or refused vote. */
   readonly explain?: (what: string) => void
 }
@@ -159,6 +161,7 @@ export class Raft<E extends Entry> {
   readonly #extendEntry: RaftOptions<E>['extendEntry']
   readonly #closeEntry: RaftOptions<E>['closeEntry']
   readonly #explain: RaftOptions<E>['explain']
+  readonly #isStandalone: boolean
 
   #role: Role = 'follower'
   #term: number
@@ -231,6 +234,7 @@ export class Raft<E extends Entry> {
     this.#extendEntry = options.extendEntry
     this.#closeEntry = options.closeEntry
     this.#explain = options.explain
+    this.#isStandalone = options.isStandalone ?? false
     // This server may have voted in the term of its last entry. If the saved term is older, that
     // vote is unknown, so assume a vote for itself to prevent a second vote in that term.
     const lastTerm = this.log.last.term
@@ -403,17 +407,17 @@ export class Raft<E extends Entry> {
       const joined = this.#join(payload.command, payload.count ?? 1)
       if (joined) return joined
       // One check for each entry is enough, because a new configuration is an entry of its own.
-      if (voterCount(this.config) < this.#votersMin) return { refused: 'tooFewVoters' }
+      if (voterCount(this.config) < 2 && !this.isSingleCopy) return { refused: 'tooFewVoters' }
     }
     return this.#appendAsLeader(payload)
   }
 
   /**
-   * Commands are refused with fewer voters, because a single server would lose acknowledged writes
-   * with its disk. A minimum voter count (`floor`) of 1 accepts that risk.
+   * Whether one voter accepts commands, although it would lose acknowledged writes with its disk.
+   * A standalone server takes that risk, as does a group with a minimum voter count (`floor`) of 1.
    */
-  get #votersMin(): number {
-    return Math.min(2, this.config.floor)
+  get isSingleCopy(): boolean {
+    return this.#isStandalone || this.config.floor === 1
   }
 
   /** Proposes the next configuration, which is in force as soon as it is in the log. */

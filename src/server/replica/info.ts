@@ -75,7 +75,7 @@ export class ReplicaInfo {
       ...(shard?.moves ? { ranges: shard.moves.ranges } : {}),
       ...(plan ? { division: divisionOf(plan) } : {}),
       ...(raft.role === 'leader' ? { reads: this.readMode, ...members.report() } : {}),
-      ...(raft.role === 'leader' && raft.config.floor === 1 ? { isSingle: true } : {}),
+      ...(raft.role === 'leader' && raft.isSingleCopy ? { isSingle: true } : {}),
     }
   }
 
@@ -96,7 +96,7 @@ export class ReplicaInfo {
           ? { ...place, ...ownStatus(parts) }
           : { ...place, ...peerStatus(parts, id) }
       }),
-      ...(raft.config.floor === 1 ? { isSingle: true } : {}),
+      ...(raft.isSingleCopy ? { isSingle: true } : {}),
     }
   }
 }

@@ -41,6 +41,8 @@ export interface ReplicaOptions {
   readonly returning?: CatchUpRules
   /** The peer protocol version; tests set an older one. */
   readonly protocol?: number
+  /** Whether writes are accepted with this server as the only voter. */
+  readonly isStandalone?: boolean
   /** Returns a peer's protocol version; null if unknown. */
   readonly protocolOf?: (id: ServerId) => number | null
   /**
@@ -152,8 +154,8 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 }
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
-async function writeFirstEntry(
-  { self, io, clusterId }: ReplicaOptions,
+export async function writeFirstEntry(
+  { self, io, clusterId }: Pick<ReplicaOptions, 'self' | 'io' | 'clusterId'>,
   { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {

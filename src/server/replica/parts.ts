@@ -83,6 +83,7 @@ export class Parts {
         mayGroup(this.raft.config) && writer.extendEntry(entry, command, count),
       closeEntry: writer.closeEntry,
       explain: (what) => logger.debug?.({}, what),
+      isStandalone: options.isStandalone ?? false,
       ...(timing ? { timing } : {}),
     })
     const { raft } = this

@@ -150,14 +150,14 @@ export class Admission {
 
   /** Whether enough members have responded to conclude that none requires a login. */
   #hasHeardEnough({ replica: { raft }, shards }: Membership, unheardCount: number): boolean {
-    const { members, floor } = raft.config
+    const { members } = raft.config
     if (!members.some(({ id }) => id === raft.id)) return false
     const isLate = this.#memberTicks > ANSWER_TICKS
     if (this.#heard.size > 0) return unheardCount === 0 || isLate
     // Only a sole voter can serve without any response. A bootstrap server awaits a second member.
     if (members.some(({ id, voter }) => voter && id !== raft.id)) return false
     const isAlone = unheardCount === 0 && (shards()?.place.count ?? 1) === 1
-    return this.#wasAnonymous ? isAlone || isLate : isAlone && floor === 1
+    return this.#wasAnonymous ? isAlone || isLate : isAlone && raft.isSingleCopy
   }
 
   #tick(): void {

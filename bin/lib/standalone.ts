@@ -1,0 +1,56 @@
+/** How commands reach a standalone server (`store serve`), which has no load balancer. */
+import { ask } from '../../src/client/balancer-client.ts'
+import type { Address, Io } from '../../src/io/io.ts'
+
+/** The default address, as memcached's. */
+export const STANDALONE: Address = { host: '127.0.0.1', port: 11_211 }
+
+const UNIX = 'unix:'
+const PROBE_MS = 1_000
+
+/**
+ * Whether commands without an address should use `server`: nothing listens at `balancer`, and a
+ * standalone server does at `server`. memcached does not qualify, and is sent only `stats`.
+ */
+export async function isOnlyStandalone(
+  io: Io,
+  balancer: Address,
+  server: Address,
+): Promise<boolean> {
+  if (!(await isRefused(io, balancer))) return false
+  const lines = await ask(io, server, 'stats', 'server', PROBE_MS).catch((): string[] => [])
+  return lines.includes('STAT load_balancers -')
+}
+
+function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {
+  return new Promise((resolve) => {
+    const close = () => stream.destroy()
+    const late = timers.after(PROBE_MS, close)
+    const stream = network.connect(address, {
+      onOpen: close,
+      onData: close,
+      onEnd: close,
+      onClose(error) {
+        late.cancel()
+        resolve(error !== null && 'code' in error && error.code === 'ECONNREFUSED')
+      },
+    })
+  })
+}
+
+/** Stands for a Unix socket where a host and a port are required. The port is never used. */
+export function socketAddress(path: string): Address {
+  return { host: UNIX + encodeURI(path), port: STANDALONE.port }
+}
+
+/**
+ * If `server` is a Unix socket, returns an Io whose connections all go there. An address in a
+ * server's reply therefore never selects a local socket.
+ */
+export function throughSocket(io: Io, server: Address | undefined): Io {
+  if (!server?.host.startsWith(UNIX)) return io
+  const { network } = io
+  const socket = { host: decodeURI(server.host), port: 0 }
+  const connect: Io['network']['connect'] = (_, handler) => network.connect(socket, handler)
+  return { ...io, network: { ...network, connect } }
+}

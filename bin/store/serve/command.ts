@@ -1,0 +1,141 @@
+/** `store serve`: one process that takes the place of memcached. */
+import { homedir } from 'node:os'
+import { isAbsolute, join, resolve } from 'node:path'
+import type { Command } from 'commander'
+import { withHttp } from '../../../src/http/app.ts'
+import { EventLog } from '../../../src/http/events.ts'
+import { type Address, addressText } from '../../../src/io/io.ts'
+import { Server } from '../../../src/server/server.ts'
+import { readSecretFile } from '../../lib/credentials/secret-file.ts'
+import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
+import { VERSION } from '../../lib/environment.ts'
+import { io } from '../../lib/io.ts'
+import { readPageFiles } from '../../lib/page-files.ts'
+import {
+  connectionsFor,
+  createLogger,
+  failWith,
+  runService,
+  runUntilStopped,
+} from '../../lib/service.ts'
+import { socketAddress, throughSocket } from '../../lib/standalone.ts'
+import { parseConfigFile } from './config-file.ts'
+import {
+  addServeOptions,
+  idleTimeoutS,
+  ignoredOptions,
+  type ServeFlags,
+  tcpAddresses,
+} from './options.ts'
+import {
+  becomeUser,
+  isInBackground,
+  isRoot,
+  reportingStart,
+  startInBackground,
+  writePidFile,
+} from './process.ts'
+
+const REQUEST_TIMEOUT_MS = 2_000
+/** Recorded in the configuration but never opened: the default of `store addsrv`. */
+const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
+
+export function register(program: Command): void {
+  addServeOptions(program.command('serve'))
+    .description("run a single durable server in place of memcached, with memcached's options")
+    .option('--config <path>', "read options from a file like Debian's /etc/memcached.conf")
+    .addHelpText(
+      'after',
+      `
+memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
+override the options in --config. A -d in that file is ignored, as in Debian's scripts.
+
+Examples:
+  store serve -p 11211 -m 64
+  store serve --config /etc/memcached.conf`,
+    )
+    .action((_, command: Command) =>
+      runService('store serve', async () => {
+        const flags = await withConfigFile(command)
+        if (!flags.daemon || isInBackground) return reportingStart(() => serve(flags))
+        process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
+      }),
+    )
+}
+
+async function withConfigFile(command: Command): Promise<ServeFlags> {
+  const flags = command.opts<ServeFlags>()
+  if (flags.config === undefined) return flags
+  const bytes = await readSecretFile(io.disk, flags.config, '--config')
+  const inFile = Object.entries(parseConfigFile(bytes, flags.config)).filter(([name]) => {
+    return (command.getOptionValueSource(name) ?? 'default') === 'default'
+  })
+  return { ...flags, ...Object.fromEntries(inFile) }
+}
+
+/** Starts the server. @returns the message that it logged. */
+async function serve(flags: ServeFlags): Promise<string> {
+  const { unixSocket, authFile, user } = flags
+  const listen = tcpAddresses(flags)
+  const path = unixSocket === undefined ? null : resolve(unixSocket)
+  const client = listen[0] ?? socketAddress(path ?? '')
+  const name = `serve-${path === null ? client.port : path.slice(1).replace(/[^\w.-]+/g, '-')}`
+  const directory = resolve(flags.data ?? join(stateDirectory(), 'raftcached', name))
+  // Load the program's files first: the user of -u may be unable to read them.
+  const logger = new EventLog(await createLogger(name, flags.verbose !== undefined), io.clock)
+  const pageFiles = readPageFiles()
+  if (isRoot()) await becomeUser(user, directory)
+
+  const ignored = ignoredOptions(flags)
+  if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
+  if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
+  const { hport = path === null ? undefined : 0, httpHost = [] } = flags
+  const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
+  const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
+  const { tls, io: tcpIo } = await watchTls(io, logger, flags)
+  const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
+  const stop = () => void process.kill(process.pid, 'SIGTERM')
+  // memcached stops gracefully on this signal, whereas Node would open its debugger port.
+  process.on('SIGUSR1', stop)
+
+  const { server } = await runUntilStopped(directory, async () => {
+    const server = await Server.start({
+      ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
+      ...(path === null ? {} : { socket: { path, mode: flags.unixMask } }),
+      standalone: { itemSizeMax: flags.maxItemSize },
+      peer: UNUSED_PEER,
+      advertiseCip: client.host,
+      advertiseSip: UNUSED_PEER.host,
+      balancers: [],
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      limits: { memoryBytes: flags.memoryLimit, diskReserveBytes: flags.diskReserve ?? null },
+      connectionsMax: limits.connectionsMax,
+      idleTimeoutMs: 1_000 * idleTimeoutS(flags),
+      ...(flags.enableShutdown ? { onShutdown: stop } : {}),
+      onLeave: stop,
+      onFailure: failWith(logger, directory),
+    })
+    return withHttp(server, {
+      ...{ logger, events: logger, tls, client, pageFiles, flags: httpFlags, host: flags.hip },
+      io: path === null ? tcpIo : throughSocket(io, client),
+      httpConnectionsMax: limits.httpConnectionsMax,
+      clientMemoryBytes: undefined,
+    })
+  })
+  server.gateway.setVerbosity(flags.verbose ?? 0)
+  if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
+
+  const { hport: port } = server.report()
+  const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
+  const where = path ?? listen.map(addressText).join(', ')
+  const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
+  logger.info({ directory }, message)
+  return message
+}
+
+/** Does not depend on the working directory, so that a restart from elsewhere finds the data. */
+function stateDirectory(): string {
+  if (isRoot()) return '/var/lib'
+  const { XDG_STATE_HOME: configured = '' } = process.env
+  return isAbsolute(configured) ? configured : join(homedir(), '.local', 'state')
+}

@@ -1,0 +1,61 @@
+/**
+ * Reads Debian's memcached.conf: command-line options, comments and a `logfile` directive.
+ *
+ * Debian's start scripts pass the options to a shell, so a line may have several, and quotes group
+ * words. They ignore `-d`, because the caller decides whether the server runs in the background.
+ */
+import { Command, type OptionValues } from 'commander'
+import { linesOf } from '../../lib/credentials/secret-file.ts'
+import { addServeOptions } from './options.ts'
+
+/** Quoted text, an escaped character, a comment, or any other character. */
+const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(#.*)|(.)/gsu
+
+/** @returns the options that the file sets. @throws Error that names the first invalid line. */
+export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
+  const command = addServeOptions(new Command().helpOption(false))
+  command.exitOverride().configureOutput({ outputError: () => {} })
+  for (const [at, line] of linesOf(bytes, path).entries()) {
+    try {
+      parseLine(command, line)
+    } catch (error) {
+      const why = (error as Error).message.replace(/^error: /, '')
+      throw new Error(`${path}: line ${at + 1}: ${why}`)
+    }
+  }
+  const isSet = (name: string) => name !== 'daemon' && command.getOptionValueSource(name) === 'cli'
+  return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => isSet(name)))
+}
+
+function parseLine(command: Command, line: string): void {
+  const [first, ...rest] = wordsOf(line)
+  if (first === undefined) return
+  const words = first === 'logfile' ? [`--logfile=${rest.join(' ')}`] : [first, ...rest]
+  if (first === 'logfile' && rest.length === 0) throw new Error('logfile needs a path')
+  const { operands, unknown } = command.parseOptions(words)
+  if (operands.length > 0) {
+    throw new Error(
+      `'${operands[0]}' is not an option: an option is like -m 64, and a comment begins with #`,
+    )
+  }
+  if (unknown.length > 0) throw new Error(`unknown option '${unknown[0]}': see store serve --help`)
+}
+
+function wordsOf(line: string): string[] {
+  const words: string[] = []
+  let word: string | null = null
+  for (const [, double, single, escaped, comment, plain] of line.matchAll(TOKEN)) {
+    if (comment !== undefined) break
+    if (plain !== undefined && /["'“”‘’]/.test(plain)) {
+      throw new Error(`the quotation mark ${plain} is unmatched or typographic: use "..."`)
+    }
+    if (plain !== undefined && /[$`]/.test(plain)) {
+      throw new Error('variables and commands are not expanded: write the value itself')
+    }
+    if (plain !== undefined && /\s/.test(plain)) {
+      if (word !== null) words.push(word)
+      word = null
+    } else word = (word ?? '') + (double ?? single ?? escaped ?? plain)
+  }
+  return word === null ? words : [...words, word]
+}

@@ -1,0 +1,138 @@
+/** The process options of memcached: `-d`, `-u` and `-P`. */
+import { spawn, spawnSync } from 'node:child_process'
+import fs from 'node:fs'
+import { dirname } from 'node:path'
+import type { Readable } from 'node:stream'
+import { explain } from '../../../src/admin/explain.ts'
+import type { Logger } from '../../../src/io/logger.ts'
+import { io } from '../../lib/io.ts'
+import { throwOf } from '../../lib/service.ts'
+
+/** Set in the background process, which reports the result of its startup on `REPORT_FD`. */
+const BACKGROUND = 'RAFTCACHED_IN_BACKGROUND'
+const REPORT_FD = 3
+
+export const isInBackground = process.env[BACKGROUND] === '1'
+
+interface StartReport {
+  readonly isStarted: boolean
+  readonly message: string
+}
+
+/**
+ * Runs this command again in a new session, and waits until it serves clients.
+ * @returns its startup message. @throws Error with the reason if it failed to start.
+ */
+export async function startInBackground(logfile: string | undefined): Promise<string> {
+  const log = logfile === undefined ? 'ignore' : openLog(logfile)
+  const child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
+    detached: true,
+    stdio: ['ignore', log, log, 'pipe'],
+    env: { ...process.env, [BACKGROUND]: '1' },
+  })
+  let text = ''
+  await new Promise((resolve, reject) => {
+    child.once('error', reject)
+    const pipe = child.stdio[REPORT_FD] as Readable
+    pipe.setEncoding('utf8').on('data', (chunk) => {
+      text += chunk
+    })
+    pipe.once('close', resolve)
+  })
+  child.unref()
+  if (text === '') throw new Error('the server exited at startup: run it without -d to see why')
+  const { isStarted, message } = JSON.parse(text) as StartReport
+  if (!isStarted) throw new Error(message)
+  return `process ${child.pid}: ${message}`
+}
+
+function openLog(path: string): number {
+  try {
+    return fs.openSync(path, 'a', 0o640)
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw new Error(`${path} can't be written (${code}): choose another logfile`)
+  }
+}
+
+/** Runs `start`. In the background, also passes its message or error to the waiting parent. */
+export async function reportingStart(start: () => Promise<string>): Promise<void> {
+  const report = (result: StartReport) => {
+    if (!isInBackground) return
+    try {
+      fs.writeSync(REPORT_FD, JSON.stringify(result))
+      fs.closeSync(REPORT_FD)
+    } catch {
+      // The parent was interrupted; the server continues.
+    }
+  }
+  try {
+    report({ isStarted: true, message: await start() })
+  } catch (error) {
+    report({ isStarted: false, message: explain(error) })
+    throw error
+  }
+}
+
+export function isRoot(): boolean {
+  return process.getuid?.() === 0
+}
+
+/**
+ * As root: creates a missing data directory for the user, and gives up privileges for good. An
+ * existing directory is never reassigned, because it may hold other files.
+ * @param name Without one, the process remains root.
+ */
+export async function becomeUser(name: string | undefined, directory: string): Promise<void> {
+  const [uid, gid] = name === undefined ? [0, 0] : [idOf('-u', name), idOf('-g', name)]
+  const missing: string[] = []
+  for (let path = directory; !fs.existsSync(path); path = dirname(path)) missing.push(path)
+  await io.disk.makeDirectory(directory).catch(throwOf(directory))
+  for (const path of missing) {
+    // Servers of other users may come to share the parents.
+    if (path !== directory) fs.chmodSync(path, 0o755)
+    else if (uid !== 0) fs.chownSync(path, uid, gid)
+  }
+  if (uid === 0) return
+  // Groups come first, because only root may change them.
+  process.setgroups?.([])
+  process.setgid?.(gid)
+  process.setuid?.(uid)
+  try {
+    fs.accessSync(directory, fs.constants.R_OK | fs.constants.W_OK | fs.constants.X_OK)
+  } catch {
+    throw new Error(
+      `user ${name} can't use ${directory}: run chown -R ${name} on it and make its parents accessible, or choose another --data`,
+    )
+  }
+}
+
+/** Node cannot look up other users; `id` knows every source of them, such as LDAP. */
+function idOf(flag: '-u' | '-g', name: string): number {
+  const { stdout, error } = spawnSync('id', [flag, '--', name], { encoding: 'utf8' })
+  if (error) throw new Error(`-u needs the program id (${error.message}): install it, or remove -u`)
+  if (!/^\d+\n$/.test(stdout)) throw new Error(`there is no user ${name}: create it, or change -u`)
+  return Number(stdout)
+}
+
+/** Writes the file, and removes it on exit. As in memcached, a failure is only logged. */
+export function writePidFile(logger: Logger, path: string): void {
+  const text = `${process.pid}\n`
+  const temporary = `${path}.tmp`
+  try {
+    // Create the file anew, so that a symbolic link in a shared directory is not followed.
+    fs.rmSync(temporary, { force: true })
+    fs.writeFileSync(temporary, text, { flag: 'wx', mode: 0o644 })
+    fs.renameSync(temporary, path)
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    return logger.warn({}, `the pid file ${path} can't be written (${code}): check -P`)
+  }
+  process.once('exit', () => {
+    try {
+      if (fs.readFileSync(path, 'utf8') === text) fs.unlinkSync(path)
+    } catch {
+      // It is already gone.
+    }
+  })
+}

@@ -1,0 +1,131 @@
+/**
+ * A standalone server (`store serve`): the only member of its cluster, with no peer port and no
+ * load balancer. It acknowledges writes that are durable on its own disk.
+ *
+ * Being standalone is a mode of the process, and is not recorded. The directory is that of a new or
+ * restored cluster with one member, so an ordinary server can start from it and accept more
+ * members. Once the log names another member, the directory cannot be served standalone.
+ */
+import { type Io, sleep } from '../io/io.ts'
+import type { ServerAddress } from '../protocol/cluster/status.ts'
+import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { groupDirectory } from './log/group-directory.ts'
+import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
+import { LogStore } from './log/log-store.ts'
+import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
+import { isSameAddress } from './members/membership.ts'
+import { configProtocol } from './raft/config.ts'
+import type { Config, ServerId } from './raft/types.ts'
+import { type Arrival, checkLocation } from './relocation/fingerprint.ts'
+import type { Changed } from './replica/admin.ts'
+import { createLog, writeFirstEntry } from './replica/open.ts'
+import type { Replica } from './replica/replica.ts'
+
+const GROUP = 0
+const POLL_MS = 1
+/** The limit for the election, and for each configuration change at startup. */
+const STEP_MS = 30_000
+
+/** The cluster settings to establish at startup. An absent one stays as it is. */
+export interface StandaloneSettings {
+  readonly itemSizeMax?: number | undefined
+}
+
+/**
+ * Loads the directory's identity, and creates a cluster in it if it has none.
+ *
+ * A copied directory is served, because no other member could be confused by it. Its fingerprint is
+ * not renewed, so it still needs confirmation before it starts as a member of a replicated cluster.
+ */
+export async function identifyStandalone(
+  io: Io,
+  directory: string,
+  address: Omit<ServerAddress, 'id'>,
+): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
+  const found = await loadIdentity(io.disk, directory, io.random)
+  const { settlement } = await checkLocation(io, directory)
+  const arrival = { why: null, settlement }
+  if (found.clusterId === null) {
+    const identity = await createCluster(io, directory, { id: found.serverId, ...address })
+    return { identity, arrival }
+  }
+  try {
+    const { file } = await VoteFile.open(io.disk, directory, found.serverId)
+    await file.close()
+    return { identity: found, arrival }
+  } catch (error) {
+    // A replicated server would start over without its data, but this one has the only copy.
+    throw error instanceof VoteCorruptError ? corruptionError(directory, error.message) : error
+  }
+}
+
+/** The identity is saved last, so that the next start repeats an interrupted attempt. */
+async function createCluster(io: Io, directory: string, self: ServerAddress): Promise<Identity> {
+  const { disk, timers, random } = io
+  const clusterId = random.hex(8)
+  await VoteFile.create(disk, directory, self.id)
+  await createLog(io, directory, GROUP, clusterId)
+  const at = `${groupDirectory(directory, GROUP, clusterId)}/log`
+  const { log } = await LogStore.open({ disk, timers, directory: at, clusterId, group: GROUP })
+  await writeFirstEntry({ self, io, clusterId }, {}, log)
+  await log.close()
+  const identity = { serverId: self.id, clusterId }
+  await saveIdentity(disk, directory, identity)
+  return identity
+}
+
+/**
+ * @param config The newest configuration in the log, whether committed or not.
+ * @throws Error unless this server is the only member, and has all of its log.
+ */
+export function assertStandalone(
+  directory: string,
+  id: ServerId,
+  config: Config | undefined,
+  needsRepair: boolean,
+): void {
+  const isAlone = config?.members.length === 1 && config.members[0]?.id === id && !config.shard
+  if (needsRepair && (isAlone || !config)) {
+    throw corruptionError(directory, `${directory} has lost log entries to corruption`)
+  }
+  if (isAlone) return
+  throw new Error(
+    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: start it with store addsrv, or choose another --data`,
+  )
+}
+
+function corruptionError(directory: string, what: string): Error {
+  return new Error(
+    `${what}: run store recover --data ${directory} to see what can be saved, restore a backup, or remove the directory to start empty`,
+  )
+}
+
+/** Elects this server, and commits its current address, protocol version and settings. */
+export async function lead(
+  { clock, timers }: Io,
+  { raft, admin }: Replica,
+  self: ServerAddress,
+  { itemSizeMax }: StandaloneSettings,
+): Promise<void> {
+  const complete = async (step: () => Changed): Promise<void> => {
+    const endMs = clock.monotonicMs() + STEP_MS
+    for (let result = step(); !result.isDone; result = step()) {
+      if (clock.monotonicMs() > endMs) {
+        throw new Error(`the log can't be written (${result.why}): check the disk of --data`)
+      }
+      await sleep(timers, POLL_MS)
+    }
+  }
+  admin.campaign()
+  await complete(() => ({ isDone: raft.role === 'leader', why: 'the election has not ended' }))
+  await complete(() => {
+    const { config } = raft
+    const isDone =
+      config.members.every((member) => isSameAddress(member, self)) &&
+      configProtocol(config) === PROTOCOL
+    const members = [{ ...self, voter: true }]
+    if (!isDone) admin.changeConfig({ ...config, members, protocol: PROTOCOL })
+    return { isDone, why: 'the configuration is not current' }
+  })
+  if (itemSizeMax !== undefined) await complete(() => admin.changeItemSizeMax(itemSizeMax))
+}
