@@ -60,10 +60,14 @@ export async function changeFirstShard(
 }
 
 /** Sends the request once. @returns why the change is still pending; null if it is complete. */
-export async function askFirstShard(cluster: Cluster, request: string): Promise<string | null> {
+export async function askFirstShard(
+  cluster: Cluster,
+  request: string,
+  read = whyNotDone,
+): Promise<string | null> {
   const { status, shards } = await fetchShards(cluster)
   const [first] = shards
-  return first ? askLeaderOf(cluster, status, first, request, whyNotDone) : 'no shard is known'
+  return first ? askLeaderOf(cluster, status, first, request, read) : 'no shard is known'
 }
 
 /** Old servers reply `ERROR` without `end`, so append a request whose reply always has `end`. */
@@ -126,7 +130,7 @@ export async function waitUntil(
   }
 }
 
-function whyNotDone([line = '']: string[]): string | null {
+export function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
   if (line === 'ERROR') throw new RefusedError('the leader is too old for this: upgrade it first')
   if (word === 'refused') throw new RefusedError(why.join(' '))

@@ -40,4 +40,6 @@ export const SINCE = {
   leaveTerm: 10,
   /** `stopping` and `stoppingResp`: a voter that stops passes its vote to a standby. */
   stopping: 11,
+  /** Eviction settings, the log lines `evict` and `sweep`, and faster sweeps by log time. */
+  eviction: 11,
 } as const

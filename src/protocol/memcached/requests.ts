@@ -94,6 +94,8 @@ export type Request =
   | { readonly kind: 'transferLeadership'; readonly server: string }
   | { readonly kind: 'itemSizeMax'; readonly bytes: number }
   | { readonly kind: 'readMode'; readonly mode: string }
+  /** `evict` or `keep` and the new list, or `version` and the version to wait for. */
+  | { readonly kind: 'eviction'; readonly words: readonly string[] }
   /** Reassigns a server to another shard. */
   | { readonly kind: 'moveServer'; readonly server: string; readonly shard: number }
   /** Resharding: the target shard count, or `stop` to halt the migration in progress. */
@@ -173,6 +175,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return { kind: 'itemSizeMax', bytes: Number(canonicalUint32(words[1] ?? '') ?? Number.NaN) }
     case 'read-mode':
       return { kind: 'readMode', mode: words[1] ?? '' }
+    case 'eviction':
+      return { kind: 'eviction', words: words.slice(1) }
     case 'move-server': {
       const shard = Number(canonicalUint32(words[2] ?? '') ?? Number.NaN)
       return { kind: 'moveServer', server: words[1] ?? '', shard }

@@ -5,9 +5,11 @@
  * is the highest of the inputs, since no CAS unique above it was issued. Sessions are omitted,
  * because they belong to the source logs.
  */
+
 import { crc32 } from 'node:zlib'
 import type { Disk } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { isNewer } from '../../protocol/cluster/eviction-settings.ts'
 import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
@@ -132,6 +134,9 @@ function wallFlushOf(header: KeystoreHeader): number {
 function joinedConfig(configs: readonly Config[]): Config {
   const isLeased = configs.every(({ reads }) => reads === 'lease')
   const isSized = configs.some(({ itemSizeMax }) => itemSizeMax !== undefined)
+  const eviction = configs
+    .map((each) => each.eviction)
+    .reduce((newest, each) => (isNewer(each, newest) ? each : newest), undefined)
   return {
     members: configs.flatMap(({ members }) => members),
     floor: Math.max(...configs.map(({ floor }) => floor)),
@@ -140,6 +145,7 @@ function joinedConfig(configs: readonly Config[]): Config {
       ? { itemSizeMax: Math.max(...configs.map((each) => each.itemSizeMax ?? ITEM_SIZE_MAX)) }
       : {}),
     ...(isLeased ? { reads: 'lease' } : {}),
+    ...(eviction ? { eviction } : {}),
   }
 }
 

@@ -12,6 +12,7 @@ type Kind =
   | 'transferLeadership'
   | 'itemSizeMax'
   | 'readMode'
+  | 'eviction'
   | 'reshard'
   | 'moveServer'
 
@@ -49,6 +50,8 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
       return store.changeItemSizeMax(request.bytes)
     case 'readMode':
       return store.changeReadMode(request.mode)
+    case 'eviction':
+      return store.changeEviction(request.words)
     case 'moveServer':
       return store.moveServer(request.server, request.shard)
     case 'reshard':

@@ -9,6 +9,7 @@
  * released versions send it until they receive the peer's hello.
  */
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
+import { areEvictionSettings } from '../../protocol/cluster/eviction-settings.ts'
 import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
 import { isRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
@@ -94,6 +95,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
   },
   shards: {
     asks: isBoolean,
+    eviction: areEvictionSettings,
     views: listOf(
       shaped({
         group: isName,
@@ -176,6 +178,7 @@ const FRAMES: Readonly<Record<string, Shape>> = {
     nextFlush: isCount,
     nextFlushMs: isCount,
     place: isCount,
+    eviction: areEvictionSettings,
   },
   forwardResp: { results: listOf(shaped({ id: isCount }), FORWARDS_MAX) },
 }

@@ -1,6 +1,7 @@
 /** Peer messages other than Raft's. Field names are part of the wire format (`peer-codec.ts`). */
 
 import type { CasUnique } from '../../protocol/cas-unique.ts'
+import type { EvictionSettings } from '../../protocol/cluster/eviction-settings.ts'
 import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
@@ -188,6 +189,8 @@ export interface PullResp {
   readonly nextFlushMs: number
   /** Upper bound on the command sequence numbers that the source has used. */
   readonly place: number
+  /** The source's eviction settings. The target imports only under settings at least as new. */
+  readonly eviction?: EvictionSettings | undefined
   readonly lines: Buffer
 }
 
@@ -269,6 +272,8 @@ export interface ShardGossip {
   /** Whether the receiver should reply with its own views. */
   readonly asks: boolean
   readonly views: readonly ShardView[]
+  /** From a leader: its shard's committed eviction settings. */
+  readonly eviction?: EvictionSettings | undefined
 }
 
 /** From the leader to a server that was removed on request and must now stop. */

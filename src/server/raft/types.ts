@@ -50,6 +50,12 @@ export interface Config {
   readonly itemSizeMax?: number
   /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
   readonly reads?: 'lease'
+  /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
+  readonly eviction?: {
+    readonly version: number
+    readonly evict: readonly string[]
+    readonly keep: readonly string[]
+  }
   /**
    * This group's shard index and hash ranges; absent if it owns all keys. Like the member list, it
    * takes effect when appended: the leader appends no later command for a key of another shard.

@@ -1,5 +1,12 @@
+import {
+  type EvictionLists,
+  type EvictionSettings,
+  isNewer,
+  NO_EVICTION,
+  wordsOfList,
+} from '../../protocol/cluster/eviction-settings.ts'
 import type { ReadMode } from '../../protocol/cluster/status.ts'
-import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import type { LogEntry } from '../log/record.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
@@ -12,6 +19,8 @@ import type { Parts } from './parts.ts'
 export interface Changed {
   readonly isDone: boolean
   readonly why: string
+  /** Asking again cannot help. */
+  readonly isRefused?: boolean
 }
 
 interface SettingChange {
@@ -81,6 +90,60 @@ export class Admin {
     })
   }
 
+  /**
+   * Replaces one or both eviction lists. Only shard 0 may do that.
+   * @returns once the change is committed: the version of the settings, as `why`.
+   */
+  changeEviction(lists: Partial<EvictionLists>): Changed {
+    const { raft, clocks } = this.#parts
+    const { config } = raft
+    if (config.shard?.index) {
+      return { isDone: false, isRefused: true, why: 'only shard 0 changes the eviction settings' }
+    }
+    const current = config.eviction ?? NO_EVICTION
+    // With the time in it, a shard that was recovered from old data does not reuse a version.
+    const version = Math.max(current.version + 1, Math.floor(clocks.unixMs))
+    const eviction = { ...current, ...lists, version }
+    const isCurrent = describeEviction(eviction) === describeEviction(current)
+    const tooOld = isCurrent ? null : this.#whyNoEviction()
+    if (tooOld) return tooOld
+    return this.#changeSetting({
+      isCurrent,
+      value: String(current.version),
+      next: { ...config, eviction },
+      logMessage: `eviction set to ${describeEviction(eviction)}`,
+    })
+  }
+
+  /** Whether this shard supports eviction and has committed this version of the settings. */
+  awaitEviction(version: number): Changed {
+    const { raft, machine } = this.#parts
+    if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
+    const applied = machine.config.eviction?.version ?? 0
+    const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
+    return this.#whyNoEviction() ?? { isDone: applied >= version, why }
+  }
+
+  /**
+   * As the leader: logs another shard's eviction settings if they are newer.
+   * @returns false if they are newer and could not be logged now.
+   */
+  adoptEviction(eviction: EvictionSettings | undefined): boolean {
+    const { config } = this.#parts.raft
+    if (!isNewer(eviction, config.eviction) || configProtocol(config) < SINCE.eviction) return true
+    return this.changeConfig({ ...config, eviction })
+  }
+
+  #whyNoEviction(): Changed | null {
+    const { raft, options } = this.#parts
+    if (configProtocol(raft.config) >= SINCE.eviction) return null
+    // Otherwise a member has not reported its version yet, or the leader is about to record it.
+    const isRefused = raft.config.members.some(
+      ({ id }) => (options.protocolOf?.(id) ?? PROTOCOL) < SINCE.eviction,
+    )
+    return { isDone: false, isRefused, why: WHY_OLDER }
+  }
+
   #changeSetting({ isCurrent, value, next, logMessage }: SettingChange): Changed {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
@@ -115,10 +178,7 @@ export class Admin {
   }
 
   /** Takes one step in transferring leadership away from server `id`. */
-  transferLeadershipFrom(
-    id: ServerId,
-    reason = 'a client asked',
-  ): Changed & { readonly isRefused?: boolean } {
+  transferLeadershipFrom(id: ServerId, reason = 'a client asked'): Changed {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
@@ -134,4 +194,8 @@ export class Admin {
     }
     return { isDone: false, why: `server ${id} is transferring leadership` }
   }
+}
+
+function describeEviction({ evict, keep }: EvictionLists): string {
+  return `evict ${wordsOfList(evict)}, keep ${wordsOfList(keep)}`
 }

@@ -8,6 +8,7 @@ import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
 import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { listOfWords, whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import {
   type ClientAccess,
@@ -270,6 +271,21 @@ export class ClientGateway implements ClientStore {
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
+  changeEviction([name, ...words]: readonly string[]): string {
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    const { admin } = this.replica
+    const list = listOfWords(words)
+    const isList = (name === 'evict' || name === 'keep') && words.length > 0
+    const isVersion = name === 'version' && /^\d{1,15}$/.test(words.join(' '))
+    const invalid =
+      isList || isVersion ? whyNoPrefixList(list) : 'expected evict LIST, keep LIST or version N'
+    if (invalid !== null) return `SERVER_ERROR ${invalid}\r\nend\r\n`
+    const { isDone, isRefused, why } = isList
+      ? admin.changeEviction({ [name]: list })
+      : admin.awaitEviction(Number(words[0]))
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
   changeShardCount(word: string): string {
     if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
     const isCount = /^[1-9]\d{0,3}$/.test(word)
@@ -355,6 +371,7 @@ export class ClientGateway implements ClientStore {
       memoryLimitBytes: this.memoryLimitBytes,
       itemSizeMax: this.itemSizeMax,
       readMode: this.#readMode,
+      eviction: this.replica?.raft.config.eviction,
       connectionsMax,
       idleTimeoutS: idleTimeoutMs / 1000,
       verbosity: this.#verbosity,

@@ -71,6 +71,8 @@ export interface ClientStore {
   changeItemSizeMax(bytes: number): string
   /** Changes how the cluster confirms reads: by a quorum each time, or under a lease. */
   changeReadMode(mode: string): string
+  /** Replaces an eviction list, or reports whether a version of the settings has arrived. */
+  changeEviction(words: readonly string[]): string
   /** Reassigns a server of this shard to another shard. */
   moveServer(server: string, shard: number): string
   /** Reshards the cluster to the given number of shards. */

@@ -9,6 +9,11 @@
  */
 
 import { type Address, addressText, describeRemote, type SocketFile } from '../../io/io.ts'
+import {
+  type EvictionLists,
+  isEvicting,
+  statOfList,
+} from '../../protocol/cluster/eviction-settings.ts'
 import type { ReadMode } from '../../protocol/cluster/status.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
@@ -38,6 +43,7 @@ export interface ServerFacts extends ItemLists {
   readonly memoryLimitBytes: number
   readonly itemSizeMax: number
   readonly readMode: ReadMode
+  readonly eviction?: EvictionLists | undefined
   readonly connectionsMax: number
   readonly idleTimeoutS: number
   readonly verbosity: number
@@ -219,7 +225,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['inter', facts.client.host],
     ['verbosity', facts.verbosity],
     ['oldest', 0],
-    ['evictions', 'off'],
+    ['evictions', isEvicting(facts.eviction) ? 'on' : 'off'],
     ['domain_socket', facts.socket ? bytesOf(facts.socket.path) : 'NULL'],
     ['umask', (facts.socket?.mode ?? 0o700).toString(8)],
     ['shutdown_command', yesNo(facts.mayShutDown)],
@@ -234,6 +240,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['auth_enabled_ascii', yesNo(facts.isAuthNeeded)],
     ['item_size_max', facts.itemSizeMax],
     ['read_mode', facts.readMode],
+    ...evictionLists(facts),
     ['maxconns_fast', 'yes'],
     ['flush_enabled', 'yes'],
     ['dump_enabled', 'yes'],
@@ -242,6 +249,14 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['idle_timeout', facts.idleTimeoutS],
     ['client_flags_size', 4],
   ]
+}
+
+/** The lists that are not empty. */
+function evictionLists({ eviction }: ServerFacts): Line[] {
+  return (['evict', 'keep'] as const).flatMap((name): Line[] => {
+    const list = eviction?.[name] ?? []
+    return list.length === 0 ? [] : [[`${name}_prefixes`, statOfList(list)]]
+  })
 }
 
 /** Yields the reply in parts, because there may be many connections. */

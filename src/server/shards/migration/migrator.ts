@@ -310,6 +310,8 @@ export class Migrator {
     if (isComplete(incoming)) return
     if (replica.raft.role !== 'leader' || replica.raft.term !== this.#term) return
     if (failure !== null) return this.lost(from)
+    // Under older settings, this shard could evict a key that the source keeps.
+    if (!replica.admin.adoptEviction(answer.eviction)) return this.lost(from)
     if (!this.#log(incoming, answer)) return
     incoming.after = last
     incoming.asked = from
@@ -372,6 +374,7 @@ export class Migrator {
         nextFlush: machine.flushAtMs === 0 ? 0 : flushes.next,
         nextFlushMs,
         place,
+        eviction: machine.config.eviction,
       })
       flush()
     }

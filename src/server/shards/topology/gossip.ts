@@ -102,9 +102,10 @@ export class Gossip {
 
   // ---------------------------------------------------------------- receiving
 
-  receive({ from, asks, views }: ShardGossip): void {
-    const { table, onAddresses, onLeaders } = this.#options
+  receive({ from, asks, views, eviction }: ShardGossip): void {
+    const { table, replica, onAddresses, onLeaders } = this.#options
     this.markAlive(from)
+    if (replica.raft.role === 'leader') replica.admin.adoptEviction(eviction)
     let hasChanged = false
     // The first view is the sender's own shard.
     for (const [at, view] of views.entries()) {
@@ -191,7 +192,8 @@ export class Gossip {
 
   /** @param others The views of other shards to include. */
   #send(to: ServerId, asks: boolean, others = this.#options.table.views): void {
-    const { self, send } = this.#options
-    send({ type: 'shards', from: self, to, asks, views: [this.ownView, ...others] })
+    const { self, replica, send } = this.#options
+    const eviction = this.#isLeader ? replica.machine.config.eviction : undefined
+    send({ type: 'shards', from: self, to, asks, views: [this.ownView, ...others], eviction })
   }
 }

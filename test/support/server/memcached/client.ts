@@ -185,6 +185,10 @@ export class ReplicaStore implements ClientStore {
     return `waiting ${wanted}\r\nend\r\n`
   }
 
+  changeEviction(words: readonly string[]): string {
+    return `done ${words.join(' ')}\r\nend\r\n`
+  }
+
   changeReadMode(mode: string): string {
     return `read mode ${mode}\r\nend\r\n`
   }

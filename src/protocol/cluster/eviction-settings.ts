@@ -1,0 +1,97 @@
+/**
+ * The cluster's eviction settings. Pure. Shard 0 changes them and assigns the version. The other
+ * shards log the newest version that they see, in gossip or before they import items.
+ */
+import { escapeKey, unescapeKey } from '../escaped-key.ts'
+import { bytesOf, textOf } from '../latin1.ts'
+import { type Check, isCount, optional, shaped } from './shape.ts'
+
+/** Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. */
+export type PrefixList = readonly string[]
+
+export interface EvictionLists {
+  /** Items with these prefixes may be evicted. */
+  readonly evict: PrefixList
+  /** Items with these prefixes are never evicted, even if they match `evict`. */
+  readonly keep: PrefixList
+}
+
+/** Stored in each group's configuration, so the field names are disk and wire format. */
+export interface EvictionSettings extends EvictionLists {
+  readonly version: number
+}
+
+export const NO_EVICTION: EvictionSettings = { version: 0, evict: [], keep: [] }
+
+const ALL = 'all'
+const NONE = 'none'
+/** Every write is matched against the lists, and they must fit in a gossip datagram. */
+const PREFIXES_MAX = 32
+const LIST_BYTES_MAX = 1_000
+
+/** @returns why these words are not a `PrefixList`; null if they are one. */
+export function whyNoPrefixList(words: readonly string[]): string | null {
+  if (words.length > PREFIXES_MAX || words.join(' ').length > LIST_BYTES_MAX) {
+    return `a list has at most ${PREFIXES_MAX} prefixes and ${LIST_BYTES_MAX} bytes: use fewer or shorter prefixes`
+  }
+  if (words.includes(NONE) || (words.length > 1 && words.includes(ALL))) {
+    return `"${ALL}" and "${NONE}" cannot be combined with prefixes`
+  }
+  if (words.includes('')) return `a prefix cannot be empty: use "${ALL}" to match every key`
+  return words.every((word) => /^[!-~]+$/.test(word)) ? null : 'prefixes must be percent-encoded'
+}
+
+/**
+ * Parses what an operator typed: `all`, `none` or prefixes.
+ * @throws Error if the list is invalid.
+ */
+export function parsePrefixList(texts: readonly string[]): PrefixList {
+  const list = listOfWords([...new Set(texts)].map((text) => escapeKey(bytesOf(text))))
+  const why = whyNoPrefixList(list)
+  if (why !== null) throw new Error(why)
+  return list
+}
+
+/** The list as words of a request, where the empty list is `none`. */
+export function wordsOfList(list: PrefixList): string {
+  return list.join(' ') || NONE
+}
+
+export function listOfWords(words: readonly string[]): PrefixList {
+  return words.length === 1 && words[0] === NONE ? [] : words
+}
+
+/** The list as one word, for `stats settings`. */
+export function statOfList(list: PrefixList): string {
+  return list.map((word) => word.replaceAll(',', '%2C')).join(',')
+}
+
+/** The list as an operator would type it. */
+export function describeList(list: PrefixList): string {
+  return textOf(unescapeKey(wordsOfList(list)))
+}
+
+/** The prefixes as latin1 strings. */
+export function prefixesOf(list: PrefixList): string[] {
+  return list.map((word) => (word === ALL ? '' : unescapeKey(word)))
+}
+
+export function isEvicting(settings: EvictionLists | undefined): settings is EvictionLists {
+  return settings !== undefined && settings.evict.length > 0
+}
+
+export function isNewer(
+  settings: EvictionSettings | undefined,
+  than: EvictionSettings | undefined,
+): settings is EvictionSettings {
+  return (settings?.version ?? 0) > (than?.version ?? 0)
+}
+
+const isPrefixList: Check = (value) =>
+  Array.isArray(value) &&
+  value.every((word) => typeof word === 'string') &&
+  whyNoPrefixList(value) === null
+
+export const areEvictionSettings = optional(
+  shaped({ version: isCount, evict: isPrefixList, keep: isPrefixList }),
+)
