@@ -31,7 +31,7 @@ import { onAbort } from './on-abort.ts'
 import type { RawItem } from './reply-parser.ts'
 import { type Request, UNEXPECTED } from './requests.ts'
 import { LANES, type LaneName, laneOf, Servers, STALL_MS } from './servers.ts'
-import type { Session } from './session.ts'
+import { Session } from './session.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
@@ -59,7 +59,7 @@ export class Caller {
   readonly #ownerOf: OwnerOf
   readonly #shard: ShardPosition
   readonly #numbers: WriteSequencer
-  readonly #servers: Servers
+  readonly #servers: Servers<Session>
   readonly #alarm: Alarm
   readonly #calls = new Set<Call>()
   #bytes = 0
@@ -86,12 +86,23 @@ export class Caller {
     this.#shard = shard
     this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
     this.#numbers = new WriteSequencer(io.clock, shard, (nowMs) => this.#refreshSoon(nowMs))
-    this.#servers = new Servers(serversIo, this.#numbers, {
-      onReply: (session, ...reply) => this.#onReply(session, ...reply),
-      onLateReply: (...reply) => this.#onLateReply(...reply),
-      onRoom: () => this.#sendUnsent(),
-      onLost: (session, ...loss) => this.#onLost(session, ...loss),
-      onAllClosed: () => this.#onClosed?.(),
+    this.#servers = new Servers(io, (address, lane, events) => {
+      const numbers = lane === 'writes' ? this.#numbers : null
+      const session: Session = new Session(serversIo, address, numbers, {
+        onOpen: events.onOpen,
+        onReply: (...reply) => this.#onReply(session, ...reply),
+        onLateReply: (...reply) => this.#onLateReply(...reply),
+        onRoom: () => this.#sendUnsent(),
+        onLost: (...loss) => {
+          events.onLost()
+          this.#onLost(session, ...loss)
+        },
+        onClosed: () => {
+          events.onClosed()
+          if (this.#servers.openCount === 0) this.#onClosed?.()
+        },
+      })
+      return session
     })
     this.followDirectory()
   }

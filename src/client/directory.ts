@@ -17,7 +17,7 @@ import {
   shaped,
 } from '../protocol/cluster/shape.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
-import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { ask, type ProcessKind } from './balancer-client.ts'
 import { LoginError } from './login.ts'
 import { shardOf } from './placing.ts'
@@ -57,16 +57,21 @@ export class Directory {
     this.#seeds = seeds
   }
 
+  /** The shards according to the latest reply; empty in an unsharded cluster. */
+  get shards(): readonly ShardStatus[] {
+    return this.#newest?.status.shards ?? []
+  }
+
   /** The number of shards, according to the latest reply. */
   get shardCount(): number {
-    return this.#newest?.status.shards?.length || 1
+    return this.shards.length || 1
   }
 
   /**
    * The key's owner according to the latest reply. If that is stale, servers forward the request.
    */
   shardOf(key: string): number {
-    return shardOf(key, this.#newest?.status.shards ?? [])
+    return shardOf(key, this.shards)
   }
 
   /** The shard's servers according to the latest reply; null before the first reply. */

@@ -99,10 +99,21 @@ export class WriteSequencer {
     this.request = requestFor(this.#shard)
   }
 
+  /** Whether `next` has no number only because too many calls are pending. */
+  get isExhausted(): boolean {
+    const session = this.#session
+    return session !== null && session.lastNumber >= session.heard + AHEAD_MAX
+  }
+
+  /** Whether new numbers belong to the same session as this one. */
+  continues({ session }: CallNumber): boolean {
+    return session === this.#session
+  }
+
   /** The next sequence number; null if none is available. */
   next(nowMs: number): CallNumber | null {
     const session = this.#session
-    if (!session || session.lastNumber >= session.heard + AHEAD_MAX) return null
+    if (!session || this.isExhausted) return null
     this.#usedMs = nowMs
     const number = ++session.lastNumber
     session.open.add(number)
@@ -127,7 +138,7 @@ function requestFor({ index, count }: ShardPosition): string {
   return count === 1 ? 'session\r\n' : `session ${index} ${count}\r\n`
 }
 
-/** The `once` line that precedes the request. */
-export function lineOf({ session: { id, heard }, number }: CallNumber): string {
-  return onceLine({ session: id, number, heard })
+/** The `once` line that precedes the request. @param after See `Once`. */
+export function lineOf({ session: { id, heard }, number }: CallNumber, after = 0): string {
+  return onceLine({ session: id, number, heard, after })
 }

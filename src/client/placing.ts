@@ -12,8 +12,10 @@ export function hashOf(key: string): number {
 
 /** @param shards Empty in an unsharded cluster. */
 export function shardOf(key: string, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {
-  if (shards.length < 2) return 0
-  const hash = hashOf(key)
+  return shards.length < 2 ? 0 : ownerOfHash(hashOf(key), shards)
+}
+
+export function ownerOfHash(hash: number, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {
   const found = shards.findIndex(({ ranges }) => ranges?.some((range) => isIn(range, hash)))
   return found === -1 ? shardOfHash(hash, shards.length) : found
 }

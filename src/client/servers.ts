@@ -11,66 +11,80 @@
 import { type Address, addressText, type Io } from '../io/io.ts'
 import { backoffMs } from './backoff.ts'
 import type { ShardServers } from './directory.ts'
-import type { WriteSequencer } from './numbers.ts'
-import type { Request } from './requests.ts'
-import { Session, type SessionOwner } from './session.ts'
 
-/** Callbacks for the events of all sessions. */
-export interface SessionsOwner {
-  onReply(session: Session, ...reply: Parameters<SessionOwner['onReply']>): boolean
-  onLateReply: SessionOwner['onLateReply']
-  onRoom(): void
-  onLost(session: Session, ...loss: Parameters<SessionOwner['onLost']>): void
-  /** The last connection was closed. */
-  onAllClosed(): void
+/** A connection to one server: a `Session` of the library, or a `Link` of the proxy. */
+export interface ServerConnection {
+  /** The server's address. */
+  readonly server: string
+  readonly startedMs: number
+  readonly isOpen: boolean
+  readonly isLost: boolean
+  readonly isIdle: boolean
+  /** When the server last made progress; null if no reply is outstanding. */
+  readonly unresponsiveSinceMs: number | null
+  isStalled: boolean
+  acceptsCalls(): boolean
+  abandon(why: string): void
 }
 
+/** What a connection must report. `onLost` comes before its calls are sent elsewhere. */
+export interface ConnectionEvents {
+  onOpen(): void
+  onLost(): void
+  onClosed(): void
+}
+
+type Connect<C> = (address: Address, lane: LaneName, events: ConnectionEvents) => C
+
 /** One of a server's two connections, or the time at which it may be reopened. */
-interface Lane {
+interface Lane<C> {
   readonly address: Address
-  readonly numbers: WriteSequencer | null
-  session: Session | null
+  readonly name: LaneName
+  session: C | null
   failureCount: number
   /** Whether the last connection attempt failed before it opened. */
   isUnreachable: boolean
   retryAtMs: number
 }
 
-interface Server {
+interface Server<C> {
   readonly address: Address
   /** Whether the server belongs to another shard. */
   isOther: boolean
-  readonly reads: Lane
-  readonly writes: Lane
+  readonly reads: Lane<C>
+  readonly writes: Lane<C>
 }
 
 export const LANES = ['reads', 'writes'] as const
 export type LaneName = (typeof LANES)[number]
 
-export function laneOf({ isRead }: Request): LaneName {
+/** What decides where a request is sent. */
+interface Destination {
+  readonly isRead: boolean
+  readonly isLocal: boolean
+}
+
+export function laneOf({ isRead }: Destination): LaneName {
   return isRead ? 'reads' : 'writes'
 }
 
 const CONNECT_MS = 1_000
 export const STALL_MS = 1_000
 
-export class Servers {
+export class Servers<C extends ServerConnection> {
   readonly #io: Io
-  readonly #owner: SessionsOwner
-  readonly #numbers: WriteSequencer
+  readonly #connect: Connect<C>
   /** By address, in the order in which to try them. */
-  #servers = new Map<string, Server>()
-  #leader: Server | null = null
+  #servers = new Map<string, Server<C>>()
+  #leader: Server<C> | null = null
   /** The server for local reads. It is sticky, so that successive reads rarely go back in time. */
-  #local: Server | null = null
+  #local: Server<C> | null = null
   /** All sessions whose connection is not closed yet. */
-  readonly #sessions = new Set<Session>()
+  readonly #sessions = new Set<C>()
 
-  /** @param io Its streams log in to servers. */
-  constructor(io: Io, numbers: WriteSequencer, owner: SessionsOwner) {
+  constructor(io: Io, connect: Connect<C>) {
     this.#io = io
-    this.#numbers = numbers
-    this.#owner = owner
+    this.#connect = connect
   }
 
   /** The addresses of this shard's servers. */
@@ -78,7 +92,7 @@ export class Servers {
     return this.#own.map(({ address }) => address)
   }
 
-  get #own(): Server[] {
+  get #own(): Server<C>[] {
     return [...this.#servers.values()].filter(({ isOther }) => !isOther)
   }
 
@@ -86,7 +100,7 @@ export class Servers {
     return this.#sessions.size
   }
 
-  isLeader(session: Session | null): boolean {
+  isLeader(session: C | null): boolean {
     const leader = this.#leader
     return (
       session !== null && (leader?.reads.session === session || leader?.writes.session === session)
@@ -100,7 +114,7 @@ export class Servers {
     for (const [at, address] of [...own, ...others].entries()) {
       const name = addressText(address)
       if (this.#servers.has(name)) continue
-      const server = before.get(name) ?? createServer(address, this.#numbers)
+      const server = before.get(name) ?? createServer<C>(address)
       server.isOther = at >= own.length
       this.#servers.set(name, server)
     }
@@ -112,7 +126,7 @@ export class Servers {
   }
 
   /** Chooses the connection for a request; null if no server may be tried now. */
-  choose(request: Request, nowMs: number): Session | null {
+  choose(request: Destination, nowMs: number): C | null {
     const { isLocal } = request
     const lane = laneOf(request)
     const preferred = (isLocal ? this.#local : this.#leader)?.[lane] ?? null
@@ -131,7 +145,7 @@ export class Servers {
   }
 
   /** Prefers an open connection, then a server that has not failed, then any that may be tried. */
-  #chooseAny(name: LaneName, nowMs: number): Session | null {
+  #chooseAny(name: LaneName, nowMs: number): C | null {
     const own = this.#own.map((server) => server[name])
     const isOwnGone = own.every(({ isUnreachable }) => isUnreachable)
     const lanes = isOwnGone ? [...this.#servers.values()].map((server) => server[name]) : own
@@ -147,30 +161,23 @@ export class Servers {
   }
 
   /** The lane's connection, opened if needed; null if it accepts no calls or is in backoff. */
-  #try(lane: Lane, nowMs: number): Session | null {
+  #try(lane: Lane<C>, nowMs: number): C | null {
     if (lane.session) return lane.session.acceptsCalls() ? lane.session : null
     if (lane.retryAtMs > nowMs) return null
-    const session: Session = new Session(this.#io, lane.address, lane.numbers, {
+    const session: C = this.#connect(lane.address, lane.name, {
       onOpen: () => {
         lane.failureCount = 0
         lane.isUnreachable = false
       },
-      onReply: (...reply) => this.#owner.onReply(session, ...reply),
-      onLateReply: (...reply) => this.#owner.onLateReply(...reply),
-      onRoom: () => this.#owner.onRoom(),
-      onLost: (...loss) => {
+      onLost: () => {
         lane.session = null
         lane.failureCount++
         lane.isUnreachable = !session.isOpen
         // An unresponsive server may still accept connections immediately, so wait longer.
         const pauseMs = session.isStalled ? STALL_MS : backoffMs(lane.failureCount, this.#io.random)
         lane.retryAtMs = this.#io.clock.monotonicMs() + pauseMs
-        this.#owner.onLost(session, ...loss)
       },
-      onClosed: () => {
-        this.#sessions.delete(session)
-        if (this.#sessions.size === 0) this.#owner.onAllClosed()
-      },
+      onClosed: () => void this.#sessions.delete(session),
     })
     lane.session = session
     this.#sessions.add(session)
@@ -182,7 +189,7 @@ export class Servers {
    * @param onStalled Called at each check while a server's reply is overdue.
    * @returns when to check again.
    */
-  check(nowMs: number, onStalled: (session: Session, isNew: boolean) => void): number {
+  check(nowMs: number, onStalled: (session: C, isNew: boolean) => void): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const session of this.#sessions) {
       if (session.isLost) continue
@@ -228,16 +235,16 @@ export class Servers {
 }
 
 /** Whether the lane may be given calls before its connection is open. */
-function isTrusted(lane: Lane | null): boolean {
+function isTrusted(lane: Lane<ServerConnection> | null): boolean {
   return lane !== null && (lane.failureCount === 0 || lane.session?.isOpen === true)
 }
 
-function createServer(address: Address, numbers: WriteSequencer): Server {
+function createServer<C>(address: Address): Server<C> {
   const lane = { address, session: null, failureCount: 0, isUnreachable: false, retryAtMs: 0 }
   return {
     address,
     isOther: false,
-    reads: { ...lane, numbers: null },
-    writes: { ...lane, numbers },
+    reads: { ...lane, name: 'reads' },
+    writes: { ...lane, name: 'writes' },
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Imports point one way: bin -> http -> admin | lb | server -> client | auth -> protocol, io. Raft
+ * Imports point one way: bin -> http -> admin | lb | proxy -> server -> client | auth -> protocol, io. Raft
  * imports only itself, and only src/io touches the outside world, so that all decision logic can
  * run in the simulator.
  */
@@ -34,12 +34,21 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'src/lb': ['src/auth', 'src/protocol', 'src/io'],
   'src/server': ['src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
+  'src/proxy': [
+    'src/client',
+    'src/server/memcached',
+    'src/server/limits/client-memory.ts',
+    'src/server/service/stats.ts',
+    'src/protocol',
+    'src/io',
+  ],
   'src/admin': ['src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
   'src/http': [
     'src/admin',
     'src/auth',
     'src/client',
     'src/lb',
+    'src/proxy',
     'src/server',
     'src/protocol',
     'src/io',
@@ -52,6 +61,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/admin',
     'src/http',
     'src/lb',
+    'src/proxy',
     'src/server',
     'src/client',
     'src/protocol',

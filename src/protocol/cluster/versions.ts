@@ -42,4 +42,6 @@ export const SINCE = {
   stopping: 11,
   /** Eviction settings, the log lines `evict` and `sweep`, and faster sweeps by log time. */
   eviction: 11,
+  /** A `once` with `after`, or before a `get`. */
+  orderedOnce: 11,
 } as const

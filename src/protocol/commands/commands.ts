@@ -150,7 +150,11 @@ const plain = new PlainCommand()
 export function protocolFor(command: Buffer): number {
   if (isOpen(command) && ownerIn(command)) return SINCE.owners
   if (isOpen(command)) return shardToOpenIn(command) ? SINCE.shards : SINCE.sessions
-  if (isOnceAt(command, 0)) return readOnce(command, 0).owner ? SINCE.owners : SINCE.sessions
+  if (isOnceAt(command, 0)) {
+    const { after, owner, end } = readOnce(command, 0)
+    if (after || hasVerb(command, 'get', end)) return SINCE.orderedOnce
+    return owner ? SINCE.owners : SINCE.sessions
+  }
   if (plain.readFirst(command, 0, command.length)) return FIRST_PROTOCOL
   const spec = specAt(command)
   if (!spec) return SINCE.commands

@@ -14,6 +14,9 @@
  *     open client <shard> <shards>\r\n          the same in a sharded cluster
  *     once <session> <number> <heard>\r\n       the sequence number of the next command
  *
+ * With ` after <number>`, a `once` is applied only if the write with that number was. This keeps
+ * pipelined writes in order, whichever of their attempts reach the log.
+ *
  * If users are configured, servers append ` of <owner>`, a number that identifies the user, to each
  * `open`, and to the `once` of a user restricted to some keys. Such a `once` is valid only in a
  * session with the same owner.
@@ -43,6 +46,9 @@ export const VOIDED = 'VOID'
 export const SESSION_REPLY = 'SESSION'
 /** An idempotent write was not applied because its session no longer exists. */
 export const SESSION_OVER = 'SERVER_ERROR session over'
+
+/** The write named by `after` was not applied, so neither was this one. Its number stays unused. */
+export const OUT_OF_ORDER = 'SERVER_ERROR not stored: the write before it was not applied'
 
 export interface Run {
   readonly session: number
@@ -86,6 +92,8 @@ export interface Once {
   readonly session: number
   readonly number: number
   readonly heard: number
+  /** The number of the write that must have been applied before; absent or 0 if there is none. */
+  readonly after?: number
   /** Absent for a user who may write every key. */
   readonly owner?: number
 }
@@ -108,7 +116,8 @@ export function isOnceLine(line: string): boolean {
   return ONCE_LINE.test(line.replace(OWNER, ''))
 }
 
-const ONCE_LINE = /^once( (0|[1-9]\d{0,15})){3}$/
+const ONCE_LINE = /^once( (0|[1-9]\d{0,15})){3}( after [1-9]\d{0,15})?$/
+const AFTER = ' after'
 
 /** @param line Without its line ending. @returns the terminated `once` line; null if invalid. */
 export function onceOf(line: string): Buffer | null {
@@ -119,8 +128,8 @@ export function isOnceAt(bytes: Buffer, start: number): boolean {
   return hasVerb(bytes, 'once', start)
 }
 
-export function onceLine({ session, number, heard }: Once): string {
-  return `once ${session} ${number} ${heard}\r\n`
+export function onceLine({ session, number, heard, after }: Once): string {
+  return `once ${session} ${number} ${heard}${after ? `${AFTER} ${after}` : ''}\r\n`
 }
 
 /** The command without its `once` line, if it has one. */
@@ -130,8 +139,13 @@ export function withoutNumber(command: Buffer): Buffer {
 
 /** Parses the `once` line at `start`. @throws Error if it is malformed. */
 export function readOnce(bytes: Buffer, start: number): Once & { readonly end: number } {
-  const [[session, number, heard], end] = readNumbers(bytes, start + 4, 3)
-  const once = { session, number, heard, end } as Once & { readonly end: number }
+  const [[session, number, heard], heardEnd] = readNumbers(bytes, start + 4, 3)
+  const hasAfter = bytes[heardEnd - 2] === SPACE && bytes[heardEnd - 1] === AFTER.charCodeAt(1)
+  const rest = hasAfter ? readNumbers(bytes, heardEnd - 2 + AFTER.length, 1) : null
+  const end = rest ? rest[1] : heardEnd
+  const once = { session, number, heard, after: rest ? rest[0][0] : 0, end } as Once & {
+    readonly end: number
+  }
   if (bytes[end - 2] === CR) return once
   const owner = ownerIn(bytes.subarray(start))
   if (owner === undefined) throw new Error(CORRUPT)

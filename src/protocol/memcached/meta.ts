@@ -49,6 +49,8 @@ export interface MetaRequest {
   readonly isQuiet: boolean
   /** The length of the value of an `ms`; 0 for the others. */
   readonly valueBytes: number
+  /** Builds the reply to a read that is logged like a write (numbered-reads.ts). */
+  readonly readReply?: (item: ItemReply | null) => string
 }
 
 /** The parsed value, or the error line to reply with. */
@@ -75,6 +77,12 @@ const NUMBERS: Readonly<Record<string, readonly [(text: string) => string | null
 const OTHERS = 'bOPLkstcfvhluqxIM'
 /** An `ms` flag that extends memcached's protocol: an existing item keeps its expiry. */
 const KEEP = 'K'
+/**
+ * With this flag, an `mg` that would change the item has no effect and gets `WOULD_CHANGE`.
+ * memcached and earlier releases ignore it, like every `P` flag.
+ */
+export const PEEK_FLAG = 'Ppeek'
+export const WOULD_CHANGE = 'SERVER_ERROR not stored: it would change the item'
 
 /** Whether these words can be flags. If not, memcached ignores even the data block's length. */
 export function areFlags(words: readonly string[]): boolean {
@@ -354,6 +362,7 @@ export function metaWriteReply(
   item: ItemReply | undefined,
   index: number,
 ): string {
+  if (meta.readReply && (line === 'VALUE' || line === 'END')) return meta.readReply(item ?? null)
   const isNumber = /^\d/.test(line)
   const code = isNumber ? 'HD' : CODES[line]
   if (code === undefined) return `${line}\r\n`

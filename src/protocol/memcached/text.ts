@@ -25,13 +25,14 @@ import {
 } from '../numbers.ts'
 import { isKeyLine, KeyLine } from './key-line.ts'
 import { areFlags, type MetaRequest, parseMetaSet } from './meta.ts'
+import { loggedRead } from './numbered-reads.ts'
 import { errorLine, FORMAT_ERROR, NO_MEMORY, TOO_LARGE } from './replies.ts'
 import { answer, parseLine, parseOther, type Request } from './requests.ts'
 
 export type { Request } from './requests.ts'
 
 /** A longer unterminated line closes the connection, unless it is a get. */
-const LINE_BYTES_MAX = 2_048
+export const LINE_BYTES_MAX = 2_048
 const GET_LINE_BYTES_MAX = 1024 * 1024
 /** The keys of a longer line are decoded lazily. */
 const LONG_LINE_BYTES = 16 * 1024
@@ -96,7 +97,7 @@ export class RequestDecoder {
   /** The length of the pending data block with user and password. */
   #authBytes: number | null = null
   #atStart = true
-  /** The canonical `once` line for the next request, which must be a write. */
+  /** The canonical `once` line for the next request, which must be able to change an item. */
   #once: Buffer | null = null
   /** The end of the sets that `#readPlainSets` found last. */
   #setsEnd = 0
@@ -106,6 +107,8 @@ export class RequestDecoder {
   needsAuth = false
   /** The length of the last request's line. Any string sliced from it keeps all of it in memory. */
   lineBytes = 0
+  /** The last line that took no fast path, for a proxy to relay. Empty if it was a long one. */
+  line = ''
 
   constructor(limits = DEFAULT_LIMITS) {
     this.#limits = limits
@@ -206,7 +209,12 @@ export class RequestDecoder {
     if (!once || !request) return request
     this.#once = null
     if (request.kind === 'write' && !isOpen(request.command)) return { ...request, once }
-    return request.kind === 'answer' || request.kind === 'quit' ? request : answer(FORMAT_ERROR)
+    if (request.kind === 'answer' || request.kind === 'quit') return request
+    const read = loggedRead(request)
+    if (!read) return answer(FORMAT_ERROR)
+    // The size of its reply is not known yet. Charging a share of the largest limits their number.
+    this.lineBytes += this.#limits.itemSizeMax / 4
+    return { ...read, once }
   }
 
   #next(setsMax: number): Request | null {
@@ -359,6 +367,7 @@ export class RequestDecoder {
       if (request) return request
     }
     const line = this.#buffer.toString('latin1', lineStart, textEnd)
+    this.line = line.length <= LINE_BYTES_MAX ? line : ''
 
     if (this.lineBytes < LINE_BYTES_MIN) return answer(FORMAT_ERROR)
     const words = splitWords(line)

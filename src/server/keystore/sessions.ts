@@ -4,17 +4,19 @@
  *
  * A server forwards writes in numbered batches (runs). A run is applied only if it is next in its
  * session, so it takes effect once and in order, however often it is proposed. A client's
- * idempotent writes arrive through several servers, so each is applied once but in any order. All
- * state depends only on the log, including log time.
+ * idempotent writes arrive through several servers, so each is applied once but in any order,
+ * unless it names its predecessor. All state depends only on the log, including log time.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import { KEY_MOVED_ERROR } from '../../protocol/commands/migration-lines.ts'
 import {
   GAP,
   HEARD,
   IDS_PER_SHARD,
   NO_SESSION,
   type Once,
+  OUT_OF_ORDER,
   type Run,
   SESSION_OVER,
 } from '../../protocol/commands/session-lines.ts'
@@ -31,6 +33,8 @@ export const SESSION_MS = 60_000
 export const SILENCE_MS_MAX = 5_000
 /** Value bytes retained per session; further outcomes are kept without their values. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024
+/** The same for all clients together. */
+const CLIENT_VALUE_BYTES_MAX = 64 * 1024 * 1024
 
 export interface Outcome {
   readonly reply: CommandReply
@@ -66,6 +70,7 @@ export class Sessions {
   #clientCount = 0
   /** Number of outcomes kept for clients. */
   #clientOutcomeCount = 0
+  #clientValueBytes = 0
 
   get count(): number {
     return this.#sessions.size
@@ -102,6 +107,7 @@ export class Sessions {
     if (!session.isClient) return
     this.#clientCount++
     this.#clientOutcomeCount += session.outcomes.size
+    this.#clientValueBytes += session.valueBytes
   }
 
   /** Advances the session clock by elapsed log time. */
@@ -116,11 +122,12 @@ export class Sessions {
     }
   }
 
-  #end({ id, isClient, outcomes }: Session): void {
+  #end({ id, isClient, outcomes, valueBytes }: Session): void {
     this.#sessions.delete(id)
     if (!isClient) return
     this.#clientCount--
     this.#clientOutcomeCount -= outcomes.size
+    this.#clientValueBytes -= valueBytes
   }
 
   #endIdleClients(): void {
@@ -162,17 +169,27 @@ export class Sessions {
     const session = this.#sessions.get(id)
     if (valueBytes === 0 || !session || !reply.item) {
       outcomes.push({ reply, place })
-    } else if (session.valueBytes + valueBytes <= VALUE_BYTES_MAX) {
-      session.valueBytes += valueBytes
+    } else if (this.#hasRoomFor(session, valueBytes)) {
+      this.#countValue(session, valueBytes)
       outcomes.push({ reply, place })
     } else outcomes.push({ reply: { ...reply, item: { ...reply.item, value: undefined } }, place })
+  }
+
+  #hasRoomFor({ isClient, valueBytes }: Session, bytes: number): boolean {
+    if (isClient && this.#clientValueBytes + bytes > CLIENT_VALUE_BYTES_MAX) return false
+    return valueBytes + bytes <= VALUE_BYTES_MAX
+  }
+
+  #countValue(session: Session, bytes: number): void {
+    session.valueBytes += bytes
+    if (session.isClient) this.#clientValueBytes += bytes
   }
 
   /**
    * Starts the next idempotent client write in the log.
    * @returns null if it must be applied; otherwise its earlier outcome or an error reply.
    */
-  beginOnce({ session: id, number, heard, owner }: Once): Outcome | string | null {
+  beginOnce({ session: id, number, heard, after, owner }: Once): Outcome | string | null {
     if (this.#clientOutcomeCount >= CLIENT_OUTCOMES_MAX) this.#endIdleClients()
     const session = this.#sessions.get(id)
     if (!session?.isClient) return SESSION_OVER
@@ -183,18 +200,24 @@ export class Sessions {
       // Outcomes are nearly sorted. One stored after a newer one is dropped together with it.
       for (const known of session.outcomes.keys()) {
         if (known > heard) break
-        session.outcomes.delete(known)
+        this.#forget(session, known)
         this.#clientOutcomeCount--
       }
     }
     const [known] = session.outcomes.get(number) ?? []
     if (known) return known
     if (number <= session.heard) return ALREADY_ACKNOWLEDGED
-    return number > session.heard + NUMBERS_AHEAD_MAX ? TOO_FAR_AHEAD : null
+    if (number > session.heard + NUMBERS_AHEAD_MAX) return TOO_FAR_AHEAD
+    if (!after) return null
+    // A write whose key had migrated has an outcome, but is still to be applied by another shard.
+    const [before] = session.outcomes.get(after) ?? []
+    return before && before.reply.line !== KEY_MOVED_ERROR ? null : OUT_OF_ORDER
   }
 
   noteOnce({ session: id, number }: Once, outcome: Outcome): void {
-    this.#sessions.get(id)?.outcomes.set(number, [outcome])
+    const outcomes: Outcome[] = outcome.reply.item?.value ? [] : [outcome]
+    if (outcomes.length === 0) this.note(id, outcomes, outcome.reply, outcome.place)
+    this.#sessions.get(id)?.outcomes.set(number, outcomes)
     this.#clientOutcomeCount++
   }
 
@@ -215,7 +238,7 @@ export class Sessions {
 
   #forget(session: Session, run: number): void {
     for (const { reply } of session.outcomes.get(run) ?? []) {
-      session.valueBytes -= reply.item?.value?.length ?? 0
+      this.#countValue(session, -(reply.item?.value?.length ?? 0))
     }
     session.outcomes.delete(run)
   }

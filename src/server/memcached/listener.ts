@@ -6,6 +6,7 @@
 import { endStream } from '../../io/end-stream.ts'
 import type { Address, Io, Listener, ServerTls, SocketFile, Stream, Timer } from '../../io/io.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import type { Stats } from '../service/stats.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
@@ -40,21 +41,30 @@ export interface ClientsOptions {
   readonly memoryBytes?: number | undefined
 }
 
-export class Clients {
+/** A client's connection, to a server or to a proxy. */
+export type Accepted = Pick<
+  Connection,
+  'isUnauthenticated' | 'facts' | 'check' | 'drain' | 'destroy'
+>
+type Accept = (stream: Stream, shared: Shared, onClosed: () => void) => Accepted
+
+export class ClientListener {
   readonly #shared: Shared
   readonly #garbage = new GcTrigger()
   readonly #options: ClientsOptions
-  readonly #store: ClientStore
-  readonly #connections = new Set<Connection>()
-  readonly #unauthenticated = new PendingLogins<Connection>()
+  readonly #stats: Stats
+  readonly #createConnection: Accept
+  readonly #connections = new Set<Accepted>()
+  readonly #unauthenticated = new PendingLogins<Accepted>()
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
   #refusedCount = 0
   #isStopped = false
 
-  constructor(options: ClientsOptions, store: ClientStore) {
+  constructor(options: ClientsOptions, stats: Stats, createConnection: Accept) {
     this.#options = options
-    this.#store = store
+    this.#stats = stats
+    this.#createConnection = createConnection
     this.#shared = new Shared(options.io, options.memoryBytes)
   }
 
@@ -93,10 +103,10 @@ export class Clients {
     for (const connection of this.#connections) connection.destroy()
   }
 
-  /** Closes each connection once its requests are answered. Resolves within `DRAIN_MS`. */
-  drain(): Promise<void> {
+  /** Closes each connection once its requests are answered. Resolves within `timeoutMs`. */
+  drain(timeoutMs = DRAIN_MS): Promise<void> {
     return new Promise((resolve) => {
-      const late = this.#options.io.timers.after(DRAIN_MS, resolve)
+      const late = this.#options.io.timers.after(timeoutMs, resolve)
       const drained = [...this.#connections].map((connection) => connection.drain())
       void Promise.all(drained).then(() => {
         late.cancel()
@@ -107,7 +117,7 @@ export class Clients {
 
   #accept(stream: Stream): void {
     const { io, connectionsMax } = this.#options
-    const { stats } = this.#store
+    const stats = this.#stats
     const why = this.#options.whyRefused?.()
     if (why) return this.#refuseConnection(stream, `SERVER_ERROR ${why}`)
     if (this.#connections.size >= connectionsMax) {
@@ -118,7 +128,7 @@ export class Clients {
       evicted.destroy()
     }
     stats.add('total_connections')
-    const connection: Connection = new Connection(stream, this.#store, io, this.#shared, () => {
+    const connection: Accepted = this.#createConnection(stream, this.#shared, () => {
       this.#connections.delete(connection)
       this.#unauthenticated.delete(connection)
     })
@@ -150,11 +160,20 @@ export class Clients {
       const nowMs = io.clock.monotonicMs()
       for (const connection of this.#connections) connection.check(nowMs, idleTimeoutMs)
       for (const connection of this.#unauthenticated.takeLate(nowMs)) {
-        this.#store.stats.add('idle_kicks')
+        this.#stats.add('idle_kicks')
         connection.destroy()
       }
       if (this.#garbage.check(this.#heldBytes)) io.process.freeMemory?.()
       if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()
+    })
+  }
+}
+
+/** The clients of a server. */
+export class Clients extends ClientListener {
+  constructor(options: ClientsOptions, store: ClientStore) {
+    super(options, store.stats, (stream, shared, onClosed) => {
+      return new Connection(stream, store, options.io, shared, onClosed)
     })
   }
 }

@@ -14,7 +14,9 @@ import {
   type MetaGet,
   metaDebugReply,
   metaGetReply,
+  PEEK_FLAG,
   type Usage,
+  WOULD_CHANGE,
 } from '../../protocol/memcached/meta.ts'
 import type { StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
@@ -109,6 +111,10 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
   if (options.has('exptime')) stats.touched(key, item !== undefined)
   else stats.read(key, item !== undefined)
   const { reply, after } = store.preview(item, options)
+  if (after !== undefined && meta.flags.includes(PEEK_FLAG)) {
+    replies.fill(slot, `${WOULD_CHANGE}\r\n`)
+    return null
+  }
   const usage = usageOf(item, nowS)
   const part: Part = { key, reply, change: after === undefined ? null : command }
   queue.change([part], (failure) => {

@@ -153,7 +153,7 @@ export class Forwarder {
       whyNotTaken: 'no leader is known',
       sentTo: null,
       stream: 0,
-      isGet: hasVerb(command, 'get'),
+      isGet: hasVerb(withoutNumber(command), 'get'),
       isDone: false,
     }
     this.#writes.set(write.number, write)

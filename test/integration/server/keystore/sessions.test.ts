@@ -1,6 +1,8 @@
 /** Batches in a session take effect once and in order, however often they appear in the log. */
 import { describe, expect, test } from 'vitest'
+import { KEY_MOVED_ERROR } from '../../../../src/protocol/commands/migration-lines.ts'
 import {
+  OUT_OF_ORDER,
   type Run,
   runLine,
   shardOfSession,
@@ -291,6 +293,30 @@ describe('idempotent client writes', () => {
     expect(first.replies(once(ids[50] as number, 1, 0, 'delete n\r\n'))).toEqual([
       'SERVER_ERROR session over',
     ])
+  })
+
+  test('wait for the predecessor that they name, unless its key has migrated', () => {
+    const replica = new Replica()
+    const session = open(replica)
+    const second = `once ${session} 2 0 after 1\r\nappend n 0 0 1\r\nb\r\n`
+    expect(replica.replies(second)).toEqual([OUT_OF_ORDER])
+    replica.apply(once(session, 1, 0, 'set n 0 0 1\r\na\r\n'))
+    expect(replica.replies(`${second}${second}get n\r\n`)).toEqual(['STORED', 'STORED', 'VALUE ab'])
+    const moved = `${once(session, 3, 0, 'moved\r\n')}once ${session} 4 0 after 3\r\ndelete n\r\n`
+    expect(replica.replies(moved)).toEqual([KEY_MOVED_ERROR, OUT_OF_ORDER])
+  })
+
+  test('keep a bounded amount of the values that they read, until acknowledged', async () => {
+    const replica = new Replica()
+    const session = open(replica)
+    replica.apply(`set n 0 0 1000000\r\n${'x'.repeat(1_000_000)}\r\n`)
+    const hasValue = (number: number, heard = 0) =>
+      replica.replies(once(session, number, heard, 'get n exptime=100\r\n'))[0] !== 'VALUE'
+    const numbers = [1, 2, 3, 4, 5]
+    expect(numbers.map((number) => hasValue(number))).toEqual([true, true, true, true, true])
+    await replica.restart()
+    expect(numbers.map((number) => hasValue(number))).toEqual([true, true, true, true, false])
+    expect([hasValue(6, 5), hasValue(6, 5)]).toEqual([true, true])
   })
 
   test('opening a session cannot itself be an idempotent write', () => {
