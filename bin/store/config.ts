@@ -1,7 +1,14 @@
 /** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
 import { Argument, type Command } from 'commander'
 import { askAllLeaders, changeAllShards } from '../../src/admin/ask-leader.ts'
+import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
+import {
+  describeList,
+  type EvictionLists,
+  parsePrefixList,
+  statOfList,
+} from '../../src/protocol/cluster/eviction-settings.ts'
 import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
@@ -12,7 +19,7 @@ import { printing, printProgress } from '../lib/output.ts'
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
     .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
-    .argument('[value]', 'the new value')
+    .argument('[value...]', 'the new value; for evict and keep, a list')
     .description('print the cluster-wide settings, or change one')
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
@@ -26,20 +33,26 @@ Settings apply to all servers, and persist across restarts.
              serves a read. This does not depend on clocks.
              lease: the leader serves reads locally, which is faster. Clock rates must agree
              within 10 %, and failover takes up to 600 ms longer.
+  evict      The keys that may be evicted when memory is full: none (default), all, or a
+             list of key prefixes.
+  keep       Prefixes of keys that are never evicted, whatever evict says; or none (default).
+             Set it before evict. Each of the two replaces its whole list.
 
 Examples:
   store config item-size 4m
-  store config reads lease`,
+  store config reads lease
+  store config keep session: lock:
+  store config evict all`,
     )
     .action(
       async (
         setting: SettingName | undefined,
-        value: string | undefined,
+        values: string[],
         flags: ClusterFlags & { timeout: number },
       ) => {
         const cluster = await clusterOf(io, flags)
-        if (setting === undefined || value === undefined) await printConfig(cluster, setting)
-        else await changeConfig(cluster, setting, value, flags.timeout)
+        if (setting === undefined || values.length === 0) await printConfig(cluster, setting)
+        else await changeConfig(cluster, setting, values, flags.timeout)
       },
     )
 }
@@ -47,11 +60,37 @@ Examples:
 interface Setting {
   /** The setting's name in `stats settings`. */
   readonly stat: string
-  /** The request that changes it, to be followed by the new value. */
-  readonly request: string
-  /** Converts a typed value to its form in the request. @throws Error if it is invalid. */
-  readonly parse: (text: string) => string
+  /** Whether `stats settings` omits it while it is not set. Its value is then ''. */
+  readonly isOptional?: boolean
+  /** Changes it in all shards. @returns the new value. @throws Error if that fails. */
+  readonly change: (cluster: Cluster, texts: string[], timeoutMs: number) => Promise<string>
   readonly describe: (value: string) => string
+}
+
+/**
+ * Changes a setting that has one value.
+ * @param parse Converts a typed value to its form in the request, or throws.
+ */
+function changeWith(request: string, parse: (text: string) => string): Setting['change'] {
+  return async (cluster, [text = '', ...more], timeoutMs) => {
+    if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
+    const value = parse(text)
+    await changeAllShards(cluster, `${request} ${value}`, timeoutMs, printProgress)
+    return value
+  }
+}
+
+function prefixSetting(name: keyof EvictionLists): Setting {
+  return {
+    stat: `${name}_prefixes`,
+    isOptional: true,
+    change: async (cluster, texts, timeoutMs) => {
+      const list = parsePrefixList(texts)
+      await changeEviction(cluster, name, list, timeoutMs, printProgress)
+      return statOfList(list)
+    },
+    describe: (value) => describeList(value === '' ? [] : value.split(',')),
+  }
 }
 
 const READS: Readonly<Record<ReadMode, string>> = {
@@ -62,19 +101,19 @@ const READS: Readonly<Record<ReadMode, string>> = {
 const SETTINGS = {
   'item-size': {
     stat: 'item_size_max',
-    request: 'item-size-max',
-    parse: (text) => String(parseItemSize(text)),
+    change: changeWith('item-size-max', (text) => String(parseItemSize(text))),
     describe: (bytes) => `values may have up to ${bytes} bytes`,
   },
   reads: {
     stat: 'read_mode',
-    request: 'read-mode',
-    parse: (text) => {
+    change: changeWith('read-mode', (text) => {
       if (isReadMode(text)) return text
       throw new Error(`reads are one of ${READ_MODES.join(', ')}`)
-    },
+    }),
     describe: (mode) => (isReadMode(mode) ? READS[mode] : mode),
   },
+  evict: prefixSetting('evict'),
+  keep: prefixSetting('keep'),
 } satisfies Readonly<Record<string, Setting>>
 
 type SettingName = keyof typeof SETTINGS
@@ -85,11 +124,12 @@ const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[]
 async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
   const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
-    names.map((name) => valueIn(lines, SETTINGS[name].stat)),
+    names.map((name) => valueIn(lines, SETTINGS[name])),
   )
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {
       const values = shards.map((told) => told[at] ?? '')
+      if (!only && values.every((value) => value === '')) continue
       if (new Set(values).size === 1) out.line(lineOf(name, values[0] ?? ''))
       // A change is in progress, or was abandoned.
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
@@ -101,12 +141,10 @@ async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> 
 async function changeConfig(
   cluster: Cluster,
   name: SettingName,
-  text: string,
+  texts: string[],
   timeoutMs: number,
 ): Promise<void> {
-  const { request, parse } = SETTINGS[name]
-  const value = parse(text)
-  await changeAllShards(cluster, `${request} ${value}`, timeoutMs, printProgress)
+  const value = await SETTINGS[name].change(cluster, texts, timeoutMs)
   process.stdout.write(`${lineOf(name, value)}\n`)
 }
 
@@ -120,9 +158,10 @@ function lineOf(name: SettingName, value: string, shard?: number): string {
   return printableMessage(`${name}${where}: ${SETTINGS[name].describe(value)}`)
 }
 
-function valueIn(lines: readonly string[], stat: string): string {
+function valueIn(lines: readonly string[], { stat, isOptional }: Setting): string {
   const prefix = `STAT ${stat} `
   const line = lines.find((candidate) => candidate.startsWith(prefix))
+  if (!line && isOptional) return ''
   if (!line) throw new Error(`the leader does not report ${stat}: it may run an older version`)
   return line.slice(prefix.length)
 }
