@@ -74,7 +74,13 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
         return sources.length === 1 && round === 0 ? first : `${path}.shard-${shard}.${round}.tmp`
       })
       for (const target of targets) paths.add(target)
-      parts.push(...(await takeAll(servers, sources, targets)))
+      const taken = await takeAll(servers, sources, targets).catch(async (error) => {
+        // Servers that changed shards meanwhile cannot supply the snapshot that was expected.
+        const now = await sourcesOf(cluster).catch(() => sources)
+        if (membershipOf(now) === membershipOf(sources)) throw error
+        return []
+      })
+      parts.push(...taken)
       shares = sharesOf(parts.map(({ header }) => header.config))
     }
     const [only] = parts
@@ -89,6 +95,10 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
   } finally {
     removal.cancel()
   }
+}
+
+function membershipOf(sources: readonly Source[]): string {
+  return sources.map(({ group, servers }) => `${group} ${servers.map(addressText).sort()}`).join()
 }
 
 /** The cause may be a server that did not list the other shards, so that none was queried. */

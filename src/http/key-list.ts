@@ -66,7 +66,8 @@ function list(call: Call, options: KeyListOptions): void {
     const untilMs = clock.monotonicMs() + PAGE_MS
     scan(call, { prefix, limit, isText, isLocal, untilMs, lines: [] }, after, options)
   }
-  if (isLocal) return begin()
+  // A sharded listing confirms only the shards that it reads, which may not include this server's.
+  if (isLocal || store.isSharded) return begin()
   const done = (why: string | null) => (why === null ? begin() : call.fail('notRead', why))
   store.barrier(readerOf(done, call.client))
 }

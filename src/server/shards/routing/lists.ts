@@ -82,7 +82,7 @@ export class Lists {
     this.#nextId = Math.floor(options.io.random.float() * 2 ** 52)
   }
 
-  /** Lists the next page. Local items may be stale unless the caller runs a read barrier first. */
+  /** Lists the next page. Unless `isLocal`, each shard's part follows a read barrier. */
   after({ after, looksMax, isLocal }: ListQuestion, done: OnListed): void {
     const items: ListedPart['items'][number][] = []
     const listFrom = (first: number, after: string | null) => {
@@ -108,14 +108,23 @@ export class Lists {
     this.#ask(id)
   }
 
-  #ask(id: number): void {
+  /** @param isConfirmed Whether this server's own shard has just passed a read barrier. */
+  #ask(id: number, isConfirmed = false): void {
     const asked = this.#asked.get(id)
     if (!asked) return
-    const { io, self, view, send, flush, requestTimeoutMs, rangeFrom, isHere } = this.#options
+    const { io, self, replica, view, send, flush, requestTimeoutMs, rangeFrom, isHere } =
+      this.#options
     const { first, what, untilMs } = asked
     const { shard, last } = rangeFrom(first)
     const range: HashRange = [first, last]
-    if (isHere(shard) && this.#has(range)) return this.#end(id, this.#own(what, range), last)
+    if (isHere(shard) && this.#has(range)) {
+      if (isConfirmed || what.isLocal || replica.canReadNow()) {
+        return this.#end(id, this.#own(what, range), last)
+      }
+      return replica.barrier(
+        readerOf((why) => (why === null ? this.#ask(id, true) : this.#end(id, why))),
+      )
+    }
     const leftMs = untilMs - io.clock.monotonicMs()
     if (leftMs <= 0) {
       const late = `shard ${shard} did not answer within ${requestTimeoutMs} ms`
