@@ -49,16 +49,6 @@ export async function changeAllShards(
   await waitUntil(cluster, ask, timeoutMs, say)
 }
 
-/** Requests a change from the leader of shard 0. The timeout restarts on any progress. */
-export async function changeFirstShard(
-  cluster: Cluster,
-  request: string,
-  timeoutMs: number,
-  say: (line: string) => void,
-): Promise<void> {
-  await waitUntil(cluster, () => askFirstShard(cluster, request), timeoutMs, say, true)
-}
-
 /** Sends the request once. @returns why the change is still pending; null if it is complete. */
 export async function askFirstShard(
   cluster: Cluster,

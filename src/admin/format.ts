@@ -51,6 +51,7 @@ export function describeRanges(ranges: readonly HashRange[]): string {
   if (ranges.length === 0) return 'no keys'
   const hex = (hash: number) => hash.toString(16).padStart(8, '0')
   const share = ((100 * widthOf(ranges)) / HASHES).toFixed(1)
+  if (ranges.length > 2) return `${ranges.length} hash ranges (${share} %)`
   const texts = ranges.map(([first, last]) => `${hex(first)} to ${hex(last)}`)
   return `hashes ${texts.join(' and ')} (${share} %)`
 }

@@ -53,7 +53,8 @@ export function isStatusOf(expected: MemberStatus, status: ClusterStatus): boole
   return members.every((member) => (member.id === expected.id) === (member.term !== null))
 }
 
-/** The reply to `shard-count` without its percentage, for which released servers send no field. */
-export function reshardingStage(progress: string): string {
-  return progress.replace(/^[\d.]+ %/, '')
+/** Splits the reply to `shard-count`. Released servers send no field for the percentage left. */
+export function reshardingStage(progress: string): { percent: number | null; stage: string } {
+  const [head = '', percent] = /^([\d.]+) %/.exec(progress) ?? []
+  return { percent: percent ? Number(percent) : null, stage: progress.slice(head.length) }
 }

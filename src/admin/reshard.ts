@@ -1,10 +1,9 @@
 /** Previews and runs a change of the shard count. */
 
-import { HASHES, overlap } from '../protocol/cluster/hash-ranges.ts'
-import { equalBoundaries, rangeOf } from '../protocol/cluster/shard-map.ts'
-import { changeFirstShard, waitUntil } from './ask-leader.ts'
+import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
+import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
-import { describeRanges } from './format.ts'
+import { reshardingStage } from './legacy-status.ts'
 import type { Observation } from './observation.ts'
 import { observe } from './observe.ts'
 import { isMember } from './observed-shard.ts'
@@ -16,6 +15,37 @@ const BYTES_PER_SECOND = 15 * 1024 * 1024
 
 /** How long to wait for reassigned servers to join their new shards. */
 const JOINING_MS = 10_000
+
+/**
+ * Returns a function for `waitUntil` that submits a plan, and from then on only watches it: it
+ * throws if another command has cancelled or replaced the plan.
+ */
+export function planRequest(
+  cluster: Cluster,
+  wanted: number | 'stop',
+): () => Promise<string | null> {
+  let [number, percentMin] = ['0', 100]
+  return async () => {
+    const why = await askFirstShard(cluster, `shard-count ${wanted} ${number}`, (lines) => {
+      number = /^plan (\d+)$/.exec(lines[1] ?? '')?.[1] ?? number
+      return whyNotDone(lines)
+    })
+    const { percent, stage } = reshardingStage(why ?? '')
+    if (percent === null) return why
+    // A new leader may have older reports of the other shards.
+    percentMin = Math.min(percentMin, percent)
+    return `${percentMin.toFixed(1)} %${stage}`
+  }
+}
+
+/** Resolves when no batch is in flight any more. */
+export function stopResharding(
+  cluster: Cluster,
+  timeoutMs: number,
+  say: (line: string) => void,
+): Promise<void> {
+  return waitUntil(cluster, planRequest(cluster, 'stop'), timeoutMs, say, true)
+}
 
 /**
  * Resolves when the keys have migrated and reassigned servers are members again. Until then those
@@ -32,7 +62,7 @@ export async function reshardCluster(
     return members.filter((member) => isMember(member) && member.alive === true).length
   }
   const before = await liveCount().catch(() => 0)
-  await changeFirstShard(cluster, `shard-count ${count}`, timeoutMs, say)
+  await waitUntil(cluster, planRequest(cluster, count), timeoutMs, say, true)
   const whyNotBack = async () =>
     (await liveCount()) < before ? 'servers are joining their shards' : null
   await waitUntil(cluster, whyNotBack, JOINING_MS, say).catch(() => {}) // some may have died
@@ -42,17 +72,10 @@ export async function reshardCluster(
 export function describeResharding(observation: Observation, count: number): string {
   const { members, isSingle } = overviewOf(observation)
   const shards = shardsOf(observation)
-  const firsts = equalBoundaries(count)
   let [movedKeys, movedBytes, movedWidth] = [0, 0, 0]
   for (const { shard, ranges, leader } of shards) {
-    const first = firsts[shard]
-    const last = (firsts[shard + 1] ?? HASHES) - 1
-    let [width, staying] = [0, 0]
-    for (const range of ranges) {
-      const both = first === undefined ? null : overlap(range, [first, last])
-      width += range[1] - range[0] + 1
-      staying += both ? both[1] - both[0] + 1 : 0
-    }
+    const width = widthOf(ranges)
+    const staying = shard < count ? Math.min(width, Math.ceil(HASHES / count)) : 0
     const share = width === 0 ? 0 : (width - staying) / width
     const counts = members.find(({ id }) => id === leader)
     movedKeys += share * (counts?.items ?? 0)
@@ -67,15 +90,13 @@ export function describeResharding(observation: Observation, count: number): str
   const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${duration(seconds)} or more`
   const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]
   const servers = least === most ? `${least}` : `${least} or ${most}`
-  const parts = firsts.map((_, index) => {
-    return `  shard ${index}: ${describeRanges([rangeOf({ index, count })])}, servers: ${servers}`
-  })
+  const each = `  each shard: ${(100 / count).toFixed(1)} % of the keys, servers: ${servers}`
   const ends = shards
     .slice(count)
     .map(({ shard }) => `  shard ${shard} is removed, and its servers join the others`)
   // The leader will reject this request, so omit the details.
   const areTooFew = least < (isSingle ? 1 : 2)
-  return areTooFew ? head : [head, ...parts, ...ends].join('\n')
+  return areTooFew ? head : [head, each, ...ends].join('\n')
 }
 
 function duration(seconds: number): string {

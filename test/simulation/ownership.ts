@@ -9,8 +9,10 @@ import {
   type HashRange,
   isIn,
   overlap,
+  RANGES_MAX,
   widthOf,
 } from '../../src/protocol/cluster/hash-ranges.ts'
+import { plannedRanges } from '../../src/protocol/cluster/layout.ts'
 import {
   groupsOf,
   ownsHash,
@@ -18,7 +20,7 @@ import {
   type ShardState,
 } from '../../src/protocol/cluster/shard-map.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
-import { newestPlan, wantedRange } from '../../src/server/shards/migration/planner.ts'
+import { newestPlan } from '../../src/server/shards/migration/planner.ts'
 import { fail } from './checkers.ts'
 
 /** An item with a shorter remaining lifetime may expire during its migration. */
@@ -67,6 +69,7 @@ export class Ownership {
     if (!state || index <= (before?.index ?? 0)) return false
     this.#known.set(origin, { index, state, place })
     this.#trace(() => `${group}, entry ${index}: ${JSON.stringify(state)}`)
+    if (rangesOf(state).length > RANGES_MAX) fail('a shard has few ranges', JSON.stringify(state))
     for (const [otherOrigin, other] of this.#known) {
       if (otherOrigin === origin) continue
       for (const range of rangesOf(other.state)) {
@@ -155,7 +158,7 @@ export class Ownership {
     return [...this.#known].filter(([origin]) => plan?.groups.includes(origin) ?? true)
   }
 
-  /** Whether each shard owns exactly its planned range. */
+  /** Whether each shard owns exactly its planned ranges. */
   get isComplete(): boolean {
     const plan = this.#plan
     const states = this.#there.map(([, { state }]) => state)
@@ -167,8 +170,7 @@ export class Ownership {
       groups.length === firsts.length &&
       groups.every((group, shard) => {
         const state = group === null ? undefined : this.#known.get(group)?.state
-        const wanted = wantedRange(plan, shard)
-        return state !== undefined && `${rangesOf(state)}` === `${wanted ? [wanted] : []}`
+        return state !== undefined && `${rangesOf(state)}` === `${plannedRanges(plan)[shard]}`
       })
     )
   }

@@ -1,9 +1,9 @@
 /** `store shards N`: previews resharding, then shows its progress. It outlives this process. */
-import { changeFirstShard, changeShardOf, fetchShards } from '../../../src/admin/ask-leader.ts'
+import { changeShardOf, fetchShards } from '../../../src/admin/ask-leader.ts'
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { reshardingStage } from '../../../src/admin/legacy-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
-import { describeResharding, reshardCluster } from '../../../src/admin/reshard.ts'
+import { describeResharding, reshardCluster, stopResharding } from '../../../src/admin/reshard.ts'
 
 /** The minimum interval between progress lines that differ only in the percentage. */
 const PROGRESS_MS = 2_000
@@ -14,7 +14,7 @@ export async function reshard(cluster: Cluster, count: number, timeoutMs: number
   let [printedMs, printed] = [0, '']
   await reshardCluster(cluster, count, timeoutMs, (why) => {
     const nowMs = cluster.io.clock.monotonicMs()
-    const stage = reshardingStage(why)
+    const { stage } = reshardingStage(why)
     if (stage === printed && nowMs - printedMs < PROGRESS_MS) return
     printedMs = nowMs
     printed = stage
@@ -25,7 +25,7 @@ export async function reshard(cluster: Cluster, count: number, timeoutMs: number
 
 /** Stops resharding after the current migration batch. */
 export async function stopReshard(cluster: Cluster, timeoutMs: number): Promise<void> {
-  await changeFirstShard(cluster, 'shard-count stop', timeoutMs, say)
+  await stopResharding(cluster, timeoutMs, say)
   say('stopped: no more keys move; run store shards N to resume')
 }
 

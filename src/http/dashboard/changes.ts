@@ -3,14 +3,15 @@
  * leaders with the caller's own login, so they grant no more than the `store` command does.
  */
 
-import { askFirstShard, changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
+import { changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
 import type { Cluster } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
+import { planRequest } from '../../admin/reshard.ts'
 import { transferLeadership } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
-import { equalBoundaries, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import type { Call } from '../call.ts'
 import type { Failure } from '../failures.ts'
@@ -118,14 +119,15 @@ async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions):
       )
       return `server ${change.server} is out of the cluster`
     case 'stop-move':
-      await waitUntil(cluster, () => askFirstShard(cluster, 'shard-count stop'), TIMEOUT_MS, quiet)
+      await waitUntil(cluster, planRequest(cluster, 'stop'), TIMEOUT_MS, quiet)
       return 'the migration is stopped'
     case 'reshard': {
       // A migration may take hours, so wait only until the plan is committed.
+      const request = planRequest(cluster, change.count)
       const ask = async () => {
-        const why = await askFirstShard(cluster, `shard-count ${change.count}`)
+        const why = await request()
         const { isHeld = true, firsts = [] } = plan() ?? {}
-        return !isHeld && `${firsts}` === `${equalBoundaries(change.count)}` ? null : why
+        return !isHeld && firsts.length === change.count ? null : why
       }
       await waitUntil(cluster, ask, TIMEOUT_MS, quiet)
       return 'resharding has started; keys migrate in the background'

@@ -54,7 +54,7 @@ export function recentEvents(events: EventLog, isAll: boolean, wallMs: number): 
 
 export function planOf({ shards }: Server): Recent['plan'] {
   const plan = newestPlan(shards?.states ?? [])
-  return plan && { number: plan.number, firsts: plan.firsts, isHeld: plan.isHeld }
+  return plan && { number: plan.number, firsts: plan.firsts, base: plan.base, isHeld: plan.isHeld }
 }
 
 function countersOf({ gateway, replica }: Server): Counters {

@@ -20,7 +20,7 @@ import type {
   Shard,
   Snapshot,
 } from '../../page/snapshot.ts'
-import { HASHES, overlap } from '../../protocol/cluster/hash-ranges.ts'
+import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
 import { mergeLeaderHistories } from './leader-history.ts'
 import { verdictOf } from './verdict.ts'
@@ -117,11 +117,7 @@ function moveOf(
   const [plan] = records.flatMap(({ plan }) => plan ?? []).sort((a, b) => b.number - a.number)
   const { firsts = [], isHeld = false } = plan ?? {}
   const parts = shards.flatMap(({ shard: from, ranges }) =>
-    firsts.flatMap((first, to) => {
-      const wanted = [first, (firsts[to + 1] ?? HASHES) - 1] as const
-      const moving = to === from ? [] : ranges.map((range) => overlap(range, wanted))
-      return moving.flatMap((range) => (range ? [{ range, from, to }] : []))
-    }),
+    plan ? movesOf(plan, from, ranges).map((move) => ({ ...move, from })) : [],
   )
   const text = migrationProgress(observation)
   if (text !== null) return { text, isStopped: false, count: firsts.length, parts }

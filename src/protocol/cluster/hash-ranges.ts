@@ -6,7 +6,7 @@ export type HashRange = readonly [first: number, last: number]
 export const HASHES = 2 ** 32
 export const ALL_HASHES: HashRange = [0, HASHES - 1]
 
-/** Upper bound on the number of ranges per shard. */
+/** The most ranges per shard. Released servers and libraries reject a longer list. */
 export const RANGES_MAX = 64
 
 /** Validates a range from untrusted input. */
@@ -30,6 +30,19 @@ export function overlap(a: HashRange, b: HashRange): HashRange | null {
   const first = Math.max(a[0], b[0])
   const last = Math.min(a[1], b[1])
   return first <= last ? [first, last] : null
+}
+
+/** The hashes that are in both lists, each of which must be sorted. */
+export function intersection(a: readonly HashRange[], b: readonly HashRange[]): HashRange[] {
+  const common: HashRange[] = []
+  for (let i = 0, j = 0; i < a.length && j < b.length; ) {
+    const [one, other] = [a[i] as HashRange, b[j] as HashRange]
+    const both = overlap(one, other)
+    if (both) common.push(both)
+    if (one[1] < other[1]) i++
+    else j++
+  }
+  return common
 }
 
 /** @returns `ranges` minus `removed`, in order. */

@@ -1,16 +1,18 @@
 /** The reply to `stats recent`: a server's recent history in JSON, for the web page. Pure. */
 import {
   type Check,
+  countWithin,
   hasShape,
   isBoolean,
   isCount,
   isName,
   listOf,
   oneOf,
+  optional,
   parseObject,
   shaped,
 } from './shape.ts'
-import { SHARDS_MAX } from './shard-map.ts'
+import { type Plan, SHARDS_MAX } from './shard-map.ts'
 
 export const LEADER_PERIODS_MAX = 32
 export const SECONDS_MAX = 15 * 60
@@ -33,11 +35,7 @@ export interface Recent {
   /** Unresponsive load balancers, as `host:port`. */
   readonly silentBalancers: readonly string[]
   /** The resharding plan (`Plan`); null if resharding was never requested. */
-  readonly plan: {
-    readonly number: number
-    readonly firsts: readonly number[]
-    readonly isHeld: boolean
-  } | null
+  readonly plan: Pick<Plan, 'number' | 'firsts' | 'base' | 'isHeld'> | null
 }
 
 export type Requests = readonly [reads: number, writes: number, errors: number]
@@ -81,7 +79,14 @@ const SHAPE = {
     EVENTS_MAX,
   ),
   silentBalancers: listOf(isName, NAMES_MAX),
-  plan: orNull(shaped({ number: isCount, firsts: listOf(isCount, SHARDS_MAX), isHeld: isBoolean })),
+  plan: orNull(
+    shaped({
+      number: isCount,
+      firsts: listOf(isCount, SHARDS_MAX),
+      base: optional(countWithin(1, SHARDS_MAX)),
+      isHeld: isBoolean,
+    }),
+  ),
 }
 
 /** The complete reply as a latin1 string. */

@@ -34,7 +34,7 @@ export interface MigrationState {
   /** Increases with each range change. If two shards claim a hash, the higher epoch wins. */
   readonly epoch: number
   readonly ranges: readonly HashRange[]
-  /** All ranges that the shard has ever owned. */
+  /** Includes every hash that the shard has ever owned. */
   readonly had: readonly HashRange[]
   /** The range that most recently returned to this shard, and the epoch of its return. */
   readonly returned: { readonly range: HashRange; readonly epoch: number } | null
@@ -71,11 +71,17 @@ export interface MigrationOutcome {
   readonly isTaken: boolean
 }
 
-/** A resharding plan. Shard 0 decides it, and the other shards store copies. */
-export interface Plan {
-  readonly number: number
-  /** The first hash of each shard, in order. A shard without keys has the next shard's value. */
+/** An assignment of all hashes to shards; layout.ts derives the ranges. */
+export interface Layout {
+  /** One entry per shard. Without `base`, each is the first hash of that shard's only range. */
   readonly firsts: readonly number[]
+  /** The number of equal, contiguous shards from which the layout is derived. */
+  readonly base?: number | undefined
+}
+
+/** A resharding plan. Shard 0 decides it, and the other shards store copies. */
+export interface Plan extends Layout {
+  readonly number: number
   /**
    * The original group ID of each shard; null if it is not bootstrapped yet. Shards beyond the end
    * of `firsts` are retired once they own no keys.

@@ -99,7 +99,8 @@ export type Request =
   /** Reassigns a server to another shard. */
   | { readonly kind: 'moveServer'; readonly server: string; readonly shard: number }
   /** Resharding: the target shard count, or `stop` to halt the migration in progress. */
-  | { readonly kind: 'reshard'; readonly wanted: string }
+  /** `plan` is the number from an earlier reply, or 0 to be told one. */
+  | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
   | { readonly kind: 'backup' }
   /** Reply to the preceding requests, then close the connection. */
   | { readonly kind: 'quit' }
@@ -182,7 +183,7 @@ export function parseLine(words: readonly string[]): Request | null {
       return { kind: 'moveServer', server: words[1] ?? '', shard }
     }
     case 'shard-count':
-      return { kind: 'reshard', wanted: words[1] ?? '' }
+      return { kind: 'reshard', wanted: words[1] ?? '', plan: words[2] }
     case 'backup':
       return { kind: 'backup' }
     case 'quit':

@@ -55,6 +55,6 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
     case 'moveServer':
       return store.moveServer(request.server, request.shard)
     case 'reshard':
-      return store.changeShardCount(request.wanted)
+      return store.changeShardCount(request.wanted, request.plan)
   }
 }

@@ -107,6 +107,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
         stateIndex: isCount,
         flush: isCount,
         nextFlush: optional(isCount),
+        protocol: optional(isCount),
       }),
       SHARDS_MAX,
     ),

@@ -258,6 +258,8 @@ export interface ShardView {
   readonly flush: number
   /** Sequence number of a later, delayed `flush_all`, or 0. Older versions drop this field. */
   readonly nextFlush?: number
+  /** The version that its applied configuration records. Older versions drop this field. */
+  readonly protocol?: number | undefined
 }
 
 export interface ShardMember extends ServerAddress {

@@ -3,6 +3,7 @@ import { SHARD } from '../../protocol/cluster/balancer.ts'
 import { isRange, RANGES_MAX } from '../../protocol/cluster/hash-ranges.ts'
 import {
   type Check,
+  countWithin,
   hasShape,
   isBoolean,
   isCount,
@@ -25,6 +26,7 @@ const isOutgoingMigration = shaped({ id: isCount, range: isRange, to: isName })
 const isPlan = shaped({
   number: isCount,
   firsts: listOf(isCount, SHARDS_MAX, 1),
+  base: optional(countWithin(1, SHARDS_MAX)),
   groups: listOf(isNameOrNull, SHARDS_MAX, 1),
   ended: listOf(isName, ENDED_MAX),
   flush: isCount,

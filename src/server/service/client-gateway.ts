@@ -10,6 +10,7 @@ import { type Address, addressText, type Io, type ServerTls, type SocketFile } f
 import type { Logger } from '../../io/logger.ts'
 import { listOfWords, whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
+import type { Layout } from '../../protocol/cluster/shard-map.ts'
 import {
   type ClientAccess,
   type ClusterStatus,
@@ -114,6 +115,8 @@ export class ClientGateway implements ClientStore {
   /** New requests wait: this server is about to join another shard. */
   isHolding = false
   #isChangingShard = false
+  /** When this server last left a shard. */
+  #leftMs = Number.NEGATIVE_INFINITY
   /** The previous shard's limit, which applies until the next shard's log provides one. */
   #itemSizeMaxBefore = ITEM_SIZE_MAX
 
@@ -133,6 +136,7 @@ export class ClientGateway implements ClientStore {
   /** Detaches from the current shard. Requests wait until the server has joined the next. */
   leave(): void {
     this.#isChangingShard = true
+    this.#leftMs = this.#options.io.clock.monotonicMs()
     this.#itemSizeMaxBefore = this.itemSizeMax
     this.replica = null
     this.shards = null
@@ -165,12 +169,29 @@ export class ClientGateway implements ClientStore {
   }
 
   barrier(reader: Reader): void {
-    if (this.shards && !this.#mustWait) return this.shards.reads.barrier(reader)
+    if (this.shards && !this.#mustWait) {
+      const hasKeys = reader.key !== undefined || reader.keys !== undefined
+      return this.shards.reads.barrier(hasKeys ? reader : this.#acrossShardChange(reader))
+    }
     if (this.replica && !this.#mustWait) return this.replica.barrier(reader)
     this.#whenJoined(
       () => this.barrier(reader),
       (why) => reader.done(why),
     )
+  }
+
+  /** A barrier without keys needs this server's own shard, so it outwaits a change of shards. */
+  #acrossShardChange(reader: Reader): Reader {
+    const { io, requestTimeoutMs } = this.#options
+    const [{ shards }, startMs] = [this, io.clock.monotonicMs()]
+    const done: Reader['done'] = (failure, view) => {
+      const nowMs = io.clock.monotonicMs()
+      const isChanging = this.isHolding || nowMs < this.#leftMs + SHARD_CHANGE_MS
+      const mayPass = this.shards !== shards || nowMs >= startMs + requestTimeoutMs
+      if (failure !== null && isChanging && mayPass) this.barrier(reader)
+      else reader.done(failure, view)
+    }
+    return { ...readerOf(done, reader.pace), turn: reader.turn ?? 0 }
   }
 
   canReadNow(): boolean {
@@ -223,7 +244,7 @@ export class ClientGateway implements ClientStore {
         return done(itemsAfter(what.after, what.looksMax) ?? (this.replica ? LOADING : NO_CLUSTER))
       }
       const { shards } = this
-      if (!shards) return this.#whenJoined(() => after(what, done), done)
+      if (!shards || this.#mustWait) return this.#whenJoined(() => after(what, done), done)
       shards.lists.after(what, (part) => {
         const hasLeft = typeof part === 'string' && this.shards !== shards
         if (hasLeft) after(what, done)
@@ -286,14 +307,18 @@ export class ClientGateway implements ClientStore {
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
-  changeShardCount(word: string): string {
+  changeShardCount(word: string, plan?: string): string {
     if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
     const isCount = /^[1-9]\d{0,3}$/.test(word)
     if (!isCount && word !== 'stop') {
       return 'SERVER_ERROR the argument must be a shard count or "stop"\r\nend\r\n'
     }
-    const { isDone, isRefused, why } = this.reshard(isCount ? Number(word) : null)
-    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+    const { isDone, isRefused, why, number } = this.reshard(
+      isCount ? Number(word) : null,
+      Number(plan) || 0,
+    )
+    const planLine = plan !== undefined && number !== undefined ? `plan ${number}\r\n` : ''
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\n${planLine}end\r\n`
   }
 
   moveServer(server: string, shard: number): string {
@@ -305,7 +330,7 @@ export class ClientGateway implements ClientStore {
   }
 
   /** Starts, changes or stops resharding; see shards/migration/reshard.ts. */
-  reshard(wanted: number | readonly number[] | null): ReshardResult {
+  reshard(wanted: number | Layout | null, submitted = 0): ReshardResult {
     const replica = this.replica
     if (!replica) return { isDone: false, why: this.#options.whyNoReplica() }
     const { shards } = this
@@ -313,7 +338,7 @@ export class ClientGateway implements ClientStore {
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
-    return reshard({ replica, group, liveCount, ...balancers, shards: views }, wanted)
+    return reshard({ replica, group, liveCount, ...balancers, shards: views }, wanted, submitted)
   }
 
   setVerbosity(level: number): void {

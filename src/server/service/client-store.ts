@@ -76,7 +76,7 @@ export interface ClientStore {
   /** Reassigns a server of this shard to another shard. */
   moveServer(server: string, shard: number): string
   /** Reshards the cluster to the given number of shards. */
-  changeShardCount(wanted: string): string
+  changeShardCount(wanted: string, plan?: string): string
   /** Calls back once it is certain that no later leader exists, or with the reason for doubt. */
   confirmTerm(done: (failure: string | null) => void): void
   /** @throws Error with a one-line reason. */

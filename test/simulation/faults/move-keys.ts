@@ -1,10 +1,11 @@
 /** Requests a resharding, with new hash ranges and sometimes a different number of shards. */
-import { equalBoundaries } from '../../../src/protocol/cluster/shard-map.ts'
+import { layoutOf } from '../../../src/protocol/cluster/layout.ts'
 import type { ServerProcess } from '../cluster.ts'
 import type { World } from '../world.ts'
 import type { Fault } from './setting.ts'
 
 const SHARDS_MAX = 4
+const BASE_MAX = 6
 
 export const moveKeys: Fault = ({ world, servers }) => reshardRandomly(world, servers)
 
@@ -22,7 +23,9 @@ export function reshardRandomly(
   const most = Math.min(SHARDS_MAX, Math.floor(servers.length / 2))
   const count = world.chance(0.2) ? world.integer(least, most) : before
   const others = Array.from({ length: count - 1 }, () => Math.floor(world.between(0, 2 ** 32)))
-  const drawn = [0, ...others.sort((a, b) => a - b)]
-  const wanted = world.chance(0.1) ? null : world.chance(0.3) ? equalBoundaries(count) : drawn
+  const contiguous = { firsts: [0, ...others.sort((a, b) => a - b)] }
+  // Another base moves keys even if the count stays, and gives each shard several ranges.
+  const derived = layoutOf(count, world.integer(1, BASE_MAX))
+  const wanted = world.chance(0.1) ? null : world.pick([count, contiguous, derived, derived])
   return gateway.reshard(wanted).isRefused !== true
 }

@@ -6,7 +6,6 @@
  * finish, all requests must be answered, and no state may be left over.
  */
 
-import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import * as faults from '../calls/faults.ts'
 import { type Fault, Hunt, heal } from '../calls/world-of-calls.ts'
@@ -289,7 +288,8 @@ export class ReshardingRun {
   }
 
   #checkItem(key: string, values: readonly (string | null)[], count: number): void {
-    const { machine } = this.#leaderOf(shardOfKey(key, count))?.replica ?? {}
+    const replicas = Array.from({ length: count }, (_, shard) => this.#leaderOf(shard)?.replica)
+    const { machine } = replicas.find((replica) => replica?.hasHash(hashOf(key))) ?? {}
     const value = machine?.get(key)?.value.toString() ?? null
     if (!values.includes(value)) this.scene.say(`in the end ${key} is ${value?.slice(0, 50)}`)
   }

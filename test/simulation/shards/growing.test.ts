@@ -1,6 +1,7 @@
 /** A cluster of one shard gets more of them, and fewer again, while a client reads and writes. */
 import { expect, test } from 'vitest'
-import { shardOfHash } from '../../../src/protocol/cluster/shard-map.ts'
+import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
+import { layoutOf, plannedRanges } from '../../../src/protocol/cluster/layout.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
@@ -37,7 +38,8 @@ test('one shard becomes three, and then two', async () => {
     }
     await cluster.pass(5_000) // some have joined just now
     for (const { replica, shard } of cluster.servers) {
-      const keys = KEYS.filter((key) => shardOfHash(hashOf(key), count) === shard)
+      const ranges = plannedRanges(layoutOf(count, 3))[shard] ?? []
+      const keys = KEYS.filter((key) => ranges.some((range) => isIn(range, hashOf(key))))
       expect([...(replica?.machine.items ?? [])].map(([key]) => key).sort()).toEqual(keys.sort())
     }
   }

@@ -16,14 +16,16 @@ import {
   difference,
   type HashRange,
   overlap,
+  RANGES_MAX,
   widthOf,
   without,
   withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
+import { isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
 import {
   ENDED_MAX,
-  equalBoundaries,
   groupsOf,
+  type Layout,
   type MigrationOutcome,
   type MigrationState,
   migrationStateOf,
@@ -34,6 +36,7 @@ import {
   type ShardState,
   shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
+import { PROTOCOL } from '../../../protocol/cluster/versions.ts'
 import {
   isAnyRecovering,
   recoveredOwnership,
@@ -52,6 +55,8 @@ export interface KnownShard {
   readonly stateIndex: number
   /** Sequence number of the last applied `flush_all`. */
   readonly flush: number
+  /** The version that all of its members speak; absent if it is a released one. */
+  readonly protocol?: number | undefined
 }
 
 export interface MigrationSituation {
@@ -118,9 +123,10 @@ export function nextStep(input: MigrationSituation): Step | null {
     const next = first ? null : startNextBatch({ ...situation, own: rest })
     return change(next ?? rest.moves, own, [outgoing.range])
   }
-  if (first && isAnyRecovering(situation)) {
-    const state = withDeclined(own, first.outgoing, first.from)
-    return { kind: 'change', state, gone: [first.outgoing.range] }
+  const refused = offers.find((offer) => isAnyRecovering(situation) || !hasRoom(moves, offer))
+  if (refused) {
+    const state = withDeclined(own, refused.outgoing, refused.from)
+    return { kind: 'change', state, gone: [refused.outgoing.range] }
   }
   // Imports come first: clients are blocked on offered ranges, but not on ranges still owned here.
   if (first) return { kind: 'take', offers }
@@ -158,26 +164,33 @@ function offersTo({ own, group, others }: MigrationSituation): Offer[] {
   })
 }
 
+/** Whether a shard stays within `RANGES_MAX` with a batch, even if its own batch returns. */
+function hasRoom({ ranges, gift: leaving }: MigrationState, { outgoing }: Offer): boolean {
+  const after = withRange(ranges, outgoing.range)
+  const returned = leaving ? withRange(after, leaving.range) : after
+  return Math.max(after.length, returned.length) <= RANGES_MAX
+}
+
 /**
  * Returns the state of shard 0 with a new resharding plan.
- * @param firsts The range boundaries (see `Plan`); null to stop resharding.
+ * @param layout The wanted layout; null to stop resharding.
  */
 export function planned(
   own: ShardState,
-  firsts: readonly number[] | null,
+  layout: Layout | null,
   group: string,
   flush: number,
 ): ShardState {
   const moves = migrationStateOf(own)
   const { plan } = moves
   const known = groupsOf(own, group)
-  const wanted = firsts ?? plan?.firsts ?? equalBoundaries(own.count)
-  const groups = Array.from({ length: Math.max(known.length, wanted.length) }, (_, shard) => {
+  const { firsts, base } = layout ?? plan ?? layoutOf(own.count, own.count)
+  const groups = Array.from({ length: Math.max(known.length, firsts.length) }, (_, shard) => {
     return known[shard] ?? null
   })
-  const [number, isHeld] = [(plan?.number ?? 0) + 1, firsts === null]
+  const [number, isHeld] = [(plan?.number ?? 0) + 1, layout === null]
   const { ended = [], settings = {} } = plan ?? {}
-  const next = { number, firsts: wanted, groups, ended, flush, isHeld, settings }
+  const next = { number, firsts, ...(base && { base }), groups, ended, flush, isHeld, settings }
   return { ...withoutServersMin(own), count: groups.length, moves: { ...moves, plan: next } }
 }
 
@@ -310,11 +323,12 @@ export function withDeclined(
 
 function withOwned(moves: MigrationState, range: HashRange, epoch: number): MigrationState {
   const isBack = moves.had.some((before) => overlap(before, range))
+  const had = withRange(moves.had, range)
   return {
     ...moves,
     epoch,
     ranges: withRange(moves.ranges, range),
-    had: withRange(moves.had, range),
+    had: had.length > RANGES_MAX ? [ALL_HASHES] : had,
     returned: isBack ? { range, epoch } : moves.returned,
     since: isBack ? (moves.returned?.epoch ?? moves.since) : moves.since,
   }
@@ -335,37 +349,46 @@ function startNextBatch(situation: MigrationSituation): MigrationState | null {
 
 // ---------------------------------------------------------------- batches
 
-/** The range that the plan assigns to a shard; null if none. */
-export function wantedRange({ firsts }: Plan, shard: number): HashRange | null {
-  const first = firsts[shard]
-  if (first === undefined) return null
-  const last = (firsts[shard + 1] ?? 2 ** 32) - 1
-  return first <= last ? [first, last] : null
-}
-
-/** Picks the next batch. It adjoins the target's ranges, which keeps the number of ranges low. */
+/**
+ * Picks the next batch. One that adjoins the target's ranges goes first, because it adds a range to
+ * neither shard. No batch takes a shard past `RANGES_MAX`.
+ */
 function nextBatch(situation: MigrationSituation): Pick<OutgoingMigration, 'range' | 'to'> | null {
-  const { own, others, mayMigrateTo, votersMin } = situation
+  const { own, others } = situation
   const { plan, ranges } = migrationStateOf(own)
   if (!plan || plan.isHeld || isAnyRecovering(situation)) return null
-  for (const shard of plan.firsts.keys()) {
-    const wanted = shard === own.index ? null : wantedRange(plan, shard)
-    const other = others[shard]
-    if (!wanted || !other?.state || plan.groups[shard] !== originOf(other.group)) continue
-    const isAble = other.members.filter(({ voter }) => voter).length >= votersMin
-    if (other.leader === null || !isAble || !mayMigrateTo(other.group)) continue
-    // A shard that has logged no plan may have members of an older version, which cannot import.
-    if (!other.state.moves) continue
-    if (other.state.moves.had.length === 0 && !isKnownToAll(shard, plan, situation)) continue
-    for (const range of ranges) {
-      const surplus = overlap(range, wanted)
-      if (!surplus) continue
-      const isBelow = rangesOf(other.state).some((theirs) => theirs[1] + 1 === surplus[0])
-      const batch = cut(surplus, isBelow || shard < own.index, situation)
-      return { range: batch, to: originOf(other.group) }
-    }
-  }
-  return null
+  const candidates = movesOf(plan, own.index, ranges).flatMap(({ range, to }) => {
+    const target = others[to]
+    if (!target?.state || !isReady(target, to, plan, situation)) return []
+    const theirs = rangesOf(target.state)
+    const isBelow = theirs.some(([, last]) => last + 1 === range[0])
+    const isAbove = theirs.some(([first]) => first - 1 === range[1])
+    const isLow = isBelow || (!isAbove && ranges.some(([first]) => first === range[0]))
+    const edge = isLow ? range[0] : range[1]
+    if (without(ranges, [edge, edge]).length > RANGES_MAX) return []
+    const isAdjacent = isBelow || isAbove
+    // The target may need one range for a batch of its own that returns.
+    if (!isAdjacent && theirs.length >= RANGES_MAX - 1) return []
+    return [{ range, isLow, isAdjacent, to: originOf(target.group) }]
+  })
+  const next = candidates.find(({ isAdjacent }) => isAdjacent) ?? candidates[0]
+  return next ? { range: cut(next.range, next.isLow, situation), to: next.to } : null
+}
+
+/** Whether a shard may be offered a batch now. */
+function isReady(
+  { group, leader, members, state, protocol = 0 }: KnownShard,
+  shard: number,
+  plan: Plan,
+  situation: MigrationSituation,
+): boolean {
+  // A shard that has logged no plan may have members of an older version, which cannot import.
+  if (!state?.moves || plan.groups[shard] !== originOf(group)) return false
+  // An older leader would send the keys on to their contiguous ranges.
+  if (protocol < PROTOCOL && !isContiguous(plan)) return false
+  const isAble = members.filter(({ voter }) => voter).length >= situation.votersMin
+  if (leader === null || !isAble || !situation.mayMigrateTo(group)) return false
+  return state.moves.had.length > 0 || isKnownToAll(shard, plan, situation)
 }
 
 /** A new shard gets keys only once all shards have logged its ID, so a recovery can find it. */

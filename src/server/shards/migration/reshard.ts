@@ -1,6 +1,6 @@
 /**
- * Starts resharding and reports its progress. The leader of shard 0 logs the `Plan`, and the caller
- * repeats the request until resharding is complete.
+ * Starts resharding and reports its progress. The leader of shard 0 logs the `Plan`. The caller
+ * repeats the request with the plan's number, which only watches that plan, until it is complete.
  */
 import type { HealthCondition } from '../../../protocol/cluster/conditions.ts'
 import {
@@ -8,21 +8,27 @@ import {
   difference,
   HASHES,
   widthOf,
-  without,
+  withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
 import {
-  equalBoundaries,
+  baseOf,
+  isContiguous,
+  layoutOf,
+  movesOf,
+  plannedRanges,
+} from '../../../protocol/cluster/layout.ts'
+import {
+  type Layout,
   type Plan,
   rangesOf,
   SHARDS_MAX,
-  type ShardState,
 } from '../../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
+import { PROTOCOL, SINCE } from '../../../protocol/cluster/versions.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { type KnownShard, newestPlan, planned, wantedRange } from './planner.ts'
+import { type KnownShard, newestPlan, planned } from './planner.ts'
 
 /** A shard with fewer servers rejects writes. */
 const SERVERS_PER_SHARD = 2
@@ -32,7 +38,8 @@ export const WHY_NO_BALANCER =
 
 /** Whether resharding is complete. If not, `why` is its progress or the reason for a refusal. */
 export interface ReshardResult extends Changed {
-  readonly isRefused?: boolean
+  /** The number of the requested plan, once it is proposed. */
+  readonly number?: number | undefined
 }
 
 /** The current state of a server's load balancers. */
@@ -52,10 +59,15 @@ export interface ReshardSituation extends BalancersNow {
   readonly shards: readonly (KnownShard | null)[]
 }
 
-/** @param wanted A shard count, the first hash of each shard, or null to stop resharding. */
+/**
+ * @param wanted A shard count, a layout, or null to stop resharding.
+ * @param submitted The plan number from an earlier result; 0 if there was none. A request whose
+ * plan has since been cancelled or replaced is refused, so that repeating it undoes nothing.
+ */
 export function reshard(
   situation: ReshardSituation,
-  wanted: number | readonly number[] | null,
+  wanted: number | Layout | null,
+  submitted = 0,
 ): ReshardResult {
   const { replica, group, liveCount, shards } = situation
   const { raft } = replica
@@ -63,18 +75,22 @@ export function reshard(
   const shard = raft.config.shard ?? { index: 0, count: 1 }
   if (shard.index !== 0) return { isDone: false, why: 'only the leader of shard 0 can reshard' }
   const refuse = (why: string) => ({ isDone: false, isRefused: true, why })
-  const firsts = typeof wanted === 'number' ? equalBoundaries(wanted) : wanted
-  const count = firsts?.length ?? shard.count
+  const count = typeof wanted === 'number' ? wanted : (wanted?.firsts.length ?? shard.count)
   if (count < 1 || count > SHARDS_MAX) return refuse(`a cluster has 1 to ${SHARDS_MAX} shards`)
   const plan = shard.moves?.plan ?? null
-  const isPlanned = firsts === null ? plan?.isHeld !== false : isSame(plan, firsts, shard)
+  const current = plan ?? layoutOf(shard.count, shard.count)
+  // From one shard, every layout moves the same number of keys, so start from contiguous ranges.
+  const base = shard.count === 1 ? count : baseOf(current)
+  const layout = typeof wanted === 'number' ? layoutOf(count, base) : wanted
+  const isPlanned = layout ? !plan?.isHeld && isSame(current, layout) : plan?.isHeld !== false
   // A recovered shard may not have the newest plan yet.
   if (shard.moves?.isUnsure) return { isDone: false, why: whyRecovering(0, shards) }
-  if (isPlanned) return progressOf(plan, shards)
-  const older = firsts === null ? null : whyOlder(situation)
+  if (isPlanned) return { ...progressOf(plan, shards), number: plan?.number }
+  if (plan && submitted > 0 && plan.number >= submitted) return refuse(whyReplaced(plan))
+  const older = layout === null ? null : whyOlder(situation)
   if (older !== null) return refuse(older)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
-  if (firsts !== null && liveCount < needed) {
+  if (layout !== null && liveCount < needed) {
     const missing = needed - liveCount
     const each = raft.config.floor === 1 ? 'one' : 'two'
     return refuse(
@@ -90,14 +106,27 @@ export function reshard(
     const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
   }
-  const next = planned(shard, firsts, group, replica.machine.flushes.done)
-  const isProposed = replica.admin.changeConfig({ ...raft.config, shard: next })
-  return {
-    isDone: false,
-    why: isProposed
-      ? 'the resharding plan is being committed'
-      : 'another configuration change is in progress',
+  const outdated = layout && !isContiguous(layout) ? whyOutdated(situation) : null
+  if (outdated !== null) return { isDone: false, why: outdated }
+  const next = planned(shard, layout, group, replica.machine.flushes.done)
+  if (!replica.admin.changeConfig({ ...raft.config, shard: next })) {
+    return { isDone: false, why: 'another configuration change is in progress' }
   }
+  const number = next.moves?.plan?.number
+  return { isDone: false, why: 'the resharding plan is being committed', number }
+}
+
+function whyReplaced({ isHeld, firsts }: Plan): string {
+  return isHeld
+    ? 'resharding was cancelled by another command: repeat this one to resume it'
+    : `another command has requested ${firsts.length} shard(s) since: store shards shows its progress`
+}
+
+/** An older leader would ignore the layout's base, and send keys to the wrong shards. */
+function whyOutdated({ shards }: ReshardSituation): string | null {
+  const shard = shards.findIndex((known) => known?.state && (known.protocol ?? 0) < PROTOCOL)
+  if (shard === -1) return null
+  return `this plan waits until every server of shard ${shard} runs this version: upgrade or start them`
 }
 
 /** An older load balancer would bootstrap shards that wrongly believe they own keys. */
@@ -113,9 +142,8 @@ function whyOlder({ replica, olderBalancers }: ReshardSituation): string | null 
   return `resharding needs this version everywhere; upgrade or start: ${names.join(', ')}`
 }
 
-function isSame(plan: Plan | null, firsts: readonly number[], { count }: ShardState): boolean {
-  if (!plan) return `${firsts}` === `${equalBoundaries(count)}`
-  return !plan.isHeld && `${plan.firsts}` === `${firsts}`
+function isSame(one: Layout, other: Layout): boolean {
+  return JSON.stringify(plannedRanges(one)) === JSON.stringify(plannedRanges(other))
 }
 
 type Known = ReshardSituation['shards']
@@ -133,12 +161,8 @@ export function progressOf(plan: Plan | null, shards: Known): Changed {
  */
 export function progressMark(shards: Known): string {
   const plan = newestPlan(shards.map((known) => known?.state))
-  const placed = shards.map((known, shard) => {
-    const wanted = plan && wantedRange(plan, shard)
-    const ranges = known?.state ? rangesOf(known.state) : []
-    return wanted ? widthOf(ranges) - widthOf(without(ranges, wanted)) : 0
-  })
-  return `${whyIncomplete(plan, shards) === null} ${plan?.number} ${placed}`
+  const left = plan ? flowsOf(plan, shards).map(({ width }) => width) : []
+  return `${whyIncomplete(plan, shards) === null} ${plan?.number} ${left}`
 }
 
 function whyIncomplete(plan: Plan | null, shards: Known): string | null {
@@ -159,7 +183,8 @@ function whyIncomplete(plan: Plan | null, shards: Known): string | null {
     }
     waits.push(...flows.flatMap((flow) => whyBlocked(flow, plan, shards) ?? []))
     const width = flows.reduce((sum, flow) => sum + flow.width, 0)
-    const ways = flows.map(({ from, to }) => `${from} to ${to}`).join(', ')
+    const named = (end: 'from' | 'to') => [...new Set(flows.map((flow) => flow[end]))].join(', ')
+    const ways = `${named('from')} to ${named('to')}`
     const percent = (Math.ceil((1_000 * width) / HASHES) / 10).toFixed(1)
     if (width > 0) return withWaits(`${percent} % of all keys are left to move, from shard ${ways}`)
     if (groups.includes(null)) return withWaits('no keys are left to move')
@@ -194,13 +219,18 @@ interface Flow {
   readonly width: number
 }
 
+/** A batch counts until its source has deleted it, so a declined one is no step backwards. */
 function flowsOf(plan: Plan, shards: Known): Flow[] {
   return shards.flatMap((known, from) => {
     const ranges = known?.state ? rangesOf(known.state) : []
-    return plan.firsts.flatMap((_, to) => {
-      const wanted = to === from ? null : wantedRange(plan, to)
-      const width = wanted ? widthOf(ranges) - widthOf(without(ranges, wanted)) : 0
-      return width > 0 ? [{ from, to, width }] : []
+    const outgoing = known?.state?.moves?.gift
+    const moves = movesOf(plan, from, outgoing ? withRange(ranges, outgoing.range) : ranges)
+    return [...new Set(moves.map(({ to }) => to))].map((to) => {
+      return {
+        from,
+        to,
+        width: widthOf(moves.flatMap((move) => (move.to === to ? [move.range] : []))),
+      }
     })
   })
 }

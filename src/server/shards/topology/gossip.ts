@@ -97,7 +97,8 @@ export class Gossip {
     const { done: flush, next: nextFlush } = flushes
     const configIndex = log.config?.index ?? 0
     const state = applied.shard ?? null
-    return { group, term, leader, configIndex, members, state, stateIndex, flush, nextFlush }
+    const view = { group, term, leader, configIndex, members, state, stateIndex, flush, nextFlush }
+    return { ...view, protocol: applied.protocol }
   }
 
   // ---------------------------------------------------------------- receiving

@@ -131,13 +131,14 @@ export class ShardTable {
     const isLed = reported.leader !== null && (reported.term >= known.term || known.leader === null)
     const isMoved = reported.configIndex > known.configIndex
     const flush = Math.max(reported.flush, known.flush)
-    if (!isLed && !isMoved && reported.stateIndex <= known.stateIndex && flush === known.flush)
-      return false
+    const protocol = Math.max(reported.protocol ?? 0, known.protocol ?? 0) || undefined
+    const isSame = flush === known.flush && protocol === known.protocol
+    if (!isLed && !isMoved && reported.stateIndex <= known.stateIndex && isSame) return false
     const { term, leader } = isLed ? reported : known
     const { configIndex, members } = isMoved ? reported : known
     const { state, stateIndex } = reported.stateIndex > known.stateIndex ? reported : known
-    const { group } = known
-    this.#views[shard] = { group, term, leader, configIndex, members, state, stateIndex, flush }
+    const view = { group: known.group, term, leader, configIndex, members, state, stateIndex }
+    this.#views[shard] = { ...view, flush, protocol }
     return isMoved
   }
 

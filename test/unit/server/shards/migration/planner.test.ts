@@ -8,20 +8,20 @@ import {
   overlap,
   widthOf,
 } from '../../../../../src/protocol/cluster/hash-ranges.ts'
+import { layoutOf, plannedRanges } from '../../../../../src/protocol/cluster/layout.ts'
 import {
   acceptsHash,
-  equalBoundaries,
   groupIdOf,
   migrationStateOf,
   rangesOf,
   type ShardState,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
+import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   type KnownShard,
   nextStep,
   type Offer,
   planned,
-  wantedRange,
   withDeclined,
   withImported,
 } from '../../../../../src/server/shards/migration/planner.ts'
@@ -45,6 +45,7 @@ class Shards {
       state,
       stateIndex: 1,
       flush: 0,
+      protocol: PROTOCOL,
     }
   }
 
@@ -97,36 +98,39 @@ class Shards {
   }
 }
 
-const firsts = fc
+const contiguous = fc
   .array(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { minLength: COUNT - 1, maxLength: COUNT - 1 })
-  .map((drawn) => [0, ...drawn.sort((a, b) => a - b)])
+  .map((drawn) => ({ firsts: [0, ...drawn.sort((a, b) => a - b)] }))
+const derived = fc.integer({ min: 1, max: 6 }).map((base) => layoutOf(COUNT, base))
 
 test('no hash ever has two owners, and each ends with its planned owner', () => {
   const turn = fc.tuple(fc.nat(COUNT - 1), fc.constantFrom('step', 'tell', 'decline'))
   fc.assert(
-    fc.property(fc.array(fc.tuple(firsts, fc.array(turn)), { maxLength: 4 }), (plans) => {
-      const shards = new Shards()
-      for (const [wanted, turns] of plans) {
-        shards.states[0] = planned(shards.states[0] as ShardState, wanted, 'c', 0)
-        for (const [index, what] of turns) {
-          if (what === 'tell') shards.tell(index)
-          else shards.step(index, what === 'decline')
-          shards.check()
+    fc.property(
+      fc.array(fc.tuple(fc.oneof(contiguous, derived), fc.array(turn)), { maxLength: 4 }),
+      (plans) => {
+        const shards = new Shards()
+        for (const [wanted, turns] of plans) {
+          shards.states[0] = planned(shards.states[0] as ShardState, wanted, 'c', 0)
+          for (const [index, what] of turns) {
+            if (what === 'tell') shards.tell(index)
+            else shards.step(index, what === 'decline')
+            shards.check()
+          }
         }
-      }
-      for (let at = 0, idle = 0; idle < 2 * COUNT; at++) {
-        const index = at % COUNT
-        idle = shards.step(index, false) ? 0 : idle + 1
-        shards.tell(index)
-        expect(at).toBeLessThan(10_000)
-      }
-      const { plan } = migrationStateOf(shards.states[0] as ShardState)
-      expect(widthOf(shards.states.flatMap(rangesOf))).toBe(widthOf([ALL_HASHES]))
-      for (const state of plan ? shards.states : []) {
-        const range = plan && wantedRange(plan, state.index)
-        expect(rangesOf(state)).toEqual(range ? [range] : [])
-      }
-    }),
+        for (let at = 0, idle = 0; idle < 2 * COUNT; at++) {
+          const index = at % COUNT
+          idle = shards.step(index, false) ? 0 : idle + 1
+          shards.tell(index)
+          expect(at).toBeLessThan(10_000)
+        }
+        const { plan } = migrationStateOf(shards.states[0] as ShardState)
+        expect(widthOf(shards.states.flatMap(rangesOf))).toBe(widthOf([ALL_HASHES]))
+        for (const state of plan ? shards.states : []) {
+          expect(rangesOf(state)).toEqual(plan && plannedRanges(plan)[state.index])
+        }
+      },
+    ),
   )
 })
 
@@ -155,12 +159,7 @@ test('ownership stays unique if shards are recovered from any earlier state and 
         shards.states[index] = { ...old, moves: { ...migrationStateOf(old), isUnsure: true } }
       } else if (!isCalm && index === 0 && !own.moves?.isUnsure && world.chance(0.15)) {
         const drawn = [0, world.integer(0, 2 ** 32 - 1), world.integer(0, 2 ** 32 - 1)]
-        shards.states[0] = planned(
-          own,
-          drawn.sort((a, b) => a - b),
-          'c',
-          0,
-        )
+        shards.states[0] = planned(own, { firsts: drawn.sort((a, b) => a - b) }, 'c', 0)
       } else if (!shards.step(index, !isCalm && world.chance(0.1), known)) continue
       before.push(shards.viewOf(shards.states[index] as ShardState))
       const all = shards.states.flatMap(rangesOf)
@@ -173,7 +172,7 @@ test('ownership stays unique if shards are recovered from any earlier state and 
 
 test('a write sent before a range migrated away is not accepted once the range is back', () => {
   const shards = new Shards()
-  shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)
+  shards.states[0] = planned(shards.states[0] as ShardState, { firsts: [0, 100, 200] }, 'c', 0)
   const run = () => {
     for (let at = 0; at < 200; at++) {
       shards.step(at % COUNT, false)
@@ -183,7 +182,7 @@ test('a write sent before a range migrated away is not accepted once the range i
   run()
   const away = shards.states[0] as ShardState
   expect([acceptsHash(away, 5, 0), acceptsHash(away, 500, 99)]).toEqual([true, false])
-  shards.states[0] = planned(away, equalBoundaries(COUNT), 'c', 0)
+  shards.states[0] = planned(away, layoutOf(COUNT, COUNT), 'c', 0)
   run()
   const back = shards.states[0] as ShardState
   const { epoch } = migrationStateOf(back)
@@ -193,7 +192,7 @@ test('a write sent before a range migrated away is not accepted once the range i
 test('a recovered shard owns its recorded ranges, minus those others own, plus unowned ones', () => {
   const shards = new Shards()
   const old = shards.states.map((state) => state)
-  shards.states[0] = planned(shards.states[0] as ShardState, [0, 100, 200], 'c', 0)
+  shards.states[0] = planned(shards.states[0] as ShardState, { firsts: [0, 100, 200] }, 'c', 0)
   for (let at = 0; at < 200; at++) {
     shards.step(at % COUNT, false)
     shards.tell(at % COUNT)

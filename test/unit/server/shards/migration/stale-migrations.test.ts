@@ -61,7 +61,7 @@ test.each([0, 5])(
   (steps) => {
     const pair = new Pair()
     const before = pair.states[0] as ShardState
-    pair.states[0] = planned(before, [0, 1_000], 'c', 0)
+    pair.states[0] = planned(before, { firsts: [0, 1_000] }, 'c', 0)
     pair.run(steps)
     const old = steps === 0 ? before : (pair.states[0] as ShardState)
     pair.run(100)
@@ -100,7 +100,7 @@ test('another group replaces one whose bootstrap server was only reported and is
 })
 
 test('a group bootstrapped for an earlier plan retires once it learns the current plan', () => {
-  const own = planned({ index: 0, count: 1 }, [0], 'c', 0)
+  const own = planned({ index: 0, count: 1 }, { firsts: [0] }, 'c', 0)
   const endedWith = (known: object) => {
     const moves = { ...migrationStateOf(own), ranges: [], had: [], ...known }
     const state = { index: 1, count: 1, moves }
