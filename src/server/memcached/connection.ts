@@ -150,6 +150,7 @@ export class Connection implements StreamHandler, Context {
     replies.writeReady()
     this.#resumeReads()
     if (this.#isPaused || !this.#hasRoom()) this.#takeRequests() // otherwise no input is left
+    if (this.#isPaused && this.#decoder.heldBytes > 0 && !this.#onDrained) return // input is left
     if (this.#isEnded && !replies.first && !this.#held && !this.#backup && this.#isUserKnown()) {
       endStream(this.#stream, this.#timers)
       if (this.#stream.bufferedBytes === 0) this.#onDrained?.() // otherwise `onClose` calls it
@@ -229,6 +230,7 @@ export class Connection implements StreamHandler, Context {
       this.#isPaused = shouldPause
       if (shouldPause) this.#stream.pause()
       else this.#stream.resume()
+      if (this.#isEnded) replies.scheduleFlush()
     }
   }
 

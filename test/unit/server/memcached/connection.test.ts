@@ -802,6 +802,21 @@ describe('bounds', () => {
     expect(text.endsWith('STORED\r\n')).toBe(true)
   })
 
+  test('a client that half-closes while it is paused gets every reply', () => {
+    const client = clientWith(big)
+    client.store.isLeased = true
+    client.isReading = false
+    let bytes = client.say(`${'get big\r\n'.repeat(5)}get bi`).length
+    client.end() // TLS reports the end even to a paused reader
+    bytes += client.settle().length
+    expect([client.isPaused, client.isEnded]).toEqual([true, false])
+    for (let turn = 0; turn < 5; turn++) {
+      client.drain()
+      bytes += client.settle().length
+    }
+    expect([Math.floor(bytes / MIB), client.isEnded]).toEqual([5, true])
+  })
+
   test('few replies are built even if all reads are confirmed at once', () => {
     const client = clientWith(big)
     client.isReading = false
