@@ -302,12 +302,17 @@ export interface Stream {
   readonly keyId?: string | undefined
   handle(handler: StreamHandler): void
   /**
-   * Writes a chunk. Its bytes may be reused if `bufferedBytes` is 0 when the call returns.
+   * Writes a chunk. Its bytes may be reused once `bufferedBytes` is 0.
    * @returns false to signal backpressure: wait for `onDrain` if possible.
    */
   write(chunk: Uint8Array | string): boolean
   /** Writes several chunks with one system call. */
   writeAll(chunks: readonly Uint8Array[]): boolean
+  /**
+   * Sends as much as is possible without buffering, and keeps no reference to the chunks.
+   * @returns the number of bytes sent. The caller must pass the rest to `write` or `writeAll`.
+   */
+  tryWrite?(chunks: readonly Uint8Array[]): number
   /** How many of the written bytes are not sent yet. */
   readonly bufferedBytes: number
   pause(): void

@@ -48,6 +48,18 @@ export function writeInSlices(socket: Socket): void {
       : writeAll([{ chunk, encoding }], done)
 }
 
+/** The first `SLICE_BYTES` of the chunks. */
+export function firstSlice(chunks: readonly Uint8Array[]): Uint8Array[] {
+  const slice: Uint8Array[] = []
+  let capacity = SLICE_BYTES
+  for (const chunk of chunks) {
+    slice.push(chunk.length > capacity ? chunk.subarray(0, capacity) : chunk)
+    capacity -= chunk.length
+    if (capacity <= 0) break
+  }
+  return slice
+}
+
 function bytesOf({ chunk, encoding }: PendingWrite): Buffer {
   return typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
 }

@@ -1,6 +1,8 @@
 /** A `Stream` over one of Node's sockets. */
+import fs from 'node:fs'
 import net from 'node:net'
 import type { Address, Stream, StreamHandler } from './io.ts'
+import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
 const READ_BYTES = 64 * 1024
@@ -19,11 +21,18 @@ function acceptedBytes(socket: net.Socket): number {
   return Math.max(0, (state?.writelen ?? 0) - (handle?.writeQueueSize ?? Number.POSITIVE_INFINITY))
 }
 
+/** The socket's non-blocking file descriptor; negative if Node does not expose one. */
+function descriptorOf(socket: net.Socket): number {
+  return (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1
+}
+
 export class NodeStream implements Stream {
   readonly remote: Address
   #socket: net.Socket
   /** Whether the other side opened the connection. */
   readonly #isAccepted: boolean
+  /** Valid only while the socket is writable. null until it is needed. */
+  #fd: number | null = null
 
   constructor(socket: net.Socket, remote: Address, isAccepted: boolean) {
     this.#socket = socket
@@ -63,6 +72,26 @@ export class NodeStream implements Stream {
     for (const chunk of chunks) acceptsMore = this.#socket.write(chunk)
     this.#socket.uncork()
     return acceptsMore
+  }
+
+  tryWrite(chunks: readonly Uint8Array[]): number {
+    const socket = this.#socket
+    if (!this.#isAccepted || !socket.writable || socket.writableLength > 0) return 0
+    if ('encrypted' in socket) {
+      // An idle TLS socket encrypts one slice during the call.
+      const slice = firstSlice(chunks)
+      this.writeAll(slice)
+      return slice.reduce((sum, { length }) => sum + length, 0)
+    }
+    // `socket.write` would keep the chunks if the kernel accepted only a part of them.
+    this.#fd ??= descriptorOf(socket)
+    if (this.#fd < 0) return 0
+    try {
+      if (chunks.length === 1) return fs.writeSync(this.#fd, chunks[0] as Uint8Array)
+      return fs.writevSync(this.#fd, chunks)
+    } catch {
+      return 0 // the kernel's buffer is full, or the next `write` reports the error
+    }
   }
 
   get bufferedBytes(): number {

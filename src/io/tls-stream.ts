@@ -74,6 +74,10 @@ export class TlsStream implements Stream {
     return this.#stream?.writeAll(chunks) ?? chunks.map((chunk) => this.write(chunk)).every(Boolean)
   }
 
+  tryWrite(chunks: readonly Uint8Array[]): number {
+    return this.#stream?.tryWrite?.(chunks) ?? 0
+  }
+
   /**
    * Node counts a write as buffered until the next turn at least, although it is encrypted at once.
    * The real remainder is in the underlying socket's queue, or not yet sliced.

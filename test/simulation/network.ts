@@ -18,6 +18,7 @@ import type {
   Stream,
   StreamHandler,
 } from '../../src/io/io.ts'
+import '../support/protocol/poison-loans.ts'
 import type { Host } from './host.ts'
 import type { Keyring } from './keyring.ts'
 import type { World } from './world.ts'
@@ -306,6 +307,8 @@ export class SimStream implements Stream {
   #wantsDrain = false
   #queue: Buffer[] = []
   #queuedBytes = 0
+  /** The writer's chunks that are still queued, each with a copy made when it was written. */
+  #borrowed: (readonly [chunk: Buffer, copy: Buffer])[] = []
   #retryMs = RETRY_MS
 
   constructor(network: SimNetwork, host: Host, remote: Address) {
@@ -354,7 +357,9 @@ export class SimStream implements Stream {
     if (this.isClosed || this.#isEnding || this.host.epoch !== this.epoch) return true
     this.#network.onSent?.(Buffer.concat(chunks), this.remote, this)
     for (const { buffer, byteOffset, length } of chunks) {
-      this.#queue.push(Buffer.from(buffer, byteOffset, length)) // must not change until it is sent
+      const chunk = Buffer.from(buffer, byteOffset, length)
+      this.#queue.push(chunk)
+      this.#borrowed.push([chunk, Buffer.from(chunk)])
       this.#queuedBytes += length
     }
     this.#network.bufferedBytesMax = Math.max(this.#network.bufferedBytesMax, this.#queuedBytes)
@@ -404,6 +409,7 @@ export class SimStream implements Stream {
   abandon(): void {
     this.isClosed = true
     this.#queue = []
+    this.#borrowed = []
     this.#queuedBytes = 0
     this.#network.streams.delete(this)
   }
@@ -478,6 +484,9 @@ export class SimStream implements Stream {
       this.#isSending = true
       world.after(CHUNK_MS, () => this.#arrive())
       return
+    }
+    if (this.#borrowed.splice(0).some(([chunk, copy]) => !chunk.equals(copy))) {
+      throw new Error(`${this.host.name} changed a buffer that a stream had not sent yet`)
     }
     const all = Buffer.concat(this.#queue)
     const cut = all.length > 1 && world.chance(0.1) ? world.integer(1, all.length - 1) : all.length

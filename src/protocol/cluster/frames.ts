@@ -4,13 +4,16 @@
  *     <header bytes, uint32><payload bytes, uint32><header><payload>     big-endian
  */
 
+import { DecoderMemory } from '../buffer-pool.ts'
+
 const PREFIX_BYTES = 8
 export const HEADER_BYTES_MAX = 1024 * 1024
 export const PAYLOAD_BYTES_MAX = 64 * 1024 * 1024
 
-/** Sizes of the buffer for partial frames. It starts small because many streams are idle. */
-const MEMORY_BYTES_MIN = 4 * 1024
-const MEMORY_BYTES_MAX = 256 * 1024
+/** Space after a partial frame, for the rest of the chunk that completes it. */
+const SLACK_BYTES = 64 * 1024
+/** Buffer sizes are multiples of this, so that few pooled buffers serve frames of all lengths. */
+const STEP_BYTES = 256 * 1024
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 
 export interface Frame {
@@ -42,19 +45,22 @@ export class FrameDecoder {
   #bytes = NO_MEMORY
   #start = 0
   #end = 0
-  /** The decoder's own buffer. `#bytes` is either this or the last chunk. */
-  #memory = NO_MEMORY
+  /** Whether `#bytes` is the decoder's own buffer rather than the last chunk. */
+  #isOwned = false
+  readonly #memory = new DecoderMemory()
   /** The length of the partial frame; 0 while unknown. */
   #frameBytes = 0
 
   push(chunk: Buffer): void {
+    this.#memory.beginChunk()
     if (this.#start === this.#end) {
       this.#bytes = chunk
+      this.#isOwned = false
       this.#start = 0
       this.#end = chunk.length
       return
     }
-    if (this.#end + chunk.length > this.#bytes.length) this.#keep(chunk.length)
+    if (!this.#isOwned || this.#end + chunk.length > this.#bytes.length) this.#keep(chunk.length)
     chunk.copy(this.#bytes, this.#end)
     this.#end += chunk.length
   }
@@ -89,26 +95,21 @@ export class FrameDecoder {
 
   /** Releases the last chunk, copying its unconsumed bytes, and invalidates all payloads. */
   settle(): void {
-    if (this.#start < this.#end) {
-      if (this.#bytes !== this.#memory) this.#keep(0)
-      return
-    }
-    this.#bytes = NO_MEMORY
-    this.#start = 0
-    this.#end = 0
-    if (this.#memory.length > MEMORY_BYTES_MAX) this.#memory = NO_MEMORY
+    if (this.#start === this.#end) {
+      this.#bytes = NO_MEMORY
+      this.#start = this.#end = 0
+    } else if (!this.#isOwned || this.#start > 0) this.#keep(0)
+    this.#memory.settle(this.#bytes)
   }
 
-  /** Moves the unconsumed bytes to `#memory`, sized for `moreBytes` more and the whole frame. */
+  /** Moves the unconsumed bytes to a buffer sized for `moreBytes` more and the whole frame. */
   #keep(moreBytes: number): void {
     const left = this.#end - this.#start
-    const needed = Math.max(left + moreBytes, this.#frameBytes)
-    if (needed > this.#memory.length) {
-      const usual = Math.min(MEMORY_BYTES_MAX, Math.max(MEMORY_BYTES_MIN, 2 * this.#memory.length))
-      this.#memory = Buffer.allocUnsafeSlow(Math.max(usual, needed))
-    }
-    this.#bytes.copy(this.#memory, 0, this.#start, this.#end)
-    this.#bytes = this.#memory
+    const needed = Math.max(left + moreBytes, this.#frameBytes) + SLACK_BYTES
+    const bytes = this.#memory.take(Math.ceil(needed / STEP_BYTES) * STEP_BYTES)
+    this.#bytes.copy(bytes, 0, this.#start, this.#end)
+    this.#bytes = bytes
+    this.#isOwned = true
     this.#start = 0
     this.#end = left
   }

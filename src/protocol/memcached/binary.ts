@@ -13,6 +13,7 @@
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
 
+import { DecoderMemory } from '../buffer-pool.ts'
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
@@ -79,6 +80,7 @@ const STORE_VERBS: Readonly<Record<number, StoreVerb>> = {
 const QUIET_SET = 0x11
 const OPAQUE_AT = 12
 const EMPTY = Buffer.alloc(0)
+const LINE_END = Buffer.from('\r\n')
 /** Shared by all connections. Its contents are valid only until the request is consumed. */
 const sets = new SetsText()
 
@@ -103,6 +105,7 @@ export class BinaryDecoder {
   #end = 0
   /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
   #owned = false
+  readonly #memory = new DecoderMemory()
   /** The number of bytes left to discard, and the reply to send afterwards. */
   #discard: { left: number; readonly request: Request } | null = null
   /** Whether to close the connection after the last returned request. */
@@ -121,6 +124,7 @@ export class BinaryDecoder {
 
   push(chunk: Buffer): void {
     if (this.#closed) return
+    this.#memory.beginChunk()
     const left = this.#end - this.#start
     if (left === 0) {
       this.#buffer = chunk
@@ -130,7 +134,7 @@ export class BinaryDecoder {
       return
     }
     if (!this.#owned || this.#end + chunk.length > this.#buffer.length) {
-      this.#moveTo(Buffer.allocUnsafe(Math.max(2 * (left + chunk.length), this.#unfinishedBytes)))
+      this.#moveTo(Math.max(2 * (left + chunk.length), this.#unfinishedBytes))
     }
     chunk.copy(this.#buffer, this.#end)
     this.#end += chunk.length
@@ -142,11 +146,12 @@ export class BinaryDecoder {
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
-    if (this.#owned || left === 0) return
-    this.#moveTo(Buffer.allocUnsafe(Math.max(left, hasRoom ? this.#unfinishedBytes : 0)))
+    if (!this.#owned && left > 0) this.#moveTo(Math.max(left, hasRoom ? this.#unfinishedBytes : 0))
+    this.#memory.settle(this.#buffer)
   }
 
-  #moveTo(buffer: Buffer): void {
+  #moveTo(capacity: number): void {
+    const buffer = this.#memory.take(capacity)
     this.#buffer.copy(buffer, 0, this.#start, this.#end)
     this.#buffer = buffer
     this.#owned = true
@@ -205,6 +210,7 @@ export class BinaryDecoder {
       if (this.#start === this.#end) {
         // otherwise an idle connection would keep the memory of its largest value
         this.#buffer = EMPTY
+        this.#memory.idle()
         this.#start = this.#end = 0
         return null
       }
@@ -403,7 +409,8 @@ export class BinaryDecoder {
       ? [0, 0, valueBytes, ...comparing(head)]
       : [this.#buffer.readUInt32BE(at), this.#exptime(at + FLAGS_BYTES), valueBytes]
     const value = this.#buffer.subarray(valueStart, valueStart + valueBytes)
-    const command = keyCommand(verb, packet.key, verb === 'cas' ? [...words, cas] : words, value)
+    const line = keyCommand(verb, packet.key, verb === 'cas' ? [...words, cas] : words)
+    const command = this.#memory.join([line, value, LINE_END])
     return this.#done(head, { kind: 'write', command, noreply: false, packet })
   }
 

@@ -5,13 +5,14 @@
  * yields an error reply, and decoding resumes where memcached would resume. Memory is bounded by
  * the largest request.
  *
- * Keys are latin1 strings, and writes are canonical commands (commands.ts). A write that arrived in
- * canonical form is a view of the chunk, and is valid only as long as the chunk. Before reusing a
- * chunk's memory, call `settle`, which copies the incomplete request.
+ * Keys are latin1 strings, and writes are canonical commands (commands.ts). A write is a view of the
+ * chunk or of pooled memory, and is valid only until `settle`. Call that before reusing a chunk's
+ * memory: it copies the incomplete request.
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
 
+import { DecoderMemory } from '../buffer-pool.ts'
 import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../commands/commands.ts'
 import { PlainCommand } from '../commands/plain-commands.ts'
 import { isOpen, onceOf } from '../commands/session-lines.ts'
@@ -89,6 +90,7 @@ export class RequestDecoder {
   #scanned = 0
   /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
   #owned = false
+  readonly #memory = new DecoderMemory()
   #pending: PendingStore | null = null
   /** The bytes of a rejected data block left to discard, and the reply to send afterwards. */
   #discard: { left: number; readonly line: string } | null = null
@@ -116,6 +118,7 @@ export class RequestDecoder {
 
   push(chunk: Buffer): void {
     if (this.#closed) return
+    this.#memory.beginChunk()
     const left = this.#end - this.#start
     if (left === 0) {
       if (this.#pending) this.#pending = { ...this.#pending, valueStart: 0 }
@@ -127,7 +130,7 @@ export class RequestDecoder {
     }
     if (!this.#owned || this.#end + chunk.length > this.#buffer.length) {
       const wanted = this.#pending ? this.#blockEnd(this.#pending) - this.#start : 0
-      const grown = Buffer.allocUnsafe(Math.max(2 * (left + chunk.length), wanted))
+      const grown = this.#memory.take(Math.max(2 * (left + chunk.length), wanted))
       this.#buffer.copy(grown, 0, this.#start, this.#end)
       this.#rebase(grown)
     }
@@ -165,11 +168,13 @@ export class RequestDecoder {
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
-    if (this.#owned || left === 0) return
-    const wanted = this.#pending && hasRoom ? this.#blockEnd(this.#pending) - this.#start : 0
-    const kept = Buffer.allocUnsafe(Math.max(left, wanted))
-    this.#buffer.copy(kept, 0, this.#start, this.#end)
-    this.#rebase(kept)
+    if (!this.#owned && left > 0) {
+      const wanted = this.#pending && hasRoom ? this.#blockEnd(this.#pending) - this.#start : 0
+      const kept = this.#memory.take(Math.max(left, wanted))
+      this.#buffer.copy(kept, 0, this.#start, this.#end)
+      this.#rebase(kept)
+    }
+    this.#memory.settle(this.#buffer)
   }
 
   /** The number of buffered bytes of the incomplete request. */
@@ -234,6 +239,7 @@ export class RequestDecoder {
       if (this.#start === this.#end) {
         // otherwise an idle connection would keep the memory of its largest value
         this.#buffer = EMPTY
+        this.#memory.idle()
         this.#start = this.#end = this.#scanned = 0
         return null
       }
@@ -462,7 +468,7 @@ export class RequestDecoder {
     if (pending.lineStart >= 0) command = this.#buffer.subarray(pending.lineStart, blockEnd)
     else {
       const block = this.#buffer.subarray(pending.valueStart, blockEnd)
-      command = Buffer.concat([Buffer.from(pending.header, 'latin1'), block])
+      command = this.#memory.join([Buffer.from(pending.header, 'latin1'), block])
     }
     return meta ? { kind: 'write', command, noreply, meta } : { kind: 'write', command, noreply }
   }

@@ -2,9 +2,9 @@
  * Builds the reply to a get, or one part of it. Short values are copied into the reply's text, and
  * long values stay separate fragments.
  */
-import type { Item } from '../keystore/arena.ts'
+import { Loan } from '../../protocol/buffer-pool.ts'
+import { type Item, isLarge } from '../keystore/arena.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
-import type { Items } from '../requests/read-view.ts'
 import type { Fragment, ReplyBuffer } from './reply-buffer.ts'
 
 /** Shorter values are copied: that is cheaper than a fragment, and the reply needs one write. */
@@ -21,6 +21,11 @@ export function isShort({ valueBytes }: FoundItem): boolean {
   return valueBytes <= SHORT_BYTES_MAX
 }
 
+/** A stored value, in memory that later changes to its item do not affect. */
+export function stableValue(bytes: Buffer, start = 0, end = bytes.length): Fragment {
+  return isLarge(end - start) ? bytes.subarray(start, end) : Loan.copyOf(bytes, start, end)
+}
+
 export class Values {
   readonly #buffer: ReplyBuffer
   readonly #withCas: boolean
@@ -33,12 +38,10 @@ export class Values {
     this.#withCas = withCas
   }
 
-  /** Adds the item that `items` has just found. The item may change after the call. */
-  addFound(items: Items, key: string, found: FoundItem): void {
+  /** The item may change after the call. */
+  addFound(key: string, found: FoundItem): void {
     if (!isShort(found)) {
-      const item = items.get(key)
-      if (item) this.add(key, item, item.value)
-      return
+      return this.add(key, found, stableValue(found.bytes, found.valueStart, found.valueEnd))
     }
     const buffer = this.#buffer
     if (!buffer.hasRoomForItem(found)) this.#fragments.push(buffer.takeText())
@@ -47,7 +50,7 @@ export class Values {
     this.#bytes += buffer.length - before
   }
 
-  add(key: string, { flags, casUnique }: Pick<Item, 'flags' | 'casUnique'>, value: Buffer): void {
+  add(key: string, { flags, casUnique }: Pick<Item, 'flags' | 'casUnique'>, value: Fragment): void {
     const cas = this.#withCas ? ` ${casUnique}` : ''
     const line = `VALUE ${key} ${flags} ${value.length}${cas}\r\n`
     this.#bytes += line.length + value.length

@@ -68,7 +68,7 @@ class SingleGet implements Read {
   execute(items: Items): Reply {
     const values = new Values(this.#context.shared.flushes.scratch, this.#withCas)
     const found = find(this.#context, items, this.key)
-    if (found) values.addFound(items, this.key, found)
+    if (found) values.addFound(this.key, found)
     return values.take()
   }
 }
@@ -130,20 +130,18 @@ function find(context: Context, items: Items, key: string): FoundItem | null {
 /** The reply to a get of one key. */
 export function valueReply(context: Context, items: Items, key: string, request: Framing): Reply {
   const found = find(context, items, key)
-  return encoderOf(request).value(request, items, key, found, context.shared.flushes.scratch)
+  return encoderOf(request).value(request, key, found, context.shared.flushes.scratch)
 }
 
 /** Answers a single-key text get whose reply is the next to be sent. */
 export function answerGet(context: Context, items: Items, key: string, withCas: boolean): void {
   const { replies } = context
   const found = find(context, items, key)
-  if (found && !isShort(found)) {
-    const values = new Values(context.shared.flushes.scratch, withCas)
-    values.addFound(items, key, found)
-    return replies.add(values.take())
-  }
-  if (found) replies.addItem(key, found, withCas)
-  replies.add(END_REPLY)
+  if (!found) return replies.add(END_REPLY)
+  if (isShort(found) || replies.mayAddLong()) return replies.addGetReply(key, found, withCas)
+  const values = new Values(context.shared.flushes.scratch, withCas)
+  values.addFound(key, found)
+  replies.add(values.take())
 }
 
 function getMany(
@@ -173,7 +171,7 @@ function nextValues(context: Context, view: ReadView, keys: Keys, withCas: boole
     const found = items.find(key, nowS)
     if (found && values.bytes > 0 && values.bytes + found.valueBytes > bytesMax) break
     context.store.stats.read(key, found !== null)
-    if (found) values.addFound(items, key, found)
+    if (found) values.addFound(key, found)
     keys.advance()
   }
   return values

@@ -5,26 +5,30 @@
  * Each user must empty the buffer (`takeText` or `writeTo`) before another adds to it.
  */
 import type { Stream } from '../../io/io.ts'
+import { Loan } from '../../protocol/buffer-pool.ts'
 import { type Packet, writeValueHead } from '../../protocol/memcached/binary-replies.ts'
 import { copyBytes, viewOf } from '../keystore/copier.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
+import { writeBorrowed } from './write-borrowed.ts'
 
-export type Fragment = string | Buffer
+/** A `Loan` is released when it is written. A `Buffer` must never change. */
+export type Fragment = string | Buffer | Loan
 
-/** The buffer size. Coalescing more than this is not worth the copy. */
+/** The buffer size. Coalescing more is not worth the copy, and `writeBorrowed` would keep it. */
 const BUFFER_BYTES = 64 * 1024
 /** Strings up to this length are copied in a loop, which is faster than `Buffer.write`. */
 const LOOP_TEXT_MAX = 32
 /** An item's maximum overhead: `VALUE `, the key, three numbers with spaces, two line endings. */
 const LINES_BYTES_MAX = 6 + 250 + 11 + 11 + 21 + 4
+const LAST_VALUE_END = Buffer.from('\r\nEND\r\n')
 const ZERO = 48
 const SPACE = 32
 const CR = 13
 const LF = 10
 
 export class ReplyBuffer {
-  #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
-  #view = viewOf(this.#bytes)
+  readonly #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+  readonly #view = viewOf(this.#bytes)
   #end = 0
   /** The last written view, cached because consecutive replies often have the same length. */
   #start = this.#bytes.subarray(0, 0)
@@ -61,12 +65,7 @@ export class ReplyBuffer {
   /** Adds a text get's reply for an item. The caller must check that it fits. */
   addItem(key: string, found: FoundItem, withCas: boolean): void {
     const { bytes, view, valueStart, valueEnd } = found
-    this.addText('VALUE ')
-    this.addText(key)
-    this.#addNumber(found.flags)
-    this.#addNumber(found.valueBytes)
-    if (withCas) this.addText(` ${found.casUnique}`)
-    this.#addLineEnd()
+    this.#addItemLine(key, found, withCas)
     copyBytes(bytes, view, valueStart, valueEnd, this.#bytes, this.#view, this.#end)
     this.#end += found.valueBytes
     this.#addLineEnd()
@@ -90,42 +89,53 @@ export class ReplyBuffer {
   /** Writes and empties the buffer. @returns the number of bytes written. */
   writeTo(stream: Stream): number {
     const length = this.#end
-    this.#end = 0
-    if (length === 0) return 0
-    if (this.#start.length !== length) this.#start = this.#bytes.subarray(0, length)
-    const bytes = this.#start
-    // The stream retains bytes that it cannot send yet. If it already has a backlog, pass an
-    // exact-size copy. If this write starts a backlog, leave it the buffer and allocate a new one.
-    if (stream.bufferedBytes > 0) {
-      stream.write(Buffer.from(bytes))
-      return length
-    }
-    stream.write(bytes)
-    if (stream.bufferedBytes > 0) {
-      this.#bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
-      this.#view = viewOf(this.#bytes)
-      this.#start = this.#bytes.subarray(0, 0)
-    }
+    if (length > 0) writeBorrowed(stream, [this.#take()])
     return length
+  }
+
+  /**
+   * Writes the buffer and then a text get's whole reply, without copying the value.
+   * @returns the number of bytes written.
+   */
+  writeWithItem(stream: Stream, key: string, found: FoundItem, withCas: boolean): number {
+    const before = this.#end + LINES_BYTES_MAX > BUFFER_BYTES ? this.writeTo(stream) : 0
+    this.#addItemLine(key, found, withCas)
+    const start = this.#take()
+    const value = found.bytes.subarray(found.valueStart, found.valueEnd)
+    writeBorrowed(stream, [start, value, LAST_VALUE_END])
+    return before + start.length + value.length + LAST_VALUE_END.length
   }
 
   /** Writes the fragments in order; the buffer must be empty. @returns the number of bytes. */
   writeFragments(stream: Stream, fragments: readonly Fragment[]): number {
     let length = 0
     for (const fragment of fragments) length += fragment.length
-    if (length > BUFFER_BYTES) {
-      stream.writeAll(
-        fragments.map((fragment) =>
-          isText(fragment) ? Buffer.from(fragment, 'latin1') : fragment,
-        ),
-      )
-      return length
+    if (length > BUFFER_BYTES) writeBorrowed(stream, fragments.map(bytesOf))
+    else {
+      for (const fragment of fragments) {
+        if (typeof fragment === 'string') this.addText(fragment)
+        else this.#end += bytesOf(fragment).copy(this.#bytes, this.#end)
+      }
+      this.writeTo(stream)
     }
-    for (const fragment of fragments) {
-      if (isText(fragment)) this.addText(fragment)
-      else this.#end += fragment.copy(this.#bytes, this.#end)
-    }
-    return this.writeTo(stream)
+    for (const fragment of fragments) if (fragment instanceof Loan) fragment.release()
+    return length
+  }
+
+  /** Empties the buffer. @returns a view of its contents. */
+  #take(): Buffer {
+    if (this.#start.length !== this.#end) this.#start = this.#bytes.subarray(0, this.#end)
+    this.#end = 0
+    return this.#start
+  }
+
+  #addItemLine(key: string, found: FoundItem, withCas: boolean): void {
+    this.addText('VALUE ')
+    this.addText(key)
+    this.#addNumber(found.flags)
+    this.#addNumber(found.valueBytes)
+    if (withCas) this.addText(` ${found.casUnique}`)
+    this.#addLineEnd()
   }
 
   /** Adds a space and a non-negative integer. */
@@ -151,6 +161,7 @@ export class ReplyBuffer {
   }
 }
 
-function isText(fragment: Fragment): fragment is string {
-  return typeof fragment === 'string'
+function bytesOf(fragment: Fragment): Buffer {
+  if (typeof fragment === 'string') return Buffer.from(fragment, 'latin1')
+  return fragment instanceof Loan ? fragment.bytes : fragment
 }

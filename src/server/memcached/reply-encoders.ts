@@ -5,9 +5,8 @@ import { type MetaRequest, metaWriteReply } from '../../protocol/memcached/meta.
 import { errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
-import type { Items } from '../requests/read-view.ts'
 import { errorOf, replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
-import { isShort, Values } from './get-reply.ts'
+import { isShort, stableValue, Values } from './get-reply.ts'
 import type { ReplyBuffer } from './reply-buffer.ts'
 import type { Reply, SetsSlot } from './slots.ts'
 
@@ -21,8 +20,7 @@ export interface Framing {
 interface ReplyEncoder<R extends Framing = Framing> {
   /** @param line The outcome in the text protocol, without a line end. */
   written(request: R, outcome: WriteOutcome, line: string): string
-  /** @param found What `items` has just found for the key. */
-  value(request: R, items: Items, key: string, found: FoundItem | null, scratch: ReplyBuffer): Reply
+  value(request: R, key: string, found: FoundItem | null, scratch: ReplyBuffer): Reply
   failure(request: R, error: ReplyError): string
   /** The `stats` methods take the reply of the text protocol. */
   stats(request: R, text: string): string
@@ -38,9 +36,9 @@ const TEXT: ReplyEncoder = {
     if (noreply) return ''
     return line === 'STORED' ? STORED_REPLY : `${line}\r\n`
   },
-  value(_request, items, key, found, scratch) {
+  value(_request, key, found, scratch) {
     const values = new Values(scratch, false)
-    if (found) values.addFound(items, key, found)
+    if (found) values.addFound(key, found)
     return values.take()
   },
   failure: (_request, error) => `${errorLine(error)}\r\n`,
@@ -66,10 +64,11 @@ const BINARY: ReplyEncoder<{ readonly packet: binary.Packet }> = {
     const cas = outcome.kind === 'applied' ? (outcome.item?.casUnique ?? outcome.index) : 0
     return binary.writePacket(packet, line, cas)
   },
-  value({ packet }, items, key, found, scratch) {
+  value({ packet }, _key, found, scratch) {
     if (!found) return binary.missPacket(packet)
     if (!isShort(found)) {
-      return [binary.valueHeadPacket(packet, found, found.valueBytes), items.get(key)?.value ?? '']
+      const value = stableValue(found.bytes, found.valueStart, found.valueEnd)
+      return [binary.valueHeadPacket(packet, found, found.valueBytes), value]
     }
     scratch.addPacket(packet, found)
     return scratch.takeText()

@@ -4,7 +4,7 @@ import type { FoundItem } from '../keystore/arena.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { Stats } from '../service/stats.ts'
 import type { FlushQueue } from './flush-queue.ts'
-import { PART_BYTES } from './get-reply.ts'
+import { END_REPLY, PART_BYTES } from './get-reply.ts'
 import type { Fragment } from './reply-buffer.ts'
 import { type Reply, Slot } from './slots.ts'
 
@@ -12,6 +12,8 @@ import { type Reply, Slot } from './slots.ts'
 const REQUEST_BYTES = 1_024
 /** While more than this is unsent, no requests are accepted and no reads executed. */
 const UNSENT_BYTES_MAX = 1024 * 1024
+/** A longer value is written from the arena instead of being copied into the shared buffer. */
+const COPIED_BYTES_MAX = 32 * 1024
 
 interface Owner {
   readonly budget: { readonly isAnyCounted: boolean }
@@ -33,6 +35,8 @@ export class ReplyQueue {
   /** The size of the replies that are ready but not yet written. */
   #readyBytes = 0
   #writtenBytes = 0
+  /** The size of the values that `addGetReply` has added for the current input. */
+  #addedBytes = 0
   /** Whether the stream may still hold replies that the client has not read. */
   isAnyUnsent = false
   /** Input is being processed. Its replies may use the shared buffer and are written at the end. */
@@ -114,11 +118,21 @@ export class ReplyQueue {
     } else this.fill(this.push(new Slot(0)), reply)
   }
 
-  /** Adds a short item to the shared buffer. Allowed only if `isNext`. */
-  addItem(key: string, found: FoundItem, withCas: boolean): void {
+  /** Whether `addGetReply` accepts a long value. Others wait, so the amount per turn is limited. */
+  mayAddLong(): boolean {
+    return this.#addedBytes < PART_BYTES
+  }
+
+  /** Adds the whole reply to a text get of one key, without a slot. Allowed only if `isNext`. */
+  addGetReply(key: string, found: FoundItem, withCas: boolean): void {
     const { replies } = this.#flushes
+    this.#addedBytes += found.valueBytes
+    if (found.valueBytes > COPIED_BYTES_MAX) {
+      return this.#wrote(replies.writeWithItem(this.#stream, key, found, withCas))
+    }
     if (!replies.hasRoomForItem(found)) this.#wrote(replies.writeTo(this.#stream))
     replies.addItem(key, found, withCas)
+    this.add(END_REPLY)
   }
 
   /** All replies that are ready by the time of the flush are sent in one write. */
@@ -131,6 +145,7 @@ export class ReplyQueue {
   /** Writes the replies that went into the shared buffer. */
   writeBuffered(): void {
     const { replies } = this.#flushes
+    this.#addedBytes = 0
     if (replies.length === 0) return
     if (this.isClosed) return replies.clear()
     this.#wrote(replies.writeTo(this.#stream))

@@ -22,7 +22,7 @@ import type { StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
-import { PART_KEYS, Values } from './get-reply.ts'
+import { PART_KEYS, stableValue, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
 import type { Part, ReadQueue } from './read-queue.ts'
 import type { Reply, Slot } from './slots.ts'
@@ -107,7 +107,8 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
   const { meta, command, options, isUnnoticed } = get
   const { key } = meta
   const { stats } = store
-  const item = items.get(key, isUnnoticed ? undefined : nowS)
+  // The reply is built during this call, or from the outcome of the change.
+  const item = items.look(key, isUnnoticed ? undefined : nowS)
   if (options.has('exptime')) stats.touched(key, item !== undefined)
   else stats.read(key, item !== undefined)
   const { reply, after } = store.preview(item, options)
@@ -123,7 +124,7 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
     if (!item && !isUnnoticed) store.localView.itemsFor(key)?.get(key, nowS)
     const { line, hasValue } = metaGetReply(get, part.reply, usage)
     const value = part.reply?.value
-    replies.fill(slot, hasValue && value ? [line, value, '\r\n'] : line)
+    replies.fill(slot, hasValue && value ? [line, stableValue(value), '\r\n'] : line)
   })
   return null
 }

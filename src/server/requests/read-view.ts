@@ -7,6 +7,8 @@ import type { FoundItem, StoredItem } from '../keystore/arena.ts'
 export interface Items {
   /** @param nowS If given, the item counts as read at this time. */
   get(key: string, nowS?: number): StoredItem | undefined
+  /** Like `get`, without a copy: the value is valid only until the next change. */
+  look(key: string, nowS?: number): StoredItem | undefined
   /** Finds an item without copying it. The result is valid only until the next call or change. */
   find(key: string, nowS: number): FoundItem | null
 }

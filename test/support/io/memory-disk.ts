@@ -355,10 +355,13 @@ export class MemoryDisk implements Disk {
         return inode.readable.length
       },
       write: (chunks, offset) => {
-        /** Copies the chunks on completion, because a real write may read them until then. */
+        const all = Buffer.concat(chunks)
         const put = (share: number) => {
           checkOpen()
-          const all = Buffer.concat(chunks)
+          // A real write may read the chunks until it completes.
+          if (!all.equals(Buffer.concat(chunks))) {
+            throw new Error(`a buffer changed while it was being written to ${path}`)
+          }
           const bytes = all.subarray(0, Math.floor(share * all.length))
           const overBytes = this.#overQuota(offset + bytes.length - inode.readable.length)
           const fitting = bytes.subarray(0, Math.max(0, bytes.length - overBytes))
@@ -368,7 +371,7 @@ export class MemoryDisk implements Disk {
           if (overBytes > 0) throw diskError('EDQUOT', path)
         }
         return this.#mutate(
-          { kind: 'write', path, bytes: Buffer.concat(chunks) },
+          { kind: 'write', path, bytes: all },
           () => put(1),
           () => put(this.#random()),
         )

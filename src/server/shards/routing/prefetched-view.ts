@@ -52,6 +52,10 @@ export class PrefetchedView implements ReadView, Items {
     return this.#items.get(key) ?? undefined
   }
 
+  look(key: string): StoredItem | undefined {
+    return this.get(key)
+  }
+
   find(key: string): FoundItem | null {
     const item = this.#items.get(key)
     if (!item) return null

@@ -1,8 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Stream } from '../../../../src/io/io.ts'
-import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
-import { ReplyBuffer } from '../../../../src/server/memcached/reply-buffer.ts'
+import { type FoundItem, ItemStore } from '../../../../src/server/keystore/item-store.ts'
+import { Values } from '../../../../src/server/memcached/get-reply.ts'
+import { type Fragment, ReplyBuffer } from '../../../../src/server/memcached/reply-buffer.ts'
 
 const items = fc.record({
   key: fc.string({
@@ -90,7 +91,37 @@ describe('written data', () => {
     expect(chunks).toHaveLength(5)
   })
 
-  test('retains no excess memory while it waits, except for its first part', () => {
+  test.each([5_000, 65_536, 70_000])('a value of %i bytes may change after any prefix', (size) => {
+    const fields = { flags: 0, casUnique: 1, expiresAtMs: 0, marks: 0, isFetched: false }
+    const reply = `VALUE k 0 ${size}\r\n${'a'.repeat(size)}\r\nEND\r\n`
+    const { length } = reply
+    for (const accepted of [0, 1, 16, 17, 18, 4_000, length - 8, length - 7, length - 1, length]) {
+      for (const isQueued of [false, true]) {
+        const [store, buffer] = [new ItemStore(), new ReplyBuffer()]
+        const { stream, chunks } = streamThat(false)
+        stream.writeAll = (all) => all.map((chunk) => stream.write(chunk)).every(Boolean)
+        stream.tryWrite = (all) => {
+          chunks.push(Buffer.concat(all, accepted))
+          return accepted
+        }
+        const set = (fill: string) => {
+          store.set('k', { ...fields, accessedS: 0, value: Buffer.alloc(size, fill) })
+          return store.find('k', 1) as FoundItem
+        }
+        if (isQueued) {
+          const values = new Values(buffer, false)
+          values.addFound('k', set('a'))
+          set('b')
+          buffer.writeFragments(stream, values.take() as Fragment[])
+        } else buffer.writeWithItem(stream, 'k', set('a'), false)
+        set('c')
+        buffer.addText('d'.repeat(65_536))
+        expect(Buffer.concat(chunks).toString() === reply).toBe(true)
+      }
+    }
+  })
+
+  test('retains no excess memory while it waits', () => {
     const buffer = new ReplyBuffer()
     const { stream, chunks } = streamThat(false)
     for (let count = 0; count < 1_000; count++) {

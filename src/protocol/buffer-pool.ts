@@ -1,0 +1,123 @@
+/**
+ * A process-wide pool of buffers for values in transit.
+ *
+ * Allocating a long buffer costs page faults, and V8 runs a full garbage collection after every few
+ * dozen megabytes of them. Releasing a loan is optional: the garbage collector frees the others.
+ * Release only when nothing refers to the bytes, because the next borrower overwrites them.
+ */
+
+/** Node.js allocates shorter buffers cheaply, and longer ones are rare. */
+const POOLED_BYTES = { min: 2 * 1024, max: 4 * 1024 * 1024 } as const
+/** The limit on unused memory in the pool. */
+export const SPARE_BYTES_MAX = 8 * 1024 * 1024
+/** Capacities have this many significant bits, so at most an eighth of a buffer is wasted. */
+const CAPACITY_BITS = 4
+
+/** Unused buffers by capacity. */
+const spares = new Map<number, Loan[]>()
+let spareBytes = 0
+
+export class Loan {
+  /** Exactly the requested length. Initially holds the data of an earlier borrower. */
+  bytes: Buffer
+  readonly #memory: Buffer
+  #isLent = true
+
+  private constructor(memory: Buffer) {
+    this.bytes = this.#memory = memory
+  }
+
+  static take(length: number): Loan {
+    if (!isPooled(length)) return new Loan(Buffer.allocUnsafe(length))
+    const capacity = capacityFor(length)
+    const spare = spares.get(capacity)?.pop()
+    if (spare) spareBytes -= capacity
+    const loan = spare ?? new Loan(Buffer.allocUnsafeSlow(capacity))
+    if (loan.length !== length) loan.bytes = loan.#memory.subarray(0, length)
+    loan.#isLent = true
+    return loan
+  }
+
+  static copyOf(bytes: Buffer, start: number, end: number): Loan {
+    const loan = Loan.take(end - start)
+    bytes.copy(loan.bytes, 0, start, end)
+    return loan
+  }
+
+  get length(): number {
+    return this.bytes.length
+  }
+
+  release(): void {
+    if (!this.#isLent) throw new Error('a pooled buffer was released twice')
+    this.#isLent = false
+    const capacity = this.#memory.length
+    if (!isPooled(capacity)) return
+    // Start afresh when full, or sizes that are no longer used would occupy the pool forever.
+    if (spareBytes + capacity > SPARE_BYTES_MAX) {
+      spares.clear()
+      spareBytes = 0
+    }
+    spareBytes += capacity
+    const same = spares.get(capacity)
+    if (same) same.push(this)
+    else spares.set(capacity, [this])
+  }
+}
+
+function isPooled(length: number): boolean {
+  return length >= POOLED_BYTES.min && length <= POOLED_BYTES.max
+}
+
+function capacityFor(length: number): number {
+  const step = 1 << (32 - Math.clz32(length) - CAPACITY_BITS)
+  return (length + step - 1) & -step
+}
+
+/** A decoder that is never settled holds no more loans than this. */
+const LOANS_MAX = 32
+
+/** The buffers of a stream decoder, whose results are valid until it settles the current chunk. */
+export class DecoderMemory {
+  #loans: Loan[] | null = null
+  /** Whether a `settle` will follow. Requests that had to wait are decoded without one. */
+  #isInChunk = false
+
+  beginChunk(): void {
+    this.#isInChunk = true
+  }
+
+  take(length: number): Buffer {
+    const mayBorrow = this.#isInChunk && (this.#loans?.length ?? 0) < LOANS_MAX
+    if (!mayBorrow || !isPooled(length)) return Buffer.allocUnsafe(length)
+    const loan = Loan.take(length)
+    this.#loans ??= []
+    this.#loans.push(loan)
+    return loan.bytes
+  }
+
+  /** Like `Buffer.concat`. */
+  join(parts: readonly Buffer[]): Buffer {
+    const joined = this.take(parts.reduce((sum, { length }) => sum + length, 0))
+    let end = 0
+    for (const part of parts) end += part.copy(joined, end)
+    return joined
+  }
+
+  /** Ends the chunk, and releases all buffers except the one that the decoder still uses. */
+  settle(kept: Buffer): void {
+    this.#isInChunk = false
+    const loans = this.#loans
+    if (loans === null) return
+    this.#loans = null
+    for (const loan of loans) {
+      if (loan.bytes === kept) this.#loans = [loan]
+      else loan.release()
+    }
+  }
+
+  /** Call when the decoder has no input left, so that an idle connection holds no buffer. */
+  idle(): void {
+    if (!this.#isInChunk) this.#loans = null
+  }
+}
