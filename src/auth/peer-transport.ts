@@ -4,6 +4,7 @@
  */
 import type { Address, DatagramSocket, Io, Listener, Stream, StreamHandler } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import { isPart, Reassembly } from '../protocol/cluster/parts.ts'
 import type { PeerTransportStatus } from '../protocol/cluster/status.ts'
 import type { ClusterKeys } from './cluster-keys.ts'
 import { Dropped } from './dropped.ts'
@@ -30,6 +31,7 @@ export class PeerTransport {
     return { keys, acceptsPlain, dropped: { ...this.dropped.counts } }
   }
 
+  /** @param onDatagram Receives whole messages, even if they were sent in parts. */
   async bindDatagrams(
     local: Address,
     onDatagram: (bytes: Buffer, from: Address) => void,
@@ -39,9 +41,12 @@ export class PeerTransport {
     const transmit = (bytes: Uint8Array, to: Address) => socket?.send(bytes, to)
     const sealer = keys && new Sealer({ io, keys, dropped, transmit })
     this.#sealer = sealer
+    const parts = new Reassembly()
     const receive = (bytes: Buffer, from: Address): void => {
       const content = sealer ? sealer.open(bytes, from) : this.#ifPlain(bytes, from)
-      if (content) onDatagram(content, from)
+      const whole =
+        content && isPart(content) ? parts.add(content, `${from.host}:${from.port}`) : content
+      if (whole) onDatagram(whole, from)
     }
     const onSendError = logSendErrors(io.clock, this.#logger, local)
     socket = await io.network.bindDatagrams(local, receive, onSendError)

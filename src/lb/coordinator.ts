@@ -53,7 +53,7 @@ interface CoordinatorOptions extends BootstrapOptions, StatusOptions {
    */
   readonly isLater?: () => boolean
   /** The servers of the other shards. */
-  readonly neighbours?: () => readonly Neighbour[]
+  readonly neighbours?: (nowMs: number) => readonly Neighbour[]
 }
 
 export class Coordinator {
@@ -157,7 +157,7 @@ export class Coordinator {
       others: this.registry.get(report.id)?.lives.othersOf(report.life),
       waits: isWaiting ? this.whyNoLeader(nowMs) : undefined,
       shard: this.record ? shard : undefined,
-      neighbours: this.#options.neighbours?.() ?? [],
+      neighbours: this.#options.neighbours?.(nowMs) ?? [],
     }
   }
 

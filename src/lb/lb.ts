@@ -30,14 +30,18 @@ import { replaceFile } from '../io/replace-file.ts'
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import {
   type BalancerHttp,
+  datagramsFor,
   decodeToBalancer,
+  digestOf,
   encodeDatagram,
   type Report,
+  SERVERS_MAX,
+  type ToBalancer,
   type ToServer,
 } from '../protocol/cluster/balancer.ts'
 import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
-import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { ClusterRecord } from './bootstrap.ts'
 import { type Answer, Clients } from './clients.ts'
 import {
@@ -171,7 +175,7 @@ export class Balancer {
     await this.#clients.listen()
     this.#socket = await this.transport.bindDatagrams(server, (bytes, from) => {
       const message = decodeToBalancer(bytes)
-      if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from))
+      if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from), message, from)
       else this.transport.dropped.add('foreign', from)
     })
     this.#arm()
@@ -191,27 +195,42 @@ export class Balancer {
     })
   }
 
-  async #run(actions: readonly Action[]): Promise<void> {
+  /** @param request The datagram that caused the actions, and its source. */
+  async #run(actions: readonly Action[], request?: ToBalancer, from?: Address): Promise<void> {
     for (const action of actions) {
       if (action.kind === 'send') {
-        if (action.message.type === 'campaign') {
-          this.#options.logger.info(
-            { to: action.to },
-            'the leader is unresponsive: requesting an election',
-          )
-        }
-        let { message } = action
-        if (message.type === 'registered') {
-          this.#announceCopy(message)
-          message = { ...message, http: this.http, protocol: PROTOCOL }
-        }
-        this.#socket?.send(encodeDatagram(message), action.to)
+        this.#send(action.message, action.to, action.to === from ? request : undefined)
       } else {
         // Saves are serialized, because they write the same file.
         this.#saving = this.#saving.then(() => this.#save(action.record))
         await this.#saving
       }
     }
+  }
+
+  /** @param request The datagram that the message answers, if any. */
+  #send(message: ToServer, to: Address, request: ToBalancer | undefined): void {
+    if (message.type === 'campaign') {
+      this.#options.logger.info({ to }, 'the leader is unresponsive: requesting an election')
+    }
+    if (message.type !== 'registered') {
+      const isQuestion = message.type === 'lbHeartbeat' || message.type === 'status'
+      this.#socket?.send(
+        encodeDatagram(isQuestion ? { ...message, protocol: PROTOCOL } : message),
+        to,
+      )
+      return
+    }
+    this.#announceCopy(message)
+    const { protocol = 0 } = request?.server ?? this.#shards.reportFrom(to) ?? {}
+    const all = message.neighbours?.slice(
+      0,
+      protocol < SINCE.smallDatagrams ? SERVERS_MAX : undefined,
+    )
+    const isKnown = all && request?.type === 'register' && request.digest === digestOf(all)
+    const neighbours = isKnown ? undefined : all
+    const bytes = encodeDatagram({ ...message, neighbours, http: this.http, protocol: PROTOCOL })
+    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
   }
 
   async #save(record: ClusterRecord): Promise<void> {

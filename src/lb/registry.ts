@@ -1,6 +1,11 @@
 /** The servers of one shard that report to a load balancer, and which of them leads. Pure. */
 import type { Address } from '../io/io.ts'
-import { type Report, SERVERS_MAX, type ToServer } from '../protocol/cluster/balancer.ts'
+import {
+  type Report,
+  SERVERS_MAX,
+  type ToServer,
+  withDetails,
+} from '../protocol/cluster/balancer.ts'
 import { DuplicateServers, type Incarnation } from './duplicate-servers.ts'
 
 export interface RegistryTiming {
@@ -101,7 +106,12 @@ export class Registry {
     const isRecent = nowMs - known.lastHeardMs <= this.#timing.deadMs / 2
     if (report.isLoading && report.life !== known.report.life && isRecent) return known
     const requests = updateRate(known.requests, report.requestCount, nowMs)
-    return Object.assign(known, { report, from, requests, lastHeardMs: nowMs })
+    return Object.assign(known, {
+      report: withDetails(report, known.report),
+      from,
+      requests,
+      lastHeardMs: nowMs,
+    })
   }
 
   #evictDead(nowMs: number): boolean {

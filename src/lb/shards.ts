@@ -6,7 +6,13 @@
  * bootstrapped again. From then on the cluster itself reports its shard count and groups.
  */
 import type { Address } from '../io/io.ts'
-import type { Neighbour, Report, ReshardingPlan, ToBalancer } from '../protocol/cluster/balancer.ts'
+import {
+  NEIGHBOURS_MAX,
+  type Neighbour,
+  type Report,
+  type ReshardingPlan,
+  type ToBalancer,
+} from '../protocol/cluster/balancer.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import {
   clusterOfGroup,
@@ -90,7 +96,7 @@ export class ShardCoordinators {
       shard: () => (this.count > 1 ? { index, count: this.count } : undefined),
       isLater: () => index > 0 && this.#plan !== null,
       isPartOfLiveCluster: (nowMs) => this.#isPartOfLiveCluster(nowMs, index),
-      neighbours: () => this.#neighboursOf(index),
+      neighbours: (nowMs) => this.#neighboursOf(nowMs, index),
     })
   }
 
@@ -158,7 +164,7 @@ export class ShardCoordinators {
     if (server.cluster !== null) this.#placed.delete(server.id)
     if (server.was !== undefined)
       for (const each of this.#coordinators) each.registry.forget(server.was)
-    if (this.#isRemoved(server)) return [...learned, ...this.#sendNeighbours(message, from)]
+    if (this.#isRemoved(server)) return [...learned, ...this.#sendNeighbours(nowMs, message, from)]
     if (this.#isTooEarly(nowMs, message)) return learned
     const shard = this.#shardOf(nowMs, server)
     for (const [index, coordinator] of this.#coordinators.entries()) {
@@ -170,12 +176,12 @@ export class ShardCoordinators {
   }
 
   /** Points a removed shard's server to the other shards, which will report the removal to it. */
-  #sendNeighbours(message: ToBalancer, to: Address): Action[] {
+  #sendNeighbours(nowMs: number, message: ToBalancer, to: Address): Action[] {
     if (message.type !== 'register') return []
     const { server, place } = message
     const { cluster } = server
     const shard = { index: shardOfGroup(cluster ?? ''), count: this.count }
-    const neighbours = this.#neighboursOf(shard.index)
+    const neighbours = this.#neighboursOf(nowMs, shard.index)
     const answer = { type: 'registered', cluster, servers: [], place, shard, neighbours } as const
     return [{ kind: 'send', to, message: answer }]
   }
@@ -273,15 +279,15 @@ export class ShardCoordinators {
       this.#coordinators[shard]?.registry.takeFrom(this.first.registry, id)
   }
 
-  #neighboursOf(shard: number): readonly Neighbour[] {
-    return this.#coordinators.flatMap((coordinator, index) => {
-      if (index === shard) return []
-      return coordinator.registry.reports.flatMap(
-        ({ id, cip, cport, sip, sport, cluster, hport }) => {
-          return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster, hport }]
-        },
-      )
+  /** Takes one server of each shard in turn, so that a truncated list still covers all shards. */
+  #neighboursOf(nowMs: number, shard: number): readonly Neighbour[] {
+    const lists = this.#coordinators.map(({ registry }, index) => {
+      const live = index === shard ? [] : registry.liveReports(nowMs)
+      return live.flatMap(({ id, cip, cport, sip, sport, cluster, hport, zone }) => {
+        return cluster === null ? [] : [{ id, cip, cport, sip, sport, cluster, hport, zone }]
+      })
     })
+    return interleaved(lists).slice(0, NEIGHBOURS_MAX)
   }
 
   /**
@@ -316,6 +322,12 @@ export class ShardCoordinators {
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
   }
 
+  /** The last report that came from an address. */
+  reportFrom(address: Address): Report | undefined {
+    const servers = this.#coordinators.flatMap(({ registry }) => registry.all)
+    return servers.find(({ from }) => from === address)?.report
+  }
+
   /** The leader of each shard that has one. */
   leaders(nowMs: number): Report[] {
     return this.#coordinators.flatMap((coordinator) => coordinator.leader(nowMs) ?? [])
@@ -326,8 +338,7 @@ export class ShardCoordinators {
     if (this.count === 1) return this.first.servers(nowMs, policy)
     const lists = this.#coordinators.map((coordinator) => coordinator.servers(nowMs, policy))
     lists.push(...lists.splice(0, this.#turn++ % this.count))
-    const most = Math.max(...lists.map(({ length }) => length))
-    return Array.from({ length: most }, (_, at) => lists.flatMap((list) => list[at] ?? [])).flat()
+    return interleaved(lists)
   }
 
   /** A message that explains why a shard has no leader; null if all have one. */
@@ -397,6 +408,11 @@ export class ShardCoordinators {
     })
     return { ...status, members, shards }
   }
+}
+
+function interleaved<T>(lists: readonly (readonly T[])[]): T[] {
+  const most = Math.max(...lists.map(({ length }) => length))
+  return Array.from({ length: most }, (_, at) => lists.flatMap((list) => list[at] ?? [])).flat()
 }
 
 /** The ID of a group that is added to an existing cluster. */

@@ -1,8 +1,9 @@
 /**
  * Datagrams between load balancers and servers: types, encoding and decoding.
  *
- * Each UDP datagram is one JSON object, so all property names here are wire format. A server sends
- * from its peer port, and the load balancer replies to the source address.
+ * Each message is one JSON object, so all property names here are wire format. A server sends from
+ * its peer port, and the load balancer replies to the source address. A large message is sent in
+ * parts (parts.ts), except to an older version, which needs it in one datagram.
  *
  *     server            load balancer
  *     register     ->                     every second, and on every role change
@@ -14,8 +15,10 @@
  *     statusResp   ->
  *                  <-   campaign          start an election
  */
+import { crc32 } from 'node:zlib'
 import { areConditions, type Noted } from './conditions.ts'
 import { type HashRange, isRange, RANGES_MAX } from './hash-ranges.ts'
+import { inParts } from './parts.ts'
 import {
   countWithin,
   hasShape,
@@ -40,6 +43,7 @@ import {
   type Role,
   type ServerAddress,
 } from './status.ts'
+import { SINCE } from './versions.ts'
 
 /** What a server reports about itself. */
 export interface Report extends ServerAddress {
@@ -95,6 +99,35 @@ export interface Report extends ServerAddress {
   readonly members?: readonly MemberNote[] | undefined
   /** The replication factor is 1, so there is no failover. */
   readonly isSingle?: boolean | undefined
+  /** Omits the fields that are long and rarely change; see `briefOf`. */
+  readonly isBrief?: boolean | undefined
+}
+
+const DETAILS = [
+  'members',
+  'membership',
+  'ranges',
+  'division',
+  'directory',
+  'zone',
+  'access',
+  'olderBalancers',
+] as const
+const BRIEF_WAITS_MAX = 60
+
+/** A report that fits in one datagram, even with the longest host names. */
+export function briefOf(report: Report): Report {
+  const brief = { ...report, waits: report.waits?.slice(0, BRIEF_WAITS_MAX), isBrief: true }
+  for (const name of DETAILS) brief[name] = undefined
+  return brief
+}
+
+/** Completes a brief report from the same process's previous one. */
+export function withDetails(report: Report, before: Report): Report {
+  if (!report.isBrief || report.life !== before.life) return report
+  const details = Object.fromEntries(DETAILS.map((name) => [name, before[name]]))
+  const hasLedSince = report.role === 'leader' && report.term === before.term
+  return { ...report, ...details, ...(!hasLedSince && { members: undefined }) }
 }
 
 /** The part of a `Plan` (shard-map.ts) that load balancers need. */
@@ -127,6 +160,11 @@ export interface Neighbour extends ServerAddress {
   /** Its group ID. */
   readonly cluster: string
   readonly hport?: number | undefined
+  readonly zone?: string | undefined
+}
+
+export function digestOf(neighbours: readonly Neighbour[]): number {
+  return crc32(JSON.stringify(neighbours))
 }
 
 export interface BalancerHttp {
@@ -142,6 +180,8 @@ export type ToBalancer =
       readonly place: number
       /** This load balancer is not first in that list, and all before it are unresponsive. */
       readonly isNext?: boolean | undefined
+      /** The digest of the last `neighbours` received from this load balancer. */
+      readonly digest?: number | undefined
     }
   | { readonly type: 'lbHeartbeatResp'; readonly server: Report }
   | { readonly type: 'statusResp'; readonly server: Report }
@@ -163,7 +203,7 @@ export type ToServer =
       readonly waits?: string | undefined
       /** The server's current or assigned shard; absent in an unsharded cluster. */
       readonly shard?: ShardPosition | undefined
-      /** Servers of the other shards; absent if the load balancer does not support shards. */
+      /** Live servers of the other shards; absent if they match the `digest` of `register`. */
       readonly neighbours?: readonly Neighbour[] | undefined
       /** The load balancer's HTTP address; has no host if it listens on all addresses. */
       readonly http?: BalancerHttp | undefined
@@ -182,13 +222,14 @@ export type ToServer =
       /** Bootstrap with a replication factor of 1. */
       readonly isSingle?: boolean | undefined
     }
-  | { readonly type: 'lbHeartbeat' }
-  | { readonly type: 'status' }
+  | { readonly type: 'lbHeartbeat' | 'status'; readonly protocol?: number | undefined }
   | { readonly type: 'campaign' }
 
-/** The maximum number of servers per load balancer. The list must fit in one datagram. */
+/** The maximum number of servers that a load balancer tracks per shard. */
 export const SERVERS_MAX = 64
-/** The maximum length of a zone name. That datagram contains one per server. */
+/** The maximum number of neighbours in a message. Older servers reject more than `SERVERS_MAX`. */
+export const NEIGHBOURS_MAX = 256
+/** The maximum length of a zone name. */
 export const ZONE_LENGTH_MAX = 100
 /** The maximum number of processes tracked per server ID. */
 export const INCARNATIONS_MAX = 8
@@ -249,10 +290,16 @@ const REPORT: Shape = {
     ),
   ),
   isSingle: optional(isBoolean),
+  isBrief: optional(isBoolean),
 }
 
 const TO_BALANCER: Readonly<Record<string, Shape>> = {
-  register: { server: shaped(REPORT), place: isCount, isNext: optional(isBoolean) },
+  register: {
+    server: shaped(REPORT),
+    place: isCount,
+    isNext: optional(isBoolean),
+    digest: optional(isCount),
+  },
   lbHeartbeatResp: { server: shaped(REPORT) },
   statusResp: { server: shaped(REPORT) },
 }
@@ -277,7 +324,11 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
     waits: optional(isText),
     shard: optional(shaped(SHARD)),
     neighbours: optional(
-      listOf(shaped({ ...ADDRESS, cluster: isName, hport: optional(isPort) }), SERVERS_MAX),
+      // An older load balancer names every server that it tracks.
+      listOf(
+        shaped({ ...ADDRESS, cluster: isName, hport: optional(isPort), zone: optional(isText) }),
+        SHARDS_MAX * SERVERS_MAX,
+      ),
     ),
     http: optional(shaped({ host: optional(isName), port: isPort })),
     protocol: optional(isCount),
@@ -289,13 +340,18 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
     shard: optional(shaped(SHARD)),
     isSingle: optional(isBoolean),
   },
-  lbHeartbeat: {},
-  status: {},
+  lbHeartbeat: { protocol: optional(isCount) },
+  status: { protocol: optional(isCount) },
   campaign: {},
 }
 
 export function encodeDatagram(message: ToBalancer | ToServer): Buffer {
   return Buffer.from(JSON.stringify(message))
+}
+
+/** @param protocol The receiver's version. */
+export function datagramsFor(protocol: number, message: Buffer): Buffer[] {
+  return protocol >= SINCE.smallDatagrams ? inParts(message) : [message]
 }
 
 export function decodeToBalancer(bytes: Buffer): ToBalancer | null {

@@ -44,4 +44,8 @@ export const SINCE = {
   eviction: 11,
   /** A `once` with `after`, or before a `get`. */
   orderedOnce: 11,
+  /** Large datagrams in parts (parts.ts), brief reports, and gossip by beacons and streams. */
+  smallDatagrams: 11,
+  /** Shard 0's log records which servers change shards. */
+  placement: 11,
 } as const

@@ -25,6 +25,7 @@ import {
   TlsError,
 } from '../../io/io.ts'
 import {
+  datagramsFor,
   decodeToServer,
   encodeDatagram,
   type ToBalancer,
@@ -272,9 +273,11 @@ export class Peers {
     return true
   }
 
-  sendNotice(notice: Notice, to: Address): void {
+  /** @param protocol The receiver's version. Only `inquiryResp` can be large enough to need it. */
+  sendNotice(notice: Notice, to: Address, protocol = 0): void {
     if (!this.#codec || this.#isStopped) return
-    this.#socket?.send(this.#codec.encodeDatagram(notice), to)
+    const bytes = this.#codec.encodeDatagram(notice)
+    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
   }
 
   /** A new process at `address` now owns this server ID: closes the previous process's streams. */
@@ -297,8 +300,9 @@ export class Peers {
     }
   }
 
-  sendToBalancer(message: ToBalancer, to: Address): void {
-    this.#socket?.send(encodeDatagram(message), to)
+  sendToBalancer(message: ToBalancer, to: Address, protocol = 0): void {
+    const bytes = encodeDatagram(message)
+    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
   }
 
   async stop(): Promise<void> {

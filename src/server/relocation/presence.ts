@@ -34,7 +34,7 @@ export interface PresenceOptions {
   readonly protocol: number
   readonly electionTimeoutMs: number
   readonly duplicates: Duplicates
-  readonly send: (message: Notice, to: Address) => void
+  readonly send: (message: Notice, to: Address, protocol?: number) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
   /** Servers registered with load balancers. */
@@ -221,7 +221,7 @@ export class Presence {
 
   #answer(message: Inquiry, to: Address): void {
     const { self, life, duplicates, send, onSuperseded, onReplaced } = this.#options
-    const { from, settledMs, sip, sport } = message
+    const { from, settledMs, sip, sport, protocol } = message
     const position = this.#waiting?.position ?? this.#options.position()
     if (!position || message.life === life) return
     const resp = {
@@ -235,7 +235,7 @@ export class Presence {
       if (settledMs > this.settledMs)
         return onSuperseded(this.#whySuperseded(addressText({ host: sip, port: sport })))
       const at = addressText({ host: self.sip, port: self.sport })
-      return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to)
+      return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to, protocol)
     }
     if (settledMs > 0) {
       if (settledMs < resp.knownMs) return // another process has been confirmed since
@@ -245,11 +245,11 @@ export class Presence {
         onReplaced(from, { host: sip, port: sport })
         this.#recordAddress(message)
       }
-      const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to)
+      const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to, protocol)
       this.#options.remember().then(answer, () => {}) // on failure, the sender asks again
       return
     }
-    send({ ...resp, verdict: duplicates.asked(from, message.life, this.#nowMs) }, to)
+    send({ ...resp, verdict: duplicates.asked(from, message.life, this.#nowMs) }, to, protocol)
   }
 
   // ---------------------------------------------------------------- addresses
