@@ -384,7 +384,7 @@ export class Member {
     this.#peers.join(cluster, GROUP, settledMs)
     this.#updateReplica()
     replica.start()
-    this.#announce()
+    if (!this.#options.standalone) this.#announce()
     this.#options.admission.join({
       replica,
       shards: () => this.#shards,

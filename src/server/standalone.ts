@@ -7,6 +7,12 @@
  * members. Once the log names another member, the directory cannot be served standalone.
  */
 import { type Io, sleep } from '../io/io.ts'
+import {
+  isEvicting,
+  NO_EVICTION,
+  type PrefixList,
+  parsePrefixList,
+} from '../protocol/cluster/eviction-settings.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { groupDirectory } from './log/group-directory.ts'
@@ -15,6 +21,7 @@ import { LogStore } from './log/log-store.ts'
 import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
 import { configProtocol } from './raft/config.ts'
+import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
 import { type Arrival, checkLocation } from './relocation/fingerprint.ts'
 import type { Changed } from './replica/admin.ts'
@@ -26,9 +33,15 @@ const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
 const STEP_MS = 30_000
 
+/** Heartbeats reach no other server. They only pace the maintenance of an idle one. */
+export const STANDALONE_TIMING: RaftTiming = { ...DEFAULT_TIMING, heartbeatMs: 500 }
+
 /** The cluster settings to establish at startup. An absent one stays as it is. */
 export interface StandaloneSettings {
   readonly itemSizeMax?: number | undefined
+  /** If true, a list of evictable prefixes stays in force; without one, every key is evictable. */
+  readonly evicts: boolean
+  readonly keep?: PrefixList | undefined
 }
 
 /**
@@ -105,7 +118,7 @@ export async function lead(
   { clock, timers }: Io,
   { raft, admin }: Replica,
   self: ServerAddress,
-  { itemSizeMax }: StandaloneSettings,
+  { itemSizeMax, evicts, keep }: StandaloneSettings,
 ): Promise<void> {
   const complete = async (step: () => Changed): Promise<void> => {
     const endMs = clock.monotonicMs() + STEP_MS
@@ -128,4 +141,8 @@ export async function lead(
     return { isDone, why: 'the configuration is not current' }
   })
   if (itemSizeMax !== undefined) await complete(() => admin.changeItemSizeMax(itemSizeMax))
+  const before = raft.config.eviction ?? NO_EVICTION
+  const evictable = isEvicting(before) ? before.evict : parsePrefixList(['all'])
+  const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
+  await complete(() => admin.changeEviction(lists))
 }

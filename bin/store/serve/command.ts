@@ -5,7 +5,9 @@ import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
+import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { Server } from '../../../src/server/server.ts'
+import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { VERSION } from '../../lib/environment.ts'
@@ -50,8 +52,11 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
+-I and --keep change the settings of store config, which persist. Each start turns eviction on,
+or with -M off; a list from store config evict stays in force unless -M is given.
+
 Examples:
-  store serve -p 11211 -m 64
+  store serve -p 11211 -m 64 --keep session:
   store serve --config /etc/memcached.conf`,
     )
     .action((_, command: Command) =>
@@ -102,7 +107,12 @@ async function serve(flags: ServeFlags): Promise<string> {
     const server = await Server.start({
       ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
       ...(path === null ? {} : { socket: { path, mode: flags.unixMask } }),
-      standalone: { itemSizeMax: flags.maxItemSize },
+      standalone: {
+        itemSizeMax: flags.maxItemSize,
+        evicts: !flags.disableEvictions,
+        keep: flags.keep && parsePrefixList(flags.keep),
+      },
+      timing: STANDALONE_TIMING,
       peer: UNUSED_PEER,
       advertiseCip: client.host,
       advertiseSip: UNUSED_PEER.host,

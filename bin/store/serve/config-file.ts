@@ -15,7 +15,7 @@ const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(#.*)|(.)/gsu
 export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
   const command = addServeOptions(new Command().helpOption(false))
   command.exitOverride().configureOutput({ outputError: () => {} })
-  for (const [at, line] of linesOf(bytes, path).entries()) {
+  for (const [at, line] of linesOf(withoutInvalidUtf8(bytes), path).entries()) {
     try {
       parseLine(command, line)
     } catch (error) {
@@ -27,9 +27,16 @@ export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
   return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => isSet(name)))
 }
 
+/** Old files have comments in Latin-1. Invalid bytes become U+FFFD, which no value may contain. */
+function withoutInvalidUtf8(bytes: Buffer): Buffer {
+  const isUtf16 = bytes.includes(0)
+  return isUtf16 ? bytes : Buffer.from(bytes.toString())
+}
+
 function parseLine(command: Command, line: string): void {
   const [first, ...rest] = wordsOf(line)
   if (first === undefined) return
+  if (`${first}${rest}`.includes('\ufffd')) throw new Error('not UTF-8: save the file as UTF-8')
   const words = first === 'logfile' ? [`--logfile=${rest.join(' ')}`] : [first, ...rest]
   if (first === 'logfile' && rest.length === 0) throw new Error('logfile needs a path')
   const { operands, unknown } = command.parseOptions(words)

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { splitAddress } from '../../../src/client/where.ts'
 import type { Address } from '../../../src/io/io.ts'
+import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
 import {
   parseCapacity,
@@ -25,6 +26,7 @@ export interface ServeFlags extends TlsFlags {
   readonly unixMask: number
   readonly memoryLimit: number
   readonly disableEvictions?: boolean
+  readonly keep?: readonly string[]
   readonly connLimit: number
   readonly maxItemSize?: number
   readonly authFile?: string
@@ -115,6 +117,11 @@ export function addServeOptions(command: Command): Command {
         .default(64 * MIB, '64'),
     )
     .option('-M, --disable-evictions', 'reject writes when memory is full, instead of evicting')
+    .option(
+      '--keep <prefix...>',
+      'never evict keys with these prefixes; none clears the list (default: unchanged)',
+      parseKeep,
+    )
     .option('-c, --conn-limit <count>', 'maximum number of connections', parseCount, 1024)
     .option(
       '-I, --max-item-size <size>',
@@ -215,6 +222,23 @@ function parseInterface(word: string): Interface {
     throw new InvalidArgumentError('an address is like 10.0.0.8, 10.0.0.8:11211 or [::1]:11211.')
   }
   return address ? { host, port: parsePort(address.port) } : { host }
+}
+
+/** Splits lists, so that one value, such as a variable's, can name several prefixes. */
+function parseKeep(text: string, before: readonly string[] = []): string[] {
+  const words = text.split(/[,\s]+/).filter(Boolean)
+  if (words.length === 0) throw new InvalidArgumentError('a prefix is like session:.')
+  // A pattern would match no key, and so leave the sessions unprotected.
+  if (words.some((word) => word.endsWith('*'))) {
+    throw new InvalidArgumentError('a prefix is not a pattern: remove the *.')
+  }
+  const texts = [...before, ...words]
+  try {
+    parsePrefixList(texts)
+  } catch (error) {
+    throw new InvalidArgumentError(`${(error as Error).message}.`)
+  }
+  return texts
 }
 
 function parseMemory(text: string): number {

@@ -117,7 +117,7 @@ export class BalancerLink {
 
   /** Registers now and then every second until stopped. */
   register(): void {
-    if (this.#isStopped) return
+    if (this.#isStopped || this.#balancers.length === 0) return
     const { io, send } = this.#options
     this.#timer?.cancel()
     const server = this.#report()
