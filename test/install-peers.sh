@@ -23,11 +23,15 @@ packages="
   prometheus
   python3-binary-memcached
   python3-django
+  python3-flask-caching
+  python3-flask-session
   python3-pylibmc
   python3-pymemcache
   redis-server
   ruby
+  ruby-actionpack
   ruby-activesupport
+  ruby-connection-pool
   ruby-dalli
   systemd
   tcpdump

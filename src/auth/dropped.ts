@@ -2,7 +2,7 @@
  * Counts the datagrams and streams dropped on the peer port, and logs their source. Logging is
  * limited to one line a minute per reason, so that a sender cannot flood the log.
  */
-import { type Address, type Clock, describeRemote } from '../io/io.ts'
+import { type Address, addressText, type Clock } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { DROP_REASONS, type DropReason } from '../protocol/cluster/status.ts'
 
@@ -38,7 +38,7 @@ export class Dropped {
     if (advice === null || nowMs - loggedMs < PAUSE_MS) return null
     this.#loggedMs.set(reason, nowMs)
     const what = `${DROP_REASONS[reason]}${detail === undefined ? '' : ` (${detail})`}`
-    this.#logger.warn({}, `dropped traffic from ${describeRemote(from)}, ${what}: ${advice}`)
+    this.#logger.warn({}, `dropped traffic from ${addressText(from)}, ${what}: ${advice}`)
     return null
   }
 }

@@ -163,11 +163,6 @@ export function addressText({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Names the other side of a connection: `10.0.0.8:41234`, or `unix:/run/store.sock`. */
-export function describeRemote(remote: Address): string {
-  return remote.host.startsWith('unix:') ? remote.host : addressText(remote)
-}
-
 /** A Unix socket to listen on. */
 export interface SocketFile {
   readonly path: string

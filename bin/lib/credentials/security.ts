@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Users } from '../../../src/auth/users.ts'
 import { withTls } from '../../../src/client/tls.ts'
-import { type Address, describeRemote, type Io, type ServerTls } from '../../../src/io/io.ts'
+import { type Address, addressText, type Io, type ServerTls } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { asClient, certificatesIn } from '../../../src/io/tls.ts'
 import { readAuthFile } from './auth-file.ts'
@@ -113,7 +113,7 @@ function createHandshakeLog({ clock }: Io, logger: Logger): (from: Address, caus
     if (last && nowMs - last.loggedMs < HANDSHAKE_LOG_PAUSE_MS) return void last.skippedCount++
     causes.set(cause, { loggedMs: nowMs, skippedCount: 0 })
     const more = last?.skippedCount ? ` (and ${last.skippedCount} more since the last report)` : ''
-    logger.warn({}, `TLS handshake with ${describeRemote(from)} failed${more}: ${cause}`)
+    logger.warn({}, `TLS handshake with ${addressText(from)} failed${more}: ${cause}`)
   }
 }
 

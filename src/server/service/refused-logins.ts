@@ -2,7 +2,7 @@
  * Logs the sources of failed logins, rate-limited so that clients cannot flood the log. The first
  * failure is logged immediately, and those of the next ten seconds are summarized in one line.
  */
-import { type Address, describeRemote, type Timers } from '../../io/io.ts'
+import { type Address, addressText, type Timers } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 
 const PAUSE_S = 10
@@ -22,7 +22,7 @@ export class RefusedLogins {
 
   add(from: Address): void {
     this.#count++
-    this.#last = describeRemote(from)
+    this.#last = addressText(from)
     if (!this.#isPause) this.#log()
   }
 

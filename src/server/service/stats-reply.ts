@@ -8,7 +8,7 @@
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */
 
-import { type Address, addressText, describeRemote, type SocketFile } from '../../io/io.ts'
+import { type Address, addressText, type SocketFile } from '../../io/io.ts'
 import {
   type EvictionLists,
   isEvicting,
@@ -282,7 +282,7 @@ function* connections({
   }
   for (const { remote, idleS } of open()) {
     at++
-    const from = bytesOf(describeRemote(remote))
+    const from = bytesOf(addressText(remote))
     const isLocal = from.startsWith('unix:')
     lines.push(
       [`${at}:addr`, isLocal ? from : `tcp:${from}`],
