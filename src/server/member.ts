@@ -164,7 +164,7 @@ export class Member {
       protocol,
       electionTimeoutMs,
       duplicates,
-      send: (notice, to) => this.#peers.sendNotice(notice, to),
+      send: (notice, to, spoken) => this.#peers.sendNotice(notice, to, spoken),
       position: () => {
         if (!this.#replica) return null
         const { term, log, config } = this.#replica.raft
@@ -185,7 +185,7 @@ export class Member {
       joins: options.joins,
       directory: options.directory,
       report: () => this.report(),
-      send: (message, to) => this.#peers.sendToBalancer(message, to),
+      send: (message, to, spoken) => this.#peers.sendToBalancer(message, to, spoken),
       onForm: (cluster, bootstrap) => this.#join(cluster, bootstrap, bootstrap.shard),
       onCluster: (cluster, servers, { shard, neighbours = [] }: KnownNeighbours) => {
         this.#join(cluster, null, shard)

@@ -11,6 +11,9 @@ import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import {
   BALANCERS_MAX,
+  briefOf,
+  digestOf,
+  encodeDatagram,
   INCARNATIONS_MAX,
   type Registration,
   type Report,
@@ -18,6 +21,7 @@ import {
   type ToServer,
 } from '../../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../../protocol/cluster/cluster-id.ts'
+import { CONTENT_BYTES_MAX } from '../../protocol/cluster/parts.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 
 const REGISTER_MS = 1_000
@@ -36,7 +40,8 @@ export interface BalancerLinkOptions {
   /** The data directory, for display. */
   readonly directory?: string
   readonly report: () => Report
-  readonly send: (message: ToBalancer, to: Address) => void
+  /** @param protocol The load balancer's version; 0 if it is unknown. */
+  readonly send: (message: ToBalancer, to: Address, protocol: number) => void
   /** This server must bootstrap the cluster or a shard. */
   readonly onForm: (cluster: string, how: BootstrapParams) => void
   /** The cluster exists; a server without a cluster joins it. */
@@ -65,8 +70,12 @@ interface Balancer {
   heardMs: number
   hasAnswered: boolean
   isSilent: boolean
-  /** Whether its version predates the current sharding protocol. */
-  isOlder: boolean
+  /** The version in its last response; 0 before version 10, null if it has not responded. */
+  protocol: number | null
+  /** The digest of `said.neighbours`. */
+  digest?: number | undefined
+  /** Whether the last registration was a brief one. */
+  isBrief?: boolean
   refused: string | undefined
   /** Why this server, which has no cluster, cannot join the load balancer's cluster yet. */
   waits: string | undefined
@@ -105,7 +114,7 @@ export class BalancerLink {
       heardMs,
       hasAnswered: false,
       isSilent: false,
-      isOlder: false,
+      protocol: null,
       refused: undefined,
       waits: undefined,
       waitsSinceMs: heardMs,
@@ -125,7 +134,16 @@ export class BalancerLink {
     this.#timer = io.timers.after(isNew ? REGISTER_NEW_MS : REGISTER_MS, () => this.register())
     for (const [place, balancer] of this.#balancers.entries()) {
       const next = place > 0 && this.#decides(balancer) ? { isNext: true } : {}
-      send({ type: 'register', server, place, ...next }, balancer.address)
+      const { address, protocol, isSilent, digest } = balancer
+      const message = { type: 'register', server, place, digest, ...next } as const
+      // Only one small datagram reaches every version, over every network.
+      const isUnknown = protocol === null || isSilent
+      balancer.isBrief = isUnknown && encodeDatagram(message).length > CONTENT_BYTES_MAX
+      send(
+        balancer.isBrief ? { ...message, server: briefOf(server) } : message,
+        address,
+        protocol ?? 0,
+      )
       this.#watch(balancer)
     }
   }
@@ -148,7 +166,9 @@ export class BalancerLink {
 
   /** Load balancers whose last response predates the current sharding protocol. */
   get olderBalancers(): string[] {
-    return this.#balancers.filter(({ isOlder }) => isOlder).map(nameOf)
+    return this.#balancers
+      .filter(({ protocol }) => (protocol ?? SINCE.shards) < SINCE.shards)
+      .map(nameOf)
   }
 
   #report(): Report {
@@ -189,9 +209,12 @@ export class BalancerLink {
     const { send } = this.#options
     switch (message.type) {
       case 'lbHeartbeat':
-        return send({ type: 'lbHeartbeatResp', server: this.#report() }, from)
-      case 'status':
-        return send({ type: 'statusResp', server: this.#report() }, from)
+      case 'status': {
+        const { protocol = 0 } = message
+        const isBrief = message.type === 'lbHeartbeat' && protocol >= SINCE.smallDatagrams
+        const server = isBrief ? briefOf(this.#report()) : this.#report()
+        return send({ type: `${message.type}Resp`, server }, from, protocol)
+      }
       case 'campaign':
         return this.#options.onCampaign()
       case 'form':
@@ -227,9 +250,10 @@ export class BalancerLink {
 
   #registered(balancer: Balancer, message: Registered): void {
     this.#hear(balancer)
-    balancer.isOlder = (message.protocol ?? 0) < SINCE.shards
+    balancer.protocol = message.protocol ?? 0
+    if (balancer.isBrief) this.register()
     const { logger } = this.#options
-    const { cluster, servers, refused, shard, neighbours } = message
+    const { cluster, servers, refused, shard, neighbours = balancer.said?.neighbours } = message
     if (refused !== undefined && refused !== balancer.refused) {
       logger.error({}, `load balancer ${nameOf(balancer)} refuses this server: ${refused}`)
     }
@@ -252,7 +276,8 @@ export class BalancerLink {
     const isOurs = cluster !== null && refused === undefined && balancer.waits === undefined
     balancer.servers = isOurs ? servers : [] // otherwise its previous list would look fresh
     if (!isOurs) return
-    balancer.said = message
+    balancer.said = { ...message, neighbours }
+    if (message.neighbours) balancer.digest = digestOf(message.neighbours)
     this.#options.onCluster(cluster, this.#freshest(), { shard, neighbours })
   }
 

@@ -15,7 +15,7 @@ function known(id: string, cip: string, silentMs: number): Registration {
   return { id, cip, cport: 1, sip: cip, sport: 2, silentMs }
 }
 
-function start() {
+function start(report = REPORT) {
   let nowMs = 0
   const sent: { to: string; message: ToBalancer }[] = []
   const said: string[] = []
@@ -29,7 +29,7 @@ function start() {
     logger: { info: say, warn: say, error: say },
     balancers: BALANCERS,
     directory: '/data/me',
-    report: () => REPORT,
+    report: () => report,
     send: (message, to) => void sent.push({ message, to: to.host }),
     onForm: () => {},
     onCluster: (_, all) =>
@@ -131,4 +131,17 @@ test('the first load balancer that answers decides which process is the duplicat
   after(4_000)
   refuseCopy(1, 'this')
   expect(said.at(-1)).toBe('copy: a copy')
+})
+
+test('a report that needs parts is brief until the load balancer has said its version', () => {
+  const { after, hear, sent } = start({ ...REPORT, zone: 'z'.repeat(2_000) })
+  const areBrief = () => sent.splice(0).map(({ message }) => message.server.isBrief === true)
+  after(0)
+  expect(areBrief()).toEqual([true, true])
+  hear(0)
+  expect(areBrief()).toEqual([false, true])
+  // It may return as an older version.
+  after(4_000)
+  after(1_000)
+  expect(areBrief()).toEqual([false, true, true, true])
 })
