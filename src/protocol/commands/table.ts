@@ -117,11 +117,12 @@ export type Counter = { [V in Verb]: Row<V>['counters'][keyof Row<V>['counters']
 
 export const COMMANDS: ReadonlyMap<string, CommandSpec<Counter>> = new Map(Object.entries(TABLE))
 
-/** The log's other lines: Raft's own entries, session-lines.ts and migration-lines.ts. */
+/** The log's other lines: Raft's own entries, and those of sessions, migration and removal. */
 export const INTERNAL_VERBS = [
   ...(['noop', 'time', 'config'] as const),
   ...(['open', 'once', 'by', 'void'] as const),
   ...(['moved', 'wipe', 'load'] as const),
+  ...(['evict', 'sweep'] as const),
 ]
 export type LogVerb = Verb | (typeof INTERNAL_VERBS)[number]
 

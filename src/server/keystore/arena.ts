@@ -28,6 +28,8 @@ import { type Allocation, OpenViews } from './open-views.ts'
 /** Item state bits (`marks`): the value is stale; a client has won the right to recache it. */
 export const STALE = 1
 export const WON = 2
+/** The item is never evicted, whatever its key. */
+export const PINNED = 4
 /** Mask of the state bits that a record can store. */
 export const MARKS_MAX = 127
 
@@ -320,7 +322,7 @@ export class Arena extends Records {
   mayRewrite(location: number, keyLength: number, valueLength: number): boolean {
     if (location >= LARGE || isLarge(valueLength)) return false
     if (this.#views.mayRead(this.segment(location).afterView)) return false
-    return this.#sizeAt(location) === recordBytes(keyLength, valueLength)
+    return this.sizeAt(location) === recordBytes(keyLength, valueLength)
   }
 
   /** Writes all of a record except its key. */
@@ -342,7 +344,7 @@ export class Arena extends Records {
 
   /** Marks a record as dead. @returns its size. */
   release(location: number): number {
-    const size = this.#sizeAt(location)
+    const size = this.sizeAt(location)
     if (location >= LARGE) {
       const large = this.large(location)
       this.larges[location - LARGE] = undefined
@@ -422,6 +424,12 @@ export class Arena extends Records {
     words[UNIT_WORDS * unit + ACCESSED_WORD] = nowS
   }
 
+  marks(location: number): number {
+    if (location >= LARGE) return this.large(location).item.marks
+    const offset = (location & OFFSET_MASK) * UNIT_BYTES + MARKS_OFFSET
+    return (this.segment(location).bytes[offset] as number) & MARKS_MAX
+  }
+
   expiresAtMs(location: number): number {
     if (location >= LARGE) return this.large(location).item.expiresAtMs
     const { doubles } = this.segment(location)
@@ -462,7 +470,7 @@ export class Arena extends Records {
       const victim = this.#victim ?? this.#chooseVictim()
       if (!victim) return
       const location = this.#location(victim.id, victim.offset)
-      const size = this.#sizeAt(location)
+      const size = this.sizeAt(location)
       victim.offset += size
       left -= LIVENESS_CHECK_WORK
       const hash = this.#hashAt(location)
@@ -526,7 +534,7 @@ export class Arena extends Records {
 
   // ---------------------------------------------------------------- inside
 
-  #sizeAt(location: number): number {
+  sizeAt(location: number): number {
     if (location >= LARGE) return sizeOf(this.large(location))
     const { bytes, words } = this.segment(location)
     const unit = location & OFFSET_MASK

@@ -8,7 +8,7 @@
  * (frames.ts) to avoid garbage collection.
  */
 
-import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { ALL_HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { Frames } from './frames.ts'
 import type { ItemKey } from './item-key.ts'
@@ -37,6 +37,8 @@ export interface Page extends Allocation {
 interface Cleared extends Allocation {
   readonly pages: Page[]
 }
+
+type Visitor<T> = (location: number, hash: number) => T
 
 /** Resolves hash collisions. */
 export interface Keys {
@@ -123,8 +125,32 @@ export class HashIndex {
     slots[findLocation(slots, hash, from) + 1] = to
   }
 
+  /** The first location of a key with this hash that satisfies `test`; 0 for none. */
+  findByHash(hash: number, test: (location: number) => boolean): number {
+    const { slots } = this.#pageOf(hash)
+    const mask = slots.length - 1
+    for (let slot = (hash << 1) & mask; ; slot = (slot + 2) & mask) {
+      const location = slots[slot + 1] as number
+      if (location === 0 || (slots[slot] === hash && test(location))) return location
+    }
+  }
+
+  /** Calls `visit` once for each key in the range, in no particular order. It must change nothing. */
+  forEachIn([first, last]: HashRange, visit: Visitor<void>): void {
+    for (let hash = first; hash <= last; ) {
+      const { slots, depth } = this.#pageOf(hash)
+      for (let slot = 0; slot < slots.length; slot += 2) {
+        const each = slots[slot] as number
+        const location = slots[slot + 1] as number
+        if (location !== 0 && each >= first && each <= last) visit(location, each)
+      }
+      const width = 2 ** (32 - depth)
+      hash = (Math.floor(hash / width) + 1) * width
+    }
+  }
+
   /** Removes the keys with hashes from `first` to `last` whose location satisfies `isGone`. */
-  sweep(first: number, last: number, isGone: (location: number) => boolean): void {
+  sweep(first: number, last: number, isGone: Visitor<boolean>): void {
     for (let hash = first; hash <= last; ) {
       // Read the page's hash range first, because the sweep may merge the page.
       const width = 2 ** (32 - this.#pageOf(hash).depth)
@@ -336,17 +362,12 @@ export class HashIndex {
     this.#directory.fill(page, from, from + width)
   }
 
-  #sweepPage(
-    hash: number,
-    first: number,
-    last: number,
-    isGone: (location: number) => boolean,
-  ): void {
+  #sweepPage(hash: number, first: number, last: number, isGone: Visitor<boolean>): void {
     let page = this.#pageOf(hash)
     for (let slot = 0; slot < page.slots.length; ) {
       const each = page.slots[slot] as number
       const location = page.slots[slot + 1] as number
-      if (location === 0 || each < first || each > last || !isGone(location)) {
+      if (location === 0 || each < first || each > last || !isGone(location, each)) {
         slot += 2
         continue
       }

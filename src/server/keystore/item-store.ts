@@ -5,7 +5,9 @@
  * Compaction is incremental, so no call moves more than one index page or a bounded part of a
  * segment. The contents depend only on the calls made; the memory layout may vary by server.
  */
-import { ALL_HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
+import { type EvictionLists, isEvicting } from '../../protocol/cluster/eviction-settings.ts'
+import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
+import type { Victim } from '../../protocol/commands/removal-lines.ts'
 import {
   Arena,
   FoundItem,
@@ -16,6 +18,9 @@ import {
   type StoredFields,
   type StoredItem,
 } from './arena.ts'
+import { Evictable } from './evictable.ts'
+import { isExpired } from './expiry.ts'
+import { BUCKETS, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
 import { HashIndex, locationsIn, type Page } from './hash-index.ts'
 import { ItemKey } from './item-key.ts'
 
@@ -48,9 +53,11 @@ export interface ItemPosition extends KeyPosition {
 /** How many keys are looked up together. */
 export const PREFETCH_MAX = 16
 
-/** Number of slices of the hash space; expired items are swept one slice at a time. */
+/** Number of slices of the hash space; before protocol 11, one is swept per second. */
 export const SLICES = 256
-const SLICE_WIDTH = 2 ** 32 / SLICES
+const SLICE_BUCKETS = BUCKETS / SLICES
+/** How many items are examined in one step after the eviction settings have changed. */
+const COUNTED_AT_ONCE = 8_192
 /** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
 /** Average index memory per item; the actual amount depends on how full the pages are. */
@@ -61,7 +68,22 @@ export function itemBytes(keyLength: number, valueLength: number): number {
   return recordBytes(keyLength, valueLength) + INDEX_BYTES
 }
 
+/** How many items this server has removed on the cluster's behalf, for `stats`. */
+export class Removals {
+  evicted = 0
+  /** Evicted, and not read at any server since they were written. */
+  evictedUnfetched = 0
+  expired = 0
+
+  reset(): void {
+    Object.assign(this, new Removals())
+  }
+}
+
 export class ItemStore {
+  readonly removals = new Removals()
+  readonly expiryBounds = new ExpiryBounds()
+  #evictable: Evictable | null = null
   readonly #arena = new Arena()
   readonly #index = new HashIndex(this.#arena)
   /** The current call's key and result. Both objects are reused. */
@@ -86,6 +108,18 @@ export class ItemStore {
   /** The sum of `itemBytes` over all items. Actual memory use is up to 50% higher. */
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** null while eviction is off. */
+  get evictable(): Evictable | null {
+    return this.#evictable
+  }
+
+  /** The part of `bytes` that cannot be evicted. It is an estimate while items are being counted. */
+  get keptBytes(): number {
+    if (!this.#evictable) return this.#bytes
+    const { bytes, countedHashes } = this.#evictable
+    return Math.max(0, this.#bytes - Math.round(bytes * (HASHES / countedHashes)))
   }
 
   /** The part of `bytes` that counts toward `SMALL_BYTES_MAX`. */
@@ -117,7 +151,7 @@ export class ItemStore {
     const location = this.#index.get(this.#key)
     if (location === 0) return undefined
     const item = this.#arena.stored(location)
-    if (nowS !== undefined) this.#arena.noteAccess(location, nowS)
+    if (nowS !== undefined) this.#noteRead(location, nowS)
     return item
   }
 
@@ -127,7 +161,7 @@ export class ItemStore {
     const location = this.#index.get(this.#key)
     if (location === 0) return null
     this.#arena.find(location, this.#found)
-    this.#arena.noteAccess(location, nowS)
+    this.#noteRead(location, nowS)
     return this.#found
   }
 
@@ -183,19 +217,87 @@ export class ItemStore {
     this.#count = 0
     this.#expiringCount = 0
     this.#bytes = 0
+    this.expiryBounds.clear()
+    if (this.#evictable) this.#startCounting(this.#evictable.lists)
   }
 
   /** Removes the items in one slice of the hash space that have expired by `timeMs`. */
   sweep(slice: number, timeMs: number): void {
-    const first = slice * SLICE_WIDTH
-    let sweptBytes = 0
-    this.#index.sweep(first, first + SLICE_WIDTH - 1, (location) => {
+    this.sweepBuckets(slice * SLICE_BUCKETS, SLICE_BUCKETS, timeMs)
+  }
+
+  /** Like `sweep`, for `count` buckets. The last bucket is followed by the first. */
+  sweepBuckets(first: number, count: number, timeMs: number): void {
+    const bytesBefore = this.#bytes
+    for (let step = 0; step < count; step++) {
+      const bucket = (first + step) % BUCKETS
+      if (this.expiryBounds.isDue(bucket, timeMs)) this.#sweepBucket(bucket, timeMs)
+    }
+    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#index)
+  }
+
+  /**
+   * Reports the items that sweeping this bucket would remove, with their sizes.
+   * @returns how many items it examined.
+   */
+  findExpired(
+    bucket: number,
+    timeMs: number,
+    onExpired: (found: FoundItem, bytes: number) => void,
+  ): number {
+    let count = 0
+    let earliestMs = Number.POSITIVE_INFINITY
+    this.#index.forEachIn(rangeOfBucket(bucket), (location) => {
       const expiresAtMs = this.#arena.expiresAtMs(location)
-      if (expiresAtMs === 0 || expiresAtMs > timeMs) return false
-      sweptBytes += this.#forget(location)
-      return true
+      count++
+      if (expiresAtMs !== 0) earliestMs = Math.min(earliestMs, expiresAtMs)
+      if (!isExpired(expiresAtMs, timeMs)) return
+      this.#arena.find(location, this.#found)
+      onExpired(this.#found, this.#arena.sizeAt(location) + INDEX_BYTES)
     })
-    this.#arena.clean(Math.min(sweptBytes, SWEEP_CLEAN_BYTES), this.#index)
+    this.expiryBounds.set(bucket, earliestMs)
+    return count
+  }
+
+  /** Applies the eviction settings. If they have changed, all items have to be counted again. */
+  setEviction(lists: EvictionLists | undefined): void {
+    if (!isEvicting(lists)) this.#evictable = null
+    else if (!this.#evictable?.hasLists(lists)) this.#startCounting(lists)
+  }
+
+  /** Takes one step in counting the evictable items, if `evictable.isCounting`. */
+  countEvictable(): void {
+    const evictable = this.#evictable
+    if (!evictable?.isCounting) return
+    const first = evictable.countedHashes
+    const width = Math.ceil(HASHES * Math.min(1, COUNTED_AT_ONCE / this.#count))
+    evictable.countedHashes = Math.min(HASHES, first + width)
+    this.#index.forEachIn([first, evictable.countedHashes - 1], (location, hash) => {
+      this.#pointKeyAt(location, hash)
+      evictable.change(this.#key, 0, this.#evictableBytesAt(location))
+    })
+  }
+
+  /** An evictable item with this hash. The result is valid only until the next call or change. */
+  findEvictable(hash: number): FoundItem | null {
+    const location = this.#index.findByHash(hash, (each) => {
+      this.#pointKeyAt(each, hash)
+      return this.#evictableBytesAt(each) > 0
+    })
+    return location === 0 ? null : this.#found
+  }
+
+  /** Removes the item, unless it has changed since it was chosen or is no longer evictable. */
+  evict({ key, casUnique, expiresAtMs }: Victim, timeMs: number): void {
+    const found = this.#found
+    this.#key.is(key)
+    const location = this.#index.get(this.#key)
+    if (location === 0 || this.#evictableBytesAt(location) === 0) return
+    this.#arena.find(location, found)
+    if (found.casUnique !== casUnique || found.expiresAtMs !== expiresAtMs) return
+    this.#index.delete(this.#key)
+    const cause = isExpired(expiresAtMs, timeMs) ? 'expired' : 'evicted'
+    this.#arena.clean(this.#reclaim(location, cause), this.#index)
   }
 
   /** All items, in no particular order; valid only until the next change. */
@@ -243,6 +345,10 @@ export class ItemStore {
     const size = recordBytes(key.length, end - start)
     let changedBytes = size
     const before = this.#index.get(key)
+    if (this.#evictable) {
+      const after = this.#evictable.allows(key, fields.marks) ? size + INDEX_BYTES : 0
+      this.#evictable.change(key, this.#evictableBytesAt(before), after)
+    }
     if (before !== 0 && this.#arena.mayRewrite(before, key.length, end - start)) {
       if (this.#arena.expiresAtMs(before) !== 0) this.#expiringCount--
       this.#arena.rewrite(before, fields, value, start, end)
@@ -252,7 +358,10 @@ export class ItemStore {
       this.#bytes += size + INDEX_BYTES
       if (before !== 0) changedBytes = Math.max(size, this.#forget(before))
     }
-    if (fields.expiresAtMs !== 0) this.#expiringCount++
+    if (fields.expiresAtMs !== 0) {
+      this.#expiringCount++
+      this.expiryBounds.add(key.hash, fields.expiresAtMs)
+    }
     this.#arena.clean(changedBytes, this.#index)
   }
 
@@ -260,8 +369,61 @@ export class ItemStore {
     const location = this.#index.delete(this.#key)
     if (location === 0) return null
     const expiresAtMs = this.#arena.expiresAtMs(location)
+    this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
     this.#arena.clean(this.#forget(location), this.#index)
     return expiresAtMs
+  }
+
+  #sweepBucket(bucket: number, timeMs: number): void {
+    const [first, last] = rangeOfBucket(bucket)
+    let earliestMs = Number.POSITIVE_INFINITY
+    this.#index.sweep(first, last, (location, hash) => {
+      const expiresAtMs = this.#arena.expiresAtMs(location)
+      if (isExpired(expiresAtMs, timeMs)) {
+        this.#pointKeyAt(location, hash)
+        this.#reclaim(location, 'expired')
+        return true
+      }
+      if (expiresAtMs !== 0) earliestMs = Math.min(earliestMs, expiresAtMs)
+      return false
+    })
+    this.expiryBounds.set(bucket, earliestMs)
+  }
+
+  /**
+   * Releases the item of the current key, which a sweep or an eviction removes from the index. All
+   * removals of single items that no command asked for pass through here.
+   * @returns the size of its record.
+   */
+  #reclaim(location: number, cause: 'expired' | 'evicted'): number {
+    const isUnfetched = this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
+    this.removals[cause]++
+    if (cause === 'evicted' && isUnfetched) this.removals.evictedUnfetched++
+    return this.#forget(location)
+  }
+
+  #startCounting(lists: EvictionLists): void {
+    this.#evictable = new Evictable(lists)
+    this.countEvictable()
+  }
+
+  /** The size of the current key's item, which is at `location`; 0 if absent or not evictable. */
+  #evictableBytesAt(location: number): number {
+    if (location === 0 || !this.#evictable?.allows(this.#key, this.#arena.marks(location))) return 0
+    return this.#arena.sizeAt(location) + INDEX_BYTES
+  }
+
+  /** Makes this item the current key and result. */
+  #pointKeyAt(location: number, hash: number): void {
+    const found = this.#found
+    this.#arena.find(location, found)
+    if (found.largeKey !== null) this.#key.is(found.largeKey)
+    else this.#key.pointAt(found.bytes, found.keyStart, found.valueStart, hash)
+  }
+
+  #noteRead(location: number, nowS: number): void {
+    this.#arena.noteAccess(location, nowS)
+    this.#evictable?.policy.read(this.#key.hash)
   }
 
   /** Releases an item that was removed from the index. @returns the size of its record. */

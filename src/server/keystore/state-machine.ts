@@ -27,6 +27,7 @@ import {
   WIPED_MAX,
 } from '../../protocol/commands/migration-lines.ts'
 import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
+import { bucketsIn, victimsIn } from '../../protocol/commands/removal-lines.ts'
 import {
   isOnceAt,
   isOpen,
@@ -49,6 +50,7 @@ import { type FoundItem, type Item, STALE, type StoredItem } from './arena.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
 import { type GetResult, getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
+import { BUCKETS } from './expiry-bounds.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { type Outcome, Sessions } from './sessions.ts'
 
@@ -93,6 +95,11 @@ export interface Flushes {
 
 /** Maximum slices swept per entry. Skipped slices are swept in the next cycle. */
 const SWEEPS_MAX = 2
+/** Since protocol 11, a bucket is swept every millisecond, plus one for each this many items. */
+const SWEEP_ITEMS_PER_MS = 2 ** 19
+const BUCKET_MS_MAX = 64
+/** The most log time that one entry makes up for. */
+const SWEEP_MS_MAX = 1_500
 
 /** Entries that Raft itself appends. They contain no commands. */
 const RAFT_VERBS = ['noop', 'time', 'config']
@@ -394,6 +401,12 @@ export class StateMachine {
         return OK
       case 'load':
         return this.#applyLoad(command)
+      case 'evict':
+        for (const victim of victimsIn(command)) this.#items.evict(victim, this.#timeMs)
+        return OK
+      case 'sweep':
+        for (const bucket of bucketsIn(command)) this.#items.sweepBuckets(bucket, 1, this.#timeMs)
+        return OK
       case 'open':
         return this.#applyOpen(command, place)
     }
@@ -674,6 +687,7 @@ export class StateMachine {
     this.#configIndex = index
     this.#itemSizeMax = config.itemSizeMax ?? ITEM_SIZE_MAX
     this.#hasGroups = mayGroup(config)
+    this.#items.setEviction(config.eviction)
     const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
     this.#firstPlace = firstPlace
     // A flush pending since before sharding needs a number, so that it applies to migrated keys.
@@ -685,11 +699,12 @@ export class StateMachine {
   }
 
   /**
-   * Advances log time. Expired items are hidden immediately and removed later: each second sweeps
-   * one slice of the hash space. The slices depend only on the old and new log time, so a replica
+   * Advances log time. Expired items are hidden immediately and removed later, by sweeps that cycle
+   * through the hash space. What is swept depends only on replicated state, so a replica
    * restored from a keystore file behaves exactly like the one that wrote it.
    */
   #advanceTime(timeMs: number): void {
+    const fromMs = this.#timeMs
     const fromSecond = this.#timeS
     this.sessions.pass(timeMs - this.#timeMs)
     const toSecond = Math.floor(timeMs / 1000)
@@ -700,9 +715,19 @@ export class StateMachine {
     }
     if (toSecond !== fromSecond) this.sessions.expire()
     if (!this.#items.hasExpiring) return
+    if (configProtocol(this.#config) >= SINCE.eviction) return this.#sweepSince(fromMs)
     const first = Math.max(fromSecond + 1, toSecond - SWEEPS_MAX + 1)
     for (let second = first; second <= toSecond; second++) {
       this.#items.sweep(second % SLICES, timeMs)
     }
+  }
+
+  #sweepSince(fromMs: number): void {
+    const items = this.#items
+    const toMs = this.#timeMs
+    const bucketMs = Math.min(1 + Math.floor(items.count / SWEEP_ITEMS_PER_MS), BUCKET_MS_MAX)
+    const first = Math.floor(Math.max(fromMs, toMs - SWEEP_MS_MAX) / bucketMs)
+    const count = Math.floor(toMs / bucketMs) - first
+    if (count > 0) items.sweepBuckets(first % BUCKETS, count, toMs)
   }
 }

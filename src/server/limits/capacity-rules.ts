@@ -10,7 +10,7 @@
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
-import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
+import { specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 
@@ -114,6 +114,8 @@ interface EntryLike {
 
 /** Commands that modify no item. */
 const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
+/** A leader's own lines that remove items. */
+const REMOVALS = ['wipe', 'evict', 'sweep']
 
 /**
  * Whether a follower accepts these entries; if not, it treats them as lost in transit. Entries
@@ -152,7 +154,7 @@ export function lacksQuorum(voters: readonly VoterRoom[], rooms: readonly Room[]
 
 /** Whether the command removes items, which shrinks later snapshots and the log. */
 export function makesRoom(command: Buffer): boolean {
-  return specAt(command)?.effect === 'removes' || hasVerb(command, 'wipe')
+  return specAt(command)?.effect === 'removes' || REMOVALS.includes(verbAt(command))
 }
 
 // ---------------------------------------------------------------- memory
@@ -168,9 +170,14 @@ export interface Memory {
   readonly valueBytes: (key: string) => number | undefined
 }
 
-/** Whether `count` commands are certain to fit, judging only by their length. */
+/** The most memory that `count` commands can add, judging only by their length. */
+export function costBound(commands: Buffer, count: number): number {
+  return itemBytes(commands.length, 0) + (count - 1) * itemBytes(0, 0)
+}
+
+/** Whether `count` commands are certain to fit. */
 export function definitelyFit(commands: Buffer, count: number, roomBytes: number): boolean {
-  return itemBytes(commands.length, 0) + (count - 1) * itemBytes(0, 0) <= roomBytes
+  return costBound(commands, count) <= roomBytes
 }
 
 /**

@@ -14,6 +14,7 @@ import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
 import { isRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
   type Check,
+  countWithin,
   hasShape,
   isBoolean,
   isCount,
@@ -33,7 +34,7 @@ import { coalesce, type LogEntry, type RecordReader } from '../log/record.ts'
 import type { Append } from '../raft/types.ts'
 import { VERDICTS } from './duplicates.ts'
 import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
-import { ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
+import { ACCESSED_MAX, ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
 import { decodeOutcome } from './peer-outcomes.ts'
 import { isShardStateOrNull } from './shard-state-shape.ts'
 
@@ -81,6 +82,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
   voteResp: { term: isCount, granted: isBoolean, wallMs: isCount, clockMs: optional(isCount) },
   heartbeat: { term: isCount, commitIndex: isCount, round: isCount },
   heartbeatResp: { term: isCount, round: isCount, busy: optional(oneOf('receiving', 'writing')) },
+  accessed: { hashes: listOf(countWithin(0, 2 ** 32 - 1), ACCESSED_MAX) },
   stopping: {},
   stoppingResp: { mayStop: isBoolean },
   condition: {

@@ -278,6 +278,17 @@ export interface ShardGossip {
   readonly eviction?: EvictionSettings | undefined
 }
 
+/** The most hashes in an `Accessed` message, so that it fits in one packet. */
+export const ACCESSED_MAX = 100
+
+/** Hashes of evictable keys that were read at the sender, for the other members' rankings. */
+export interface Accessed {
+  readonly type: 'accessed'
+  readonly from: ServerId
+  readonly to: ServerId
+  readonly hashes: readonly number[]
+}
+
 /** From the leader to a server that was removed on request and must now stop. */
 export interface Leave {
   readonly type: 'leave'
@@ -420,6 +431,7 @@ export type PeerMessage =
   | Pull
   | PullResp
   | ShardGossip
+  | Accessed
   | Leave
   | Stopping
   | StoppingResp

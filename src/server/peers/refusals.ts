@@ -40,6 +40,13 @@ export function lackOutcome(lacks: Lack): WriteOutcome {
   return { kind: 'notStored', why, lacks }
 }
 
+/** The outcome of a write that lacks memory although eviction is on. */
+export const NOTHING_TO_EVICT: WriteOutcome = {
+  kind: 'notStored',
+  why: `${NO_MEMORY.message}: the remaining items cannot be evicted`,
+  lacks: 'memory',
+}
+
 export function refusalText(refusal: Refusal['refused']): string {
   switch (refusal) {
     case 'tooFewVoters':

@@ -14,12 +14,19 @@ import {
   VOID,
 } from '../../protocol/commands/session-lines.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
-import { DEFAULT_LIMITS, definitelyFit, lacksMemory, makesRoom } from '../limits/capacity-rules.ts'
+import {
+  costBound,
+  DEFAULT_LIMITS,
+  definitelyFit,
+  lacksMemory,
+  makesRoom,
+} from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { Lack, WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-messages.ts'
 import {
   lackOutcome,
   MOVED_OUTCOME,
+  NOTHING_TO_EVICT,
   WHY_OLDER,
   WHY_RECOVERING,
   WHY_UNAWARE,
@@ -29,21 +36,35 @@ import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId } from '../raft/types.ts'
 import type { ProposedRun } from '../requests/forward-server.ts'
+import type { Proposals } from '../requests/proposals.ts'
 import type { Parts } from './parts.ts'
+import { type Fit, Reclaimer } from './reclaimer.ts'
+
+/** The write has to wait, and is sent again. */
+const BUSY: Refusal = { refused: 'busy' }
 
 export class Proposer {
   /** The memory limit for items. */
   memoryLimitBytes: number
   readonly #parts: Parts
-  readonly #proposedCount: () => number
+  readonly #proposals: () => Proposals
   readonly #raft: Raft<LogEntry>
+  readonly #reclaimer: Reclaimer
+  /** The most memory that the commands accepted so far by `proposeRun` can take. */
+  #runBytes = 0
 
-  /** @param proposedCount Returns how many proposed commands have no outcome yet. */
-  constructor(parts: Parts, proposedCount: () => number) {
+  constructor(parts: Parts, proposals: () => Proposals) {
     this.memoryLimitBytes = (parts.options.limits ?? DEFAULT_LIMITS).memoryBytes
-    this.#proposedCount = proposedCount
+    this.#proposals = proposals
     this.#parts = parts
     this.#raft = parts.raft
+    this.#reclaimer = new Reclaimer(parts, (command) => {
+      const id = parts.raft.propose({ kind: 'command', command })
+      if ('refused' in id) return null
+      proposals().track(id, { count: 1 })
+      parts.wake()
+      return id
+    })
   }
 
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
@@ -51,30 +72,34 @@ export class Proposer {
     const { raft, clocks } = this.#parts
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (!this.hasRoomFor(commands, count) || this.#isThrottled()) return null
+    if (this.#isThrottled() || this.#fitOf(commands, count) !== 'now') return null
     const id = raft.propose({ kind: 'command', command: commands, count })
     return 'refused' in id ? null : id
   }
 
   propose(command: Buffer, epoch?: number): EntryId | Refusal | WriteOutcome {
     const ready = this.#prepare(command, epoch)
-    if ('kind' in ready) return ready
+    if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
-    if (this.#isThrottled()) return { refused: 'busy' }
+    if (this.#isThrottled()) return BUSY
     return this.#raft.propose({ kind: 'command', command: ready })
   }
 
   /** Proposes a forwarded batch as one entry. A refused command is replaced by `void`. */
   proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun {
-    if (this.#isThrottled()) return { id: { refused: 'busy' }, refusals: [] }
+    if (this.#isThrottled()) return { id: BUSY, refusals: [] }
     const parts: Buffer[] = [Buffer.from(runLine(run))]
     const refusals: (WriteOutcome | null)[] = []
     for (const command of commands) {
       const ready = this.#prepare(command, epoch)
+      if ('refused' in ready) break
       const isRefused = 'kind' in ready
       parts.push(isRefused ? VOID : ready)
       refusals.push(isRefused ? ready : null)
+      if (!isRefused) this.#runBytes += costBound(ready, 1)
     }
+    this.#runBytes = 0
+    if (refusals.length < commands.length) return { id: BUSY, refusals: [] }
     const command = Buffer.concat(parts)
     const count = Math.max(1, commands.length)
     return { id: this.#raft.propose({ kind: 'command', command, count }), refusals }
@@ -90,7 +115,7 @@ export class Proposer {
    * @param epoch The version of the shard's hash ranges that the sender knew.
    * @returns the command to log, or the reason to refuse it.
    */
-  #prepare(command: Buffer, epoch = Number.POSITIVE_INFINITY): Buffer | WriteOutcome {
+  #prepare(command: Buffer, epoch = Number.POSITIVE_INFINITY): Buffer | WriteOutcome | Refusal {
     const spoken = configProtocol(this.#raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
       return { kind: 'notStored', why: WHY_OLDER }
@@ -119,36 +144,56 @@ export class Proposer {
     }
     const timed = this.#parts.clocks.byLogTime(command)
     // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
-    const lacks = this.#raft.isTransferringLeadership ? null : this.#lackFor(timed)
-    return lacks ? lackOutcome(lacks) : timed
+    return this.#raft.isTransferringLeadership ? timed : (this.#lackFor(timed) ?? timed)
   }
 
   /** Prepares an idempotent write. A duplicate of an applied write needs no space. */
-  #prepareOnce(bytes: Buffer, epoch: number): Buffer | WriteOutcome {
+  #prepareOnce(bytes: Buffer, epoch: number): Buffer | WriteOutcome | Refusal {
     if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
     const once = readOnce(bytes, 0)
     if (this.#parts.machine.sessions.isApplied(once)) return bytes
     const ready = this.#prepare(bytes.subarray(once.end), epoch)
-    return 'kind' in ready ? ready : Buffer.concat([bytes.subarray(0, once.end), ready])
+    return Buffer.isBuffer(ready) ? Buffer.concat([bytes.subarray(0, once.end), ready]) : ready
   }
 
-  /** Returns the resource that is too low for this command; null if it may be proposed. */
-  #lackFor(command: Buffer): Lack | null {
-    if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return 'disk'
+  /** Frees memory for this command if necessary. Returns null if it may be proposed. */
+  #lackFor(command: Buffer): WriteOutcome | Refusal | null {
+    if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return lackOutcome('disk')
     const freeBytes = this.#freeBytes
     if (definitelyFit(command, 1, freeBytes)) return null
     const { machine } = this.#parts
     const isLacking = lacksMemory(command, {
       roomBytes: freeBytes,
       isAnyInFlight: this.#inFlightBytes > 0,
-      valueBytes: (key) => machine.get(key)?.value.length,
+      valueBytes: (key) => machine.look(key)?.value.length,
     })
-    return isLacking ? 'memory' : null
+    if (!isLacking) return null
+    const fit = this.#fitOf(command, 1)
+    if (fit !== 'never') return fit === 'now' ? null : BUSY
+    return machine.items.evictable ? NOTHING_TO_EVICT : lackOutcome('memory')
   }
 
-  /** Whether there is enough memory and disk space for these plain sets, whatever they replace. */
-  hasRoomFor(sets: Buffer, count: number): boolean {
-    return !this.#lacksDisk && definitelyFit(sets, count, this.#freeBytes)
+  /**
+   * Frees memory for items from another shard, and returns whether they may be imported. An import
+   * cannot wait for the entries in flight, so it may exceed the limit by their size.
+   */
+  hasRoomFor(loads: Buffer, count: number): boolean {
+    return this.#fitOf(loads, count) !== 'never'
+  }
+
+  /** Evicts while the items exceed the limit. The leader calls it in each turn. */
+  trim(): void {
+    const excessBytes = this.#parts.machine.items.bytes - this.#limitBytes
+    if (excessBytes > 0 && this.#mayMakeRoom) this.#reclaimer.trim(excessBytes)
+  }
+
+  /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */
+  #fitOf(commands: Buffer, count: number): Fit {
+    if (this.#lacksDisk) return 'never'
+    const costBytes = costBound(commands, count)
+    const freeBytes = this.#freeBytes
+    if (costBytes <= freeBytes) return 'now'
+    return this.#reclaimer.makeRoom(costBytes, freeBytes, this.#limitBytes - this.#runBytes)
   }
 
   get #lacksDisk(): boolean {
@@ -164,16 +209,21 @@ export class Proposer {
 
   /** The memory left after stored items and in-flight proposals. */
   get #freeBytes(): number {
+    const freeBytes = this.#limitBytes - this.#parts.machine.items.bytes
+    return freeBytes - this.#inFlightBytes + this.#reclaimer.pendingBytes
+  }
+
+  /** The memory limit, or less if the small items would reach their own limit first. */
+  get #limitBytes(): number {
     const { bytes, smallBytes } = this.#parts.machine.items
-    const freeBytes = Math.min(this.memoryLimitBytes - bytes, SMALL_BYTES_MAX - smallBytes)
-    return freeBytes - this.#inFlightBytes
+    return Math.min(this.memoryLimitBytes, SMALL_BYTES_MAX + bytes - smallBytes)
   }
 
   /** The most memory that proposed commands can take once they are applied. */
   get #inFlightBytes(): number {
     const { raft, machine } = this.#parts
     // The records include keys and values. Each command may also create an item, at a fixed cost.
-    const commandCount = this.#proposedCount() + raft.log.lastIndex - machine.appliedIndex
-    return raft.unappliedBytes + commandCount * itemBytes(0, 0)
+    const commandCount = this.#proposals().count + raft.log.lastIndex - machine.appliedIndex
+    return raft.unappliedBytes + commandCount * itemBytes(0, 0) + this.#runBytes
   }
 }

@@ -20,6 +20,7 @@ import { type Reader, Reads } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { adoptSnapshot } from '../snapshots/restore.ts'
+import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
@@ -62,6 +63,7 @@ export class Replica {
   readonly #io: Io
   readonly #parts: Parts
   readonly #maintenance: Maintenance
+  readonly #accessHints: AccessHints
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
@@ -98,8 +100,9 @@ export class Replica {
     this.clocks = parts.clocks
     this.admin = new Admin(parts)
     this.info = new ReplicaInfo(parts)
-    const proposer = new Proposer(parts, () => this.#proposals.count)
+    const proposer = new Proposer(parts, () => this.#proposals)
     this.#maintenance = new Maintenance(parts)
+    this.#accessHints = new AccessHints(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({ timers: io.timers, nowMs: () => this.#nowMs, wake })
     const forwarder = new Forwarder({
@@ -264,6 +267,8 @@ export class Replica {
       case 'pullResp':
       case 'shards':
         break
+      case 'accessed':
+        return this.#accessHints.receive(message.hashes)
       case 'leave':
         this.#options.onLeave()
         break
@@ -391,6 +396,7 @@ export class Replica {
       const tickMs = this.#nowMs
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
+      if (this.machine.items.evictable) this.#maintainEviction(tickMs)
       const nowMs = this.#nowMs
       this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)
@@ -446,6 +452,15 @@ export class Replica {
       this.#wake()
     }
     this.#arm()
+  }
+
+  #maintainEviction(nowMs: number): void {
+    const { items } = this.machine
+    this.#accessHints.sendDue(nowMs)
+    if (items.evictable?.isCounting) {
+      items.countEvictable()
+      this.#wake()
+    } else if (this.raft.role === 'leader') this.proposer.trim()
   }
 
   /**

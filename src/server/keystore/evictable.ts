@@ -1,0 +1,64 @@
+/**
+ * Which items may be evicted, how much memory they take, and their ranking. It exists only while
+ * eviction is on. After the settings change, the stored items are counted gradually, in hash order.
+ */
+import { type EvictionLists, prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
+import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { PINNED } from './arena.ts'
+import { EvictionPolicy } from './eviction-policy.ts'
+import type { ItemKey } from './item-key.ts'
+
+export class Evictable {
+  readonly lists: EvictionLists
+  readonly policy = new EvictionPolicy()
+  /** The size of the evictable items that have been counted. */
+  bytes = 0
+  /** Items with lower hashes have been counted. */
+  countedHashes = 0
+  readonly #evict: readonly string[]
+  readonly #keep: readonly string[]
+
+  constructor(lists: EvictionLists) {
+    this.lists = lists
+    this.#evict = prefixesOf(lists.evict)
+    this.#keep = prefixesOf(lists.keep)
+  }
+
+  get isCounting(): boolean {
+    return this.countedHashes < HASHES
+  }
+
+  hasLists({ evict, keep }: EvictionLists): boolean {
+    const { lists } = this
+    return evict.join(' ') === lists.evict.join(' ') && keep.join(' ') === lists.keep.join(' ')
+  }
+
+  /** Whether an item with this key and these state bits may be evicted. */
+  allows(key: ItemKey, marks: number): boolean {
+    return (marks & PINNED) === 0 && hasPrefix(key, this.#evict) && !hasPrefix(key, this.#keep)
+  }
+
+  /**
+   * Accounts for a change of the item under `key`.
+   * @param before Its size before the change; 0 if it was absent or not evictable. Likewise `after`.
+   * @returns whether it stopped being evictable without ever having been read.
+   */
+  change({ hash }: ItemKey, before: number, after: number): boolean {
+    if (hash >= this.countedHashes || before + after === 0) return false
+    this.bytes += after - before
+    if (after === 0) return !this.policy.remove(hash)
+    if (before === 0) this.policy.add(hash)
+    else this.policy.written(hash)
+    return false
+  }
+}
+
+function hasPrefix({ bytes, start, length }: ItemKey, prefixes: readonly string[]): boolean {
+  for (const prefix of prefixes) {
+    if (prefix.length > length) continue
+    let at = 0
+    while (at < prefix.length && bytes[start + at] === prefix.charCodeAt(at)) at++
+    if (at === prefix.length) return true
+  }
+  return false
+}

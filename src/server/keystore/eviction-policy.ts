@@ -1,0 +1,204 @@
+/**
+ * Ranks the evictable items, by key hash. This is advice and is not replicated: every server keeps
+ * its own table, so that any of them can choose victims as the leader.
+ *
+ * An item's rank is the time of its last use plus a bonus for each read, so items that were never
+ * read go first, as in S3-FIFO. A removed item leaves a ghost entry for a while; if its key returns,
+ * it keeps its read count. The victim is the lowest of the next few entries under a clock hand.
+ * Kept items have no entries, so their number does not affect the cost.
+ *
+ * Time is counted in turnovers: one passes while as many items are added as the table has. That
+ * suits any request rate and does not depend on a server's clock. The constants were tuned on the
+ * workloads of `npm run bench:cache`.
+ */
+
+/** Clock ticks per turnover. */
+const TURNOVER = 1024
+/** Reads within this time of the last use count as one. This also limits the access hints. */
+const BURST = TURNOVER / 32
+const FIRST_READ_BONUS = TURNOVER
+const READ_BONUS = (3 / 4) * TURNOVER
+const GHOST_LIFETIME = TURNOVER
+const SAMPLE_SIZE = 16
+/** Further hints are dropped until the collected ones have been taken. */
+const HINTS_MAX = 4096
+
+/** The table is split by the upper hash bits, so that resizing a part takes little time. */
+const PART_BITS = 8
+const PART_HASHES = 2 ** (32 - PART_BITS)
+const SLOTS_MIN = 8
+const LOAD_AFTER_RESIZE = 0.6
+const LOAD_MAX = 0.8
+/** A part shrinks once it has this many slots per live entry. */
+const SPARSE = 16
+
+/** A slot is a hash and a word: time of last use or of removal | read count | flags; 0 if empty. */
+const LIVE = 1
+const GHOST = 2
+const FETCHED = 4
+const READS_SHIFT = 3
+const READS_MAX = 7
+const TIME_SHIFT = 6
+const TIME_MASK = 2 ** (32 - TIME_SHIFT) - 1
+
+interface Part {
+  slots: Uint32Array
+  liveCount: number
+  /** Live and ghost entries. */
+  usedCount: number
+}
+
+export class EvictionPolicy {
+  readonly #parts = Array.from({ length: 2 ** PART_BITS }, (): Part => {
+    return { slots: new Uint32Array(2 * SLOTS_MIN), liveCount: 0, usedCount: 0 }
+  })
+  #liveCount = 0
+  #clock = 0
+  /** `#clock` as stored in a word. */
+  #now = 0
+  #handPart = 0
+  #handSlot = 0
+  #hints: number[] = []
+
+  /** Adds an item. Items with the same hash have one entry each. */
+  add(hash: number): void {
+    const part = this.#partOf(hash)
+    this.#clock = (this.#clock + TURNOVER / ++this.#liveCount) % (TIME_MASK + 1)
+    this.#now = Math.floor(this.#clock)
+    if (part.usedCount + 1 > (LOAD_MAX * part.slots.length) / 2) this.#resize(part)
+    const { slots } = part
+    const slot = find(slots, hash, GHOST)
+    const ghost = slots[slot + 1] as number
+    const isRemembered = ghost !== 0 && this.#ageOf(ghost) < GHOST_LIFETIME
+    slots[slot] = hash
+    slots[slot + 1] = this.#word(isRemembered ? readsOf(ghost) + 1 : 0, LIVE)
+    part.liveCount++
+    if (ghost === 0) part.usedCount++
+  }
+
+  /** Removes an item that was added. @returns whether it was read at any server. */
+  remove(hash: number): boolean {
+    const part = this.#partOf(hash)
+    const { slots } = part
+    const slot = find(slots, hash, LIVE)
+    const word = slots[slot + 1] as number
+    slots[slot + 1] = this.#word(readsOf(word), GHOST)
+    this.#liveCount--
+    if (SPARSE * (--part.liveCount + 1) < slots.length / 2) this.#resize(part)
+    return (word & FETCHED) !== 0
+  }
+
+  /** Records that an item which was added has been changed. */
+  written(hash: number): void {
+    const { slots } = this.#partOf(hash)
+    const slot = find(slots, hash, LIVE)
+    const word = slots[slot + 1] as number
+    // The next read counts again, but at most once per burst.
+    if (this.#ageOf(word) >= BURST) slots[slot + 1] = this.#word(readsOf(word), LIVE)
+  }
+
+  /** Records a read at this server. If it counts, it becomes a hint for the others. */
+  read(hash: number): void {
+    if (this.readElsewhere(hash) && this.#hints.length < HINTS_MAX) this.#hints.push(hash)
+  }
+
+  /** Records a read of any key. @returns whether that changed a rank. */
+  readElsewhere(hash: number): boolean {
+    const { slots } = this.#partOf(hash)
+    const slot = find(slots, hash, LIVE)
+    const word = slots[slot + 1] as number
+    if (word === 0 || ((word & FETCHED) !== 0 && this.#ageOf(word) < BURST)) return false
+    slots[slot + 1] = this.#word(readsOf(word) + 1, LIVE | FETCHED)
+    return true
+  }
+
+  get hintCount(): number {
+    return this.#hints.length
+  }
+
+  /** Returns the hashes of the reads that counted since the last call. */
+  takeHints(): number[] {
+    const hints = this.#hints
+    this.#hints = []
+    return hints
+  }
+
+  /**
+   * Returns the hash of the next item to evict; null if there is none.
+   * @param chosen Hashes to skip, because their removal has been proposed. They are signed, as in
+   *   `hash | 0`, which V8 stores without allocating.
+   */
+  chooseVictim(chosen: ReadonlySet<number>): number | null {
+    let victim: number | null = null
+    let highest = Number.NEGATIVE_INFINITY
+    if (chosen.size >= this.#liveCount) return null
+    for (let seen = 0; seen < this.#liveCount && (seen < SAMPLE_SIZE || victim === null); ) {
+      const { slots, liveCount } = this.#parts[this.#handPart] as Part
+      if (liveCount === 0 || this.#handSlot >= slots.length) {
+        this.#handPart = (this.#handPart + 1) % this.#parts.length
+        this.#handSlot = 0
+        continue
+      }
+      const slot = this.#handSlot
+      const word = slots[slot + 1] as number
+      this.#handSlot += 2
+      if ((word & LIVE) === 0) continue
+      seen++
+      const reads = readsOf(word)
+      const bonus = reads === 0 ? 0 : FIRST_READ_BONUS + (reads - 1) * READ_BONUS
+      const idle = this.#ageOf(word) - bonus
+      if (idle <= highest || chosen.has((slots[slot] as number) | 0)) continue
+      highest = idle
+      victim = slots[slot] as number
+    }
+    return victim
+  }
+
+  #partOf(hash: number): Part {
+    return this.#parts[hash >>> (32 - PART_BITS)] as Part
+  }
+
+  #word(reads: number, flags: number): number {
+    return (this.#now << TIME_SHIFT) | (Math.min(reads, READS_MAX) << READS_SHIFT) | flags
+  }
+
+  #ageOf(word: number): number {
+    return (this.#now - (word >>> TIME_SHIFT)) & TIME_MASK
+  }
+
+  /** Rehashes a part. It keeps recent ghosts, but few more than it has live entries. */
+  #resize(part: Part): void {
+    const { slots, liveCount } = part
+    let ghostCount = 0
+    for (let slot = 1; slot < slots.length; slot += 2) {
+      const word = slots[slot] as number
+      if ((word & GHOST) === 0) continue
+      if (ghostCount <= liveCount + 2 && this.#ageOf(word) < GHOST_LIFETIME) ghostCount++
+      else slots[slot] = 0
+    }
+    part.usedCount = liveCount + ghostCount
+    const slotCount = Math.max(SLOTS_MIN, Math.ceil((part.usedCount + 1) / LOAD_AFTER_RESIZE))
+    part.slots = new Uint32Array(2 * slotCount)
+    for (let slot = 0; slot < slots.length; slot += 2) {
+      if (slots[slot + 1] === 0) continue
+      const empty = find(part.slots, slots[slot] as number, 0)
+      part.slots[empty] = slots[slot] as number
+      part.slots[empty + 1] = slots[slot + 1] as number
+    }
+  }
+}
+
+function readsOf(word: number): number {
+  return (word >>> READS_SHIFT) & READS_MAX
+}
+
+/** The offset of the first slot with this hash and flag, or else of the empty slot for the hash. */
+function find(slots: Uint32Array, hash: number, flag: number): number {
+  const { length } = slots
+  let slot = 2 * Math.floor(((hash & (PART_HASHES - 1)) / PART_HASHES) * (length / 2))
+  for (;;) {
+    const word = slots[slot + 1] as number
+    if (word === 0 || (slots[slot] === hash && (word & flag) !== 0)) return slot
+    slot = slot + 2 === length ? 0 : slot + 2
+  }
+}

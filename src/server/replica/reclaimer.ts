@@ -1,0 +1,188 @@
+/**
+ * Frees memory on the leader: it logs the removal of expired items, and then of evictable ones.
+ *
+ * The removals precede the write that needs the space in the log, so that write is proposed at once
+ * and their size is credited until they are applied. If a write in flight changes a victim, the
+ * victim stays, and the items exceed the limit until the next eviction.
+ */
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import {
+  evictLine,
+  removeIfExpired,
+  sweepLine,
+  type Victim,
+} from '../../protocol/commands/removal-lines.ts'
+import type { Evictable } from '../keystore/evictable.ts'
+import { isExpired } from '../keystore/expiry.ts'
+import { BUCKETS, bucketOf } from '../keystore/expiry-bounds.ts'
+import { type ItemStore, itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { EntryId } from '../raft/types.ts'
+import type { Parts } from './parts.ts'
+
+/** Whether a write fits: now, once the entries in flight have been applied, or not at all. */
+export type Fit = 'now' | 'soon' | 'never'
+
+/** Extra memory that is freed, so that one log line serves many writes: a share, up to a limit. */
+const AHEAD_SHARE = 1 / 256
+const AHEAD_BYTES_MAX = 64 * 1024
+/** How much is freed at once while the items exceed the limit, for example after it was lowered. */
+const STEP_BYTES = 256 * 1024
+/** The most victims in one log line. */
+const LINE_VICTIMS_MAX = 128
+/** The most items that one search for expired items examines. */
+const EXAMINED_MAX = 32_768
+/** If eviction is possible, the search ends once it has examined this many per expired item. */
+const EXAMINED_PER_EXPIRED = 64
+
+/** A removal that is proposed and not yet applied. */
+interface Pending {
+  readonly id: EntryId
+  readonly bytes: number
+  /** The hashes of its victims or the buckets that it sweeps, and the set that holds them. */
+  readonly members: readonly number[]
+  readonly set: Set<number>
+}
+
+export class Reclaimer {
+  readonly #parts: Parts
+  readonly #propose: (line: Buffer) => EntryId | null
+  readonly #pending: Pending[] = []
+  #pendingBytes = 0
+  readonly #chosen = new Set<number>()
+  readonly #sweeping = new Set<number>()
+  #nextBucket = 0
+
+  /** @param propose Proposes one command; returns null if Raft refuses it. */
+  constructor(parts: Parts, propose: (line: Buffer) => EntryId | null) {
+    this.#parts = parts
+    this.#propose = propose
+  }
+
+  /** The memory that the removals in flight will free. */
+  get pendingBytes(): number {
+    const { raft, machine } = this.#parts
+    for (let first = this.#pending[0]; first; first = this.#pending[0]) {
+      if (first.id.term === raft.term && first.id.index > machine.appliedIndex) break
+      this.#pending.shift()
+      this.#pendingBytes -= first.bytes
+      for (const member of first.members) first.set.delete(member)
+    }
+    return this.#pendingBytes
+  }
+
+  /**
+   * Frees memory for a write. Nothing is evicted for a write that could never fit.
+   * @param freeBytes The free memory, including `pendingBytes`; less than `costBytes`.
+   */
+  makeRoom(costBytes: number, freeBytes: number, limitBytes: number): Fit {
+    const { items } = this.#parts.machine
+    const { evictable } = items
+    const lacking = costBytes - freeBytes
+    const wanted =
+      Math.min(lacking, costBytes + STEP_BYTES) +
+      Math.min(AHEAD_SHARE * limitBytes, AHEAD_BYTES_MAX)
+    const before = this.#pendingBytes
+    const isSwept = this.#sweep(before + wanted, this.#mayFit(items, costBytes, limitBytes))
+    if (this.#pendingBytes - before >= lacking) return 'now'
+    if (!evictable || !this.#mayFit(items, costBytes, limitBytes)) {
+      return isSwept ? 'never' : 'soon'
+    }
+    this.#evict(evictable, before + wanted)
+    // Above the limit, a write that adds no more than was freed for it need not wait.
+    const isFreed = this.#pendingBytes - before >= Math.min(lacking, costBytes)
+    return isFreed && items.smallBytes <= SMALL_BYTES_MAX ? 'now' : 'soon'
+  }
+
+  /** Evicts one step of the memory by which the items exceed the limit. */
+  trim(excessBytes: number): void {
+    const { evictable } = this.#parts.machine.items
+    if (!evictable || this.pendingBytes > 0) return
+    const goal = Math.min(excessBytes, STEP_BYTES)
+    this.#sweep(goal, true)
+    this.#evict(evictable, goal)
+  }
+
+  /** Whether the write could fit once everything evictable is gone. */
+  #mayFit({ evictable, bytes }: ItemStore, costBytes: number, limitBytes: number): boolean {
+    if (!evictable) return false
+    // Kept items that are being swept still count, so the answer is not final until they are gone.
+    const sweptBytes = this.#sweeping.size > 0 ? this.#pendingBytes : 0
+    return evictable.isCounting || bytes - evictable.bytes - sweptBytes + costBytes <= limitBytes
+  }
+
+  /**
+   * Proposes to remove expired items until `pendingBytes` reaches the goal.
+   * @param mayEvict Whether to give up if there are few.
+   * @returns whether none are left.
+   */
+  #sweep(goalBytes: number, mayEvict: boolean): boolean {
+    const { raft, machine } = this.#parts
+    const { items } = machine
+    const timeMs = raft.logTimeMs
+    const buckets: number[] = []
+    const keys = configProtocol(raft.config) < SINCE.eviction ? ([] as string[]) : null
+    let [bytes, examinedCount, expiredCount] = [0, 0, 0]
+    let isSwept = false
+    while (this.#pendingBytes + bytes < goalBytes && examinedCount < EXAMINED_MAX) {
+      if (mayEvict && examinedCount > EXAMINED_PER_EXPIRED * (expiredCount + 1)) break
+      const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, this.#sweeping)
+      isSwept = bucket === null
+      if (bucket === null) break
+      this.#nextBucket = (bucket + 1) % BUCKETS
+      const countBefore = expiredCount
+      examinedCount += items.findExpired(bucket, timeMs, (found, size) => {
+        bytes += size
+        expiredCount++
+        keys?.push(found.key)
+      })
+      if (expiredCount === countBefore) continue
+      buckets.push(bucket)
+      this.#sweeping.add(bucket)
+    }
+    if (buckets.length === 0) return isSwept
+    const lines = keys?.map(removeIfExpired) ?? [sweepLine(buckets)]
+    return this.#log(lines, bytes, buckets, this.#sweeping) && isSwept
+  }
+
+  /** Proposes to evict items until `pendingBytes` reaches the goal or none are left. */
+  #evict({ policy }: Evictable, goalBytes: number): void {
+    const { raft, machine } = this.#parts
+    for (let isAnyLeft = true; isAnyLeft && this.#pendingBytes < goalBytes; ) {
+      const victims: Victim[] = []
+      const hashes: number[] = []
+      let bytes = 0
+      while (hashes.length < LINE_VICTIMS_MAX && this.#pendingBytes + bytes < goalBytes) {
+        const hash = policy.chooseVictim(this.#chosen)
+        const found = hash === null ? null : machine.items.findEvictable(hash)
+        isAnyLeft = found !== null
+        if (hash === null || !found) break
+        const { key, casUnique, expiresAtMs, valueBytes } = found
+        hashes.push(hash | 0)
+        this.#chosen.add(hash | 0)
+        victims.push({ key, casUnique, expiresAtMs })
+        const isCredited =
+          isExpired(expiresAtMs, raft.logTimeMs) && this.#sweeping.has(bucketOf(hash))
+        if (!isCredited) bytes += itemBytes(key.length, valueBytes)
+      }
+      if (victims.length > 0 && !this.#log([evictLine(victims)], bytes, hashes, this.#chosen))
+        return
+    }
+  }
+
+  /** @returns false if Raft refused a line; the members are then released. */
+  #log(lines: readonly Buffer[], freedBytes: number, members: number[], set: Set<number>): boolean {
+    let id: EntryId | null = null
+    let bytes = freedBytes
+    for (const line of lines) {
+      id = this.#propose(line)
+      if (!id) break
+      bytes += itemBytes(line.length, 0) // the proposer counts every command as a new item
+    }
+    if (id) {
+      this.#pending.push({ id, bytes, members, set })
+      this.#pendingBytes += bytes
+    } else for (const member of members) set.delete(member)
+    return id !== null
+  }
+}
