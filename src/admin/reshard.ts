@@ -5,8 +5,6 @@ import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { Cluster } from './cluster.ts'
 import { reshardingStage } from './legacy-status.ts'
 import type { Observation } from './observation.ts'
-import { observe } from './observe.ts'
-import { isMember } from './observed-shard.ts'
 import { overviewOf, shardsOf } from './overview.ts'
 
 /** The approximate migration rate of an idle cluster. */
@@ -16,25 +14,39 @@ const BYTES_PER_SECOND = 15 * 1024 * 1024
 /** How long to wait for reassigned servers to join their new shards. */
 const JOINING_MS = 10_000
 
-/**
- * Returns a function for `waitUntil` that submits a plan, and from then on only watches it: it
- * throws if another command has cancelled or replaced the plan.
- */
-export function planRequest(
-  cluster: Cluster,
-  wanted: number | 'stop',
-): () => Promise<string | null> {
-  let [number, percentMin] = ['0', 100]
-  return async () => {
-    const why = await askFirstShard(cluster, `shard-count ${wanted} ${number}`, (lines) => {
-      number = /^plan (\d+)$/.exec(lines[1] ?? '')?.[1] ?? number
+/** Submits a plan, and from then on only watches it. */
+export class PlanRequest {
+  /** The running servers that the leader counted in its first and in its latest reply. */
+  servers: { readonly before: number; readonly now: number } | null = null
+  readonly #cluster: Cluster
+  readonly #wanted: number | 'stop'
+  #number = '0'
+  #percentMin = 100
+
+  constructor(cluster: Cluster, wanted: number | 'stop') {
+    this.#cluster = cluster
+    this.#wanted = wanted
+  }
+
+  /**
+   * @returns the progress; null once the plan is complete.
+   * @throws RefusedError if the plan is refused, or another command has cancelled or replaced it.
+   */
+  readonly ask = async (): Promise<string | null> => {
+    const request = `shard-count ${this.#wanted} ${this.#number}`
+    const why = await askFirstShard(this.#cluster, request, (lines) => {
+      const [, number, servers] = /^plan (\d+) (\d+)/.exec(lines[1] ?? '') ?? []
+      if (number !== undefined) {
+        this.#number = number
+        this.servers = { before: this.servers?.before ?? Number(servers), now: Number(servers) }
+      }
       return whyNotDone(lines)
     })
     const { percent, stage } = reshardingStage(why ?? '')
     if (percent === null) return why
     // A new leader may have older reports of the other shards.
-    percentMin = Math.min(percentMin, percent)
-    return `${percentMin.toFixed(1)} %${stage}`
+    this.#percentMin = Math.min(this.#percentMin, percent)
+    return `${this.#percentMin.toFixed(1)} %${stage}`
   }
 }
 
@@ -44,12 +56,12 @@ export function stopResharding(
   timeoutMs: number,
   say: (line: string) => void,
 ): Promise<void> {
-  return waitUntil(cluster, planRequest(cluster, 'stop'), timeoutMs, say, true)
+  return waitUntil(cluster, new PlanRequest(cluster, 'stop').ask, timeoutMs, say, true)
 }
 
 /**
- * Resolves when the keys have migrated and reassigned servers are members again. Until then those
- * servers count toward no shard, and the next change would be refused for lack of them.
+ * Resolves when the keys have migrated and the leader counts the reassigned servers again. Until
+ * then, it would refuse the next change for lack of them.
  */
 export async function reshardCluster(
   cluster: Cluster,
@@ -57,14 +69,13 @@ export async function reshardCluster(
   timeoutMs: number,
   say: (line: string) => void,
 ): Promise<void> {
-  const liveCount = async () => {
-    const { members } = overviewOf(await observe(cluster, new Map()))
-    return members.filter((member) => isMember(member) && member.alive === true).length
+  const request = new PlanRequest(cluster, count)
+  await waitUntil(cluster, request.ask, timeoutMs, say, true)
+  const areBack = () => !request.servers || request.servers.now >= request.servers.before
+  const whyNotBack = async () => {
+    if (!areBack()) await request.ask()
+    return areBack() ? null : 'servers are joining their shards'
   }
-  const before = await liveCount().catch(() => 0)
-  await waitUntil(cluster, planRequest(cluster, count), timeoutMs, say, true)
-  const whyNotBack = async () =>
-    (await liveCount()) < before ? 'servers are joining their shards' : null
   await waitUntil(cluster, whyNotBack, JOINING_MS, say).catch(() => {}) // some may have died
 }
 

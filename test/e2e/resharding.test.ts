@@ -2,12 +2,13 @@
  * One shard becomes three, and then two, while clients read, write and count, and servers die one at a time.
  *
  * With LONG=1 there are a million keys, and after them 512 MiB of long values. Then the test prints how long
- * requests took for keys that moved, and for those that stayed.
+ * requests took for keys that moved, and for those that stayed. KEYS sets the size of the run without kills.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { shardOfHash } from '../../src/protocol/cluster/shard-map.ts'
+import { isIn } from '../../src/protocol/cluster/hash-ranges.ts'
+import { layoutOf, plannedRanges } from '../../src/protocol/cluster/layout.ts'
 import { hashOf } from '../../src/protocol/key-hash.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
@@ -25,11 +26,13 @@ interface Plan {
   readonly bytes: readonly [min: number, max: number]
   readonly serverCount: number
   readonly counts: readonly number[]
+  /** Kill no servers, and keep the default request timeout. */
+  readonly isCalm?: boolean
 }
 
-async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<void> {
+async function moveAll({ keyCount, bytes, serverCount, counts, isCalm }: Plan): Promise<void> {
   const servers = Array.from({ length: serverCount }, () => LOOPBACK)
-  const flags = ['--request-timeout', '20000', '--memory-limit', '2g']
+  const flags = ['--memory-limit', '2g', ...(isCalm ? [] : ['--request-timeout', '20000'])]
   const cluster = await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags)
   onTestFinished(() => cluster.stop())
   onTestFailed(() => console.error(cluster.log.slice(-30_000)))
@@ -84,11 +87,15 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     for (const reader of readers) reader.isDisturbed = false
   }
 
+  const ownerOf = (key: string, count: number) => {
+    const shards = plannedRanges(layoutOf(count, counts[0] ?? 1))
+    return shards.findIndex((ranges) => ranges.some((range) => isIn(range, hashOf(key))))
+  }
   let before = 1
   for (const count of counts) {
     for (const reader of readers) {
       reader.isMoving = (key) => {
-        return shardOfHash(hashOf(key), before) !== shardOfHash(hashOf(key), count)
+        return ownerOf(key, before) !== ownerOf(key, count)
       }
     }
     let isDone = false
@@ -102,7 +109,7 @@ async function moveAll({ keyCount, bytes, serverCount, counts }: Plan): Promise<
     while (!isDone) {
       await delay((IS_LONG ? 10_000 : 3_000) * Math.random())
       expect(readers.flatMap(({ faults }) => faults)).toEqual([])
-      if (isDone) break
+      if (isDone || isCalm) continue
       await killOne()
       killCount++
     }
@@ -125,6 +132,11 @@ test('resharding keeps values of 100 bytes', { timeout: 2_400_000 }, () => {
   return IS_LONG
     ? moveAll({ keyCount: 1_000_000, bytes: [100, 100], serverCount: 9, counts: [3, 2] })
     : moveAll({ keyCount: 3_000, bytes: [100, 100], serverCount: 6, counts: [2] })
+})
+
+longTest('no request fails at the default request timeout', { timeout: 2_400_000 }, () => {
+  const keyCount = Number(process.env.KEYS ?? 1_000_000)
+  return moveAll({ keyCount, bytes: [100, 100], serverCount: 9, counts: [3, 2], isCalm: true })
 })
 
 longTest(

@@ -7,7 +7,7 @@ import { changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.t
 import type { Cluster } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
-import { planRequest } from '../../admin/reshard.ts'
+import { PlanRequest } from '../../admin/reshard.ts'
 import { transferLeadership } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
@@ -119,13 +119,13 @@ async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions):
       )
       return `server ${change.server} is out of the cluster`
     case 'stop-move':
-      await waitUntil(cluster, planRequest(cluster, 'stop'), TIMEOUT_MS, quiet)
+      await waitUntil(cluster, new PlanRequest(cluster, 'stop').ask, TIMEOUT_MS, quiet)
       return 'the migration is stopped'
     case 'reshard': {
       // A migration may take hours, so wait only until the plan is committed.
-      const request = planRequest(cluster, change.count)
+      const request = new PlanRequest(cluster, change.count)
       const ask = async () => {
-        const why = await request()
+        const why = await request.ask()
         const { isHeld = true, firsts = [] } = plan() ?? {}
         return !isHeld && firsts.length === change.count ? null : why
       }

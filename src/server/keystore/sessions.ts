@@ -72,6 +72,10 @@ export class Sessions {
   #clientOutcomeCount = 0
   #clientValueBytes = 0
 
+  get clientCount(): number {
+    return this.#clientCount
+  }
+
   get count(): number {
     return this.#sessions.size
   }

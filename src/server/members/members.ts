@@ -164,6 +164,14 @@ export class Members {
     return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
   }
 
+  /** Members whose process runs, although it may be too busy loading data to answer the leader. */
+  get runningCount(): number {
+    const registered = this.#registeredNow().filter(({ silentMs }) => silentMs < SILENT_MS)
+    return this.#raft.config.members.filter(({ id }) => {
+      return this.#healthOf(id).isLive || registered.some((server) => server.id === id)
+    }).length
+  }
+
   /** Members below this version, including those that are down and may return with any version. */
   olderThan(version: number): ServerId[] {
     const members = this.#raft.config.members.filter(({ id }) => {

@@ -317,7 +317,8 @@ export class ClientGateway implements ClientStore {
       isCount ? Number(word) : null,
       Number(plan) || 0,
     )
-    const planLine = plan !== undefined && number !== undefined ? `plan ${number}\r\n` : ''
+    const planLine =
+      plan !== undefined && number !== undefined ? `plan ${number} ${this.#runningCount}\r\n` : ''
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\n${planLine}end\r\n`
   }
 
@@ -334,11 +335,16 @@ export class ClientGateway implements ClientStore {
     const replica = this.replica
     if (!replica) return { isDone: false, why: this.#options.whyNoReplica() }
     const { shards } = this
-    const liveCount = replica.members.liveCount + (shards?.gossip.liveCount ?? 0)
+    const liveCount = this.#runningCount
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
     return reshard({ replica, group, liveCount, ...balancers, shards: views }, wanted, submitted)
+  }
+
+  /** The number of running servers in all shards. */
+  get #runningCount(): number {
+    return (this.replica?.members.runningCount ?? 0) + (this.shards?.gossip.liveCount ?? 0)
   }
 
   setVerbosity(level: number): void {

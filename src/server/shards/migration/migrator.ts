@@ -53,6 +53,8 @@ const ENTRY_BYTES = 16 * 1024
 const DECLINED_MS = 10_000
 /** Grace period for a shortage of servers: a reassigned server is briefly in no shard. */
 const SHORTAGE_MS = 3_000
+/** How long a shard outlives its last key if clients have sessions: the library's default timeout. */
+const SESSIONS_MS = 5_000
 
 export interface MigratorOptions {
   readonly io: Io
@@ -99,6 +101,8 @@ export class Migrator {
   #flushed = 0
   /** When there were last three servers per shard, or when this server became leader. */
   #enoughMs = 0
+  /** When this shard last owned keys, or when this server became leader. */
+  #ownedMs = 0
   /** For each shard that declined a batch, when it may be offered the next one. */
   readonly #declined = new Map<string, number>()
 
@@ -120,6 +124,7 @@ export class Migrator {
       this.#imports.clear()
       this.#flushed = 0
       this.#loggedIndex = 0
+      this.#ownedMs = io.clock.monotonicMs()
       this.#enoughMs = io.clock.monotonicMs()
     }
     const { log } = raft
@@ -153,6 +158,7 @@ export class Migrator {
     const { shard: own = UNSHARDED, itemSizeMax, reads } = config
     const settings = { ...(itemSizeMax && { itemSizeMax }), ...(reads && { reads }) }
     const nowMs = io.clock.monotonicMs()
+    if (own.moves?.ranges.length !== 0) this.#ownedMs = nowMs
     const outgoing = own.moves?.gift
     if (outgoing && outcomeOf(outgoing, group, others)) this.throttle.batchFinished(nowMs)
     const pauseMs = this.throttle.nextMs - nowMs
@@ -171,6 +177,7 @@ export class Migrator {
       batchSize: this.throttle.size,
       fits: (range, size) => this.#fits(range, size),
       votersMin: this.#votersMin(own, nowMs),
+      hasRetries: replica.machine.sessions.clientCount > 0 && nowMs < this.#ownedMs + SESSIONS_MS,
       mayMigrateTo: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
     })
   }

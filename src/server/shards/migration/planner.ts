@@ -80,6 +80,8 @@ export interface MigrationSituation {
   readonly fits: (range: HashRange, size: BatchSize) => boolean
   /** A target with fewer voters receives no keys. */
   readonly votersMin: number
+  /** Whether clients may still retry writes whose outcomes only this shard's sessions record. */
+  readonly hasRetries?: boolean
   /** Whether a shard may be offered another batch now. */
   readonly mayMigrateTo: (group: string) => boolean
 }
@@ -119,6 +121,8 @@ export function nextStep(input: MigrationSituation): Step | null {
   const [first] = offers
   if (outgoing && outcome) {
     if (!outcome.isTaken) return change(takeBack(moves, outgoing), own)
+    // Its last batch keeps a shard, and with it its sessions, from being retired.
+    if (situation.hasRetries && isEnding(own) && !first) return null
     const rest = { ...own, moves: { ...moves, gift: null } }
     const next = first ? null : startNextBatch({ ...situation, own: rest })
     return change(next ?? rest.moves, own, [outgoing.range])
@@ -132,6 +136,13 @@ export function nextStep(input: MigrationSituation): Step | null {
   if (first) return { kind: 'take', offers }
   const next = outgoing ? null : startNextBatch(situation)
   return next && change(next, own)
+}
+
+/** Whether a shard owns no keys, and its plan removes it. */
+export function isEnding({ index, moves }: ShardState): boolean {
+  return (
+    moves?.ranges.length === 0 && index >= (moves.plan?.firsts.length ?? Number.POSITIVE_INFINITY)
+  )
 }
 
 function change(moves: MigrationState, own: ShardState, gone: readonly HashRange[] = []): Step {
@@ -271,7 +282,7 @@ function isNeedless({ state }: KnownShard, { number, groups }: Plan): boolean {
   return state.moves.had.length === 0 && state.moves.plan?.number === number
 }
 
-/** Whether a group owns no keys, and all shards know that it must receive none. */
+/** Whether a group has finished its last batch, and all shards know that it must receive none. */
 function isOver(
   group: string,
   plan: Plan,
@@ -286,7 +297,9 @@ function isOver(
   })
   const areInformed = rest.every((state) => {
     const { plan: known, gift: outgoing } = state?.moves ?? {}
-    return known?.number === plan.number && outgoing?.to !== group
+    const isInvolved =
+      outgoing && (outgoing.to === group || state?.index === plan.groups.length - 1)
+    return known?.number === plan.number && !isInvolved
   })
   // It owns nothing if the other shards own every hash.
   const there = rest.flatMap((state) =>

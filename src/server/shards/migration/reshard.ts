@@ -28,7 +28,7 @@ import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { type KnownShard, newestPlan, planned } from './planner.ts'
+import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
 
 /** A shard with fewer servers rejects writes. */
 const SERVERS_PER_SHARD = 2
@@ -189,7 +189,9 @@ function whyIncomplete(plan: Plan | null, shards: Known): string | null {
     if (width > 0) return withWaits(`${percent} % of all keys are left to move, from shard ${ways}`)
     if (groups.includes(null)) return withWaits('no keys are left to move')
   }
-  if (there.some((shard) => movesIn(shard)?.gift)) return withWaits('the last batch is in flight')
+  const busy = there.map((shard) => shards[shard]?.state).find((state) => state?.moves?.gift)
+  if (busy && isEnding(busy)) return withWaits(`shard ${busy.index} is answering its last requests`)
+  if (busy) return withWaits('the last batch is in flight')
   // A shard follows the previous plan until it has logged this one.
   const unconfirmed = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
   if (unconfirmed !== undefined)
@@ -197,8 +199,7 @@ function whyIncomplete(plan: Plan | null, shards: Known): string | null {
   // The reports are from different times, so a migrating batch may be missing from all of them.
   const owned = there.flatMap((shard) => movesIn(shard)?.ranges ?? [])
   if (difference([ALL_HASHES], owned).length > 0) return withWaits('the last batch is in flight')
-  const isEnding = !isHeld && groups.length > firsts.length
-  return isEnding
+  return !isHeld && groups.length > firsts.length
     ? withWaits(`the servers of shard ${groups.length - 1} are joining other shards`)
     : null
 }
@@ -219,12 +220,13 @@ interface Flow {
   readonly width: number
 }
 
-/** A batch counts until its source has deleted it, so a declined one is no step backwards. */
+/** A batch counts until its target has accepted it, so a declined one is no step backwards. */
 function flowsOf(plan: Plan, shards: Known): Flow[] {
   return shards.flatMap((known, from) => {
     const ranges = known?.state ? rangesOf(known.state) : []
     const outgoing = known?.state?.moves?.gift
-    const moves = movesOf(plan, from, outgoing ? withRange(ranges, outgoing.range) : ranges)
+    const isLeft = outgoing && !outcomeOf(outgoing, known.group, shards)?.isTaken
+    const moves = movesOf(plan, from, isLeft ? withRange(ranges, outgoing.range) : ranges)
     return [...new Set(moves.map(({ to }) => to))].map((to) => {
       return {
         from,

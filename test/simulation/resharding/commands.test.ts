@@ -1,0 +1,76 @@
+/** What operators and clients see of a resharding. */
+import { expect, test } from 'vitest'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
+import { readerOf } from '../../../src/server/requests/reads.ts'
+import { longTest } from '../../support/long.ts'
+import { clientOf, within } from '../calls/in-sim.ts'
+import type { ServerProcess } from '../cluster.ts'
+import { Keys, leaderOf, reshard } from '../shards/dividing.ts'
+import { SmallCluster } from '../small-cluster.ts'
+
+async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await cluster.pass(7_000)
+  return cluster
+}
+
+test('a request that names its plan undoes neither a cancel nor a later plan', async () => {
+  const cluster = await clusterOf(1, 4)
+  const ask = async (words: string) => {
+    await cluster.pass(100)
+    return cluster.ask(`shard-count ${words}\r\n`, leaderOf(cluster, 0), 'end\r\n')
+  }
+  expect(await ask('2 0')).toMatch(/^waiting .*\r\nplan 1 4\r\nend\r\n$/)
+  const [, stop] = /plan (\d+)/.exec(await ask('stop 0')) ?? []
+  expect(await ask('2 1')).toMatch(/^refused resharding was cancelled/)
+  expect(await ask('2')).toBe('waiting the resharding plan is being committed\r\nend\r\n')
+  expect(await ask(`stop ${stop}`)).toMatch(/^refused another command has requested 2 shard/)
+})
+
+longTest('a plan with several ranges per shard waits until every shard is upgraded', async () => {
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 10 }, 1, 2, 6)
+  await cluster.pass(7_000)
+  for (const server of cluster.servers) if (server.shard === 0) server.upgrade()
+  await cluster.pass(4_000)
+  expect(await reshard(cluster, 3, 1)).toContain('until every server of shard 1 runs this version')
+  for (const server of cluster.servers) if (server.shard === 1) server.upgrade()
+  expect(await reshard(cluster, 3)).toBe('done')
+})
+
+test('key lists and barriers wait at the servers of a shard that ends', async () => {
+  const cluster = await clusterOf(2, 4)
+  await new Keys(cluster, 20).store()
+  const results = new Set<string | number | null>()
+  const repeat = (request: (done: (result: string | number | null) => void) => void) => {
+    request((result) => {
+      results.add(result)
+      cluster.world.after(150, () => repeat(request))
+    })
+  }
+  for (const { server } of cluster.shards[1] ?? []) {
+    const what = { after: null, looksMax: 100, isLocal: false }
+    repeat((done) => server?.gateway.barrier(readerOf(done)))
+    repeat((done) =>
+      server?.gateway.lists.ofAllShards?.(what, (part) =>
+        done(typeof part === 'string' ? part : part.items.length),
+      ),
+    )
+  }
+  expect(await reshard(cluster, 1)).toBe('done')
+  await cluster.pass(7_000)
+  expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+  expect(results).toEqual(new Set([null, 20]))
+})
+
+test('a write whose reply is lost while its shard ends learns its outcome', async () => {
+  const cluster = await clusterOf(2, 4)
+  const key = ['a', 'b', 'c', 'd'].find((each) => shardOfKey(each, 2) === 1) as string
+  const client = await clientOf(cluster, 'program')
+  await within(cluster, 2_000, client.set(key, '0'))
+  const { host } = leaderOf(cluster, 1) as ServerProcess
+  cluster.network.cuts.add(`${host.name}>program`)
+  const increment = client.incr(key).catch((error: Error) => error.message)
+  await cluster.pass(50)
+  expect(await reshard(cluster, 1)).toBe('done')
+  expect(await within(cluster, 5_000, increment)).toBe(1n)
+})
