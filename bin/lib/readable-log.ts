@@ -1,9 +1,12 @@
 /** Formats log entries for reading: one line each, whatever text they contain. */
-import { type PrettyOptions, prettyFactory } from 'pino-pretty'
+import { createRequire } from 'node:module'
+import type * as Pretty from 'pino-pretty'
 import { printableMessage } from '../../src/protocol/printable.ts'
 
 /** @returns a formatter for pino lines and plain text, with or without a line ending. */
-export function createReadable(options: PrettyOptions): (line: string) => string {
+export function createReadable(options: Pretty.PrettyOptions): (line: string) => string {
+  // Loaded on demand: it slows the start of a server whose output is not a terminal.
+  const { prettyFactory } = createRequire(import.meta.url)('pino-pretty') as typeof Pretty
   const pretty = prettyFactory(options)
   return (line) => {
     const entry = parse(line)

@@ -166,9 +166,9 @@ export function addServeOptions(command: Command): Command {
   for (const flags of IGNORED) command.addOption(new Option(flags).hideHelp())
   for (const [flags, advice] of Object.entries(REFUSED)) {
     const refused = new Option(flags).hideHelp()
-    command.addOption(refused).on(`option:${refused.name()}`, () => {
-      command.error(`error: option '${flags}' is not supported: ${advice}`)
-    })
+    const refuse = () => command.error(`error: option '${flags}' is not supported: ${advice}`)
+    command.addOption(refused)
+    for (const event of ['option', 'optionEnv']) command.on(`${event}:${refused.name()}`, refuse)
   }
   return command
 }
