@@ -35,6 +35,8 @@ const SETTINGS = {
   hookTimeout: 60_000,
   // Some files have only long tests (test/support/long.ts).
   passWithNoTests: true,
+  // Simulations allocate quickly, and collect less often with a larger young generation.
+  execArgv: ['--max-semi-space-size=64'],
   setupFiles: ['test/support/setup.ts'],
   server: { deps: { external: [/\/dist\/src\//] } },
   env: {

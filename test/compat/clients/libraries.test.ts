@@ -51,7 +51,7 @@ class Run {
   }
 
   /**
-   * Begins the program, and resolves when its scenario is over and it writes. Where a leader
+   * Begins the program, and resolves when its scenario is over. Where a leader
    * changed meanwhile (the machine may have much else to do), outcomes may rightly have been
    * unknown: the scenario is begun anew, with other keys.
    */
@@ -61,7 +61,7 @@ class Run {
     const prefix = `${name}-${++this.#attempts}-`
     const [command, ...args] = this.library.command(`127.0.0.1:${this.port}`, prefix)
     this.program = new Program(command, args)
-    await this.program.hear(/^writing\n/m).catch(async (error) => {
+    await this.program.hear(/^ready\n/m).catch(async (error) => {
       if (this.#attempts === ATTEMPTS || term === (await termNow())) throw error
       await this.program?.stop()
       await this.begin()
@@ -133,6 +133,14 @@ beforeAll(async () => {
       ),
     )
   }
+  await Promise.all(
+    runs.map((run) =>
+      run.go((program) => {
+        program.say('write')
+        return program.hear(/^writing\n/m)
+      }),
+    ),
+  )
   for (let death = 0; cluster && death < DEATHS; death++) await killLeader(cluster)
   await Promise.all(
     runs.map((run) =>

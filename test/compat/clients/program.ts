@@ -2,6 +2,8 @@
  * A process that uses one client library against one server. It exercises the library's whole API,
  * and then follows this line protocol with the test:
  *
+ *     program: ready               it waits, so that it does not slow down the programs that start later
+ *     test:    write               all programs are ready
  *     program: writing             it now writes continuously
  *     test:    settled             the killed servers are back
  *     program: kept 812, 9 failed  the library recovered, and no acknowledged write is missing

@@ -76,11 +76,10 @@ async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
 }
 
 const UPGRADES: [commit: string, shards: number, how: string][] = [
-  ['e9968e6', 1, 'without'],
   ['e9968e6', 1, 'with'],
   ['8ffca87', 1, 'without'],
 ]
-if (process.env.LONG) UPGRADES.push(['8ffca87', 2, 'without'])
+if (process.env.LONG) UPGRADES.push(['e9968e6', 1, 'without'], ['8ffca87', 2, 'without'])
 
 test.each(UPGRADES)(
   'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',

@@ -155,7 +155,11 @@ public class JavaSpymemcached {
       if (isIncremented) increments++;
       else failedIncrements++;
       inARow = isSet && isIncremented ? inARow + 1 : 0;
-      if (n == RECOVERED) System.out.println("writing");
+      if (n == RECOVERED) {
+        System.out.println("ready");
+        is(input.readLine(), "write");
+        System.out.println("writing");
+      }
       Thread.sleep(settledMs == 0 && n > RECOVERED ? WAITING_PAUSE_MS : PAUSE_MS);
       if (settledMs > 0) {
         is(System.currentTimeMillis() - settledMs < RECOVERY_MS, true);

@@ -43,10 +43,6 @@ export async function failover({ set, increment, read }) {
   let [failedSets, increments, failedIncrements, inARow] = [0, 0, 0, 0]
   let settledMs = 0
   await set(counter, 0)
-  const settled = heard('settled').then(() => {
-    settledMs = Date.now()
-    inARow = 0
-  })
   for (let n = 0; settledMs === 0 || inARow < RECOVERED; n++) {
     const failures = failedSets + failedIncrements
     await set(`${prefix}n${n}`, `value ${n}`).then(
@@ -58,13 +54,20 @@ export async function failover({ set, increment, read }) {
       () => failedIncrements++,
     )
     inARow = failures === failedSets + failedIncrements ? inARow + 1 : 0
-    if (n === RECOVERED) console.log('writing')
+    if (n === RECOVERED) {
+      console.log('ready')
+      await heard('write')
+      void heard('settled').then(() => {
+        settledMs = Date.now()
+        inARow = 0
+      })
+      console.log('writing')
+    }
     if (settledMs > 0) {
       assert.ok(Date.now() - settledMs < RECOVERY_MS, 'the library did not recover')
     }
     await delay(settledMs === 0 && n > RECOVERED ? WAITING_PAUSE_MS : PAUSE_MS)
   }
-  await settled
 
   for (let from = 0; from < stored.length; from += KEYS_A_READ) {
     const part = stored.slice(from, from + KEYS_A_READ)

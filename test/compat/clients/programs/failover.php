@@ -58,7 +58,11 @@ function failover(callable $set, callable $increment, callable $read): void
         $isIncremented = $increment('counter');
         $isIncremented ? $increments++ : $failedIncrements++;
         $inARow = $isSet && $isIncremented ? $inARow + 1 : 0;
-        if ($n === RECOVERED) say('writing');
+        if ($n === RECOVERED) {
+            say('ready');
+            heard('write');
+            say('writing');
+        }
         usleep($settledAt === null && $n > RECOVERED ? WAITING_PAUSE_US : PAUSE_US);
         $input = [STDIN];
         $none = null;

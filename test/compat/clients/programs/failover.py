@@ -61,6 +61,8 @@ def failover(set_value, increment, read, errors):
             failed_increments += 1
         in_a_row = in_a_row + 1 if is_set and is_incremented else 0
         if n == RECOVERED:
+            print("ready", flush=True)
+            heard("write")
             print("writing", flush=True)
         n += 1
         if settled_at is None:

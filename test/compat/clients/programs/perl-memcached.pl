@@ -126,7 +126,7 @@ sub failover {
         $in_a_row = $is_set && $is_incremented ? $in_a_row + 1 : 0;
         # Otherwise it marks a server that refused a connection dead for 30 s.
         $client->forget_dead_hosts if !$fast && !$in_a_row;
-        print "writing\n" if $n == RECOVERED;
+        if ($n == RECOVERED) { print "ready\n"; heard('write'); print "writing\n" }
         if (!$settled_at) {
             if ($input->can_read($n > RECOVERED ? WAITING_PAUSE_S : PAUSE_S)) { heard('settled'); $settled_at = time; $in_a_row = 0 }
         }

@@ -61,7 +61,11 @@ def failover
     is_incremented = done? { CLIENT.incr('counter') }
     is_incremented ? increments += 1 : failed_increments += 1
     in_a_row = is_set && is_incremented ? in_a_row + 1 : 0
-    puts 'writing' if n == RECOVERED
+    if n == RECOVERED
+      puts 'ready'
+      heard('write')
+      puts 'writing'
+    end
     if settled_at
       raise 'the library did not recover' if Time.now - settled_at > RECOVERY_S
 

@@ -640,7 +640,9 @@ for (const [name, cases] of GROUPS) {
         expect(decode([bytes])).toEqual(requests)
       })
       test(`${title}: byte by byte`, () => {
-        expect(decode(cut(bytes, 1))).toEqual(requests)
+        // Values of a megabyte are cut into 20,000 chunks.
+        const size = process.env.LONG ? 1 : Math.ceil(bytes.length / 20_000)
+        expect(decode(cut(bytes, size))).toEqual(requests)
       })
       test(`${title}: split anywhere`, () => {
         fc.assert(

@@ -229,13 +229,16 @@ test('the result of one get is not reused for a later get', async () => {
   expect(client.replies).toMatch(/END\r\nVALUE k\+* 0 3\r\nnew\r\nEND\r\n$/)
 })
 
+/** Each of a shard's three servers is stopped at least once. */
+const STOP_COUNT = process.env.LONG ? 8 : 4
+
 test('reads continue while the servers of another shard are stopped in turn', async () => {
   const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const client = cluster.connect(reader)
   let count = 0
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < STOP_COUNT; round++) {
     cluster.shard(1)[0]?.stopCleanly(1_000)
     for (let at = 0; at < 4_000; at++) {
       if (at % 2 === 0) client.send(`get ${keyOf(1, `k${count++ % 10}-`)}\r\n`)
@@ -258,7 +261,7 @@ test('every kind of request for another shard while its servers are stopped', as
   client.replies = ''
   let count = 0
   let expected = ''
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < STOP_COUNT; round++) {
     cluster.shard(1)[0]?.stopCleanly(1_000)
     for (let at = 0; at < 150; at++) {
       count++
