@@ -193,6 +193,12 @@ const STATISTIC_COLUMNS: readonly Column[] = [
   { title: 'writes/s', isNumber: true, cell: (member) => known(member.writesPerSecond, countText) },
 ]
 
+/** Shown after the limit while eviction is on. */
+const EVICTION_COLUMNS: readonly Column[] = [
+  { title: 'kept', isNumber: true, cell: ({ unevictableBytes: kept }) => known(kept, sizeText) },
+  { title: 'evicted', isNumber: true, cell: ({ evictions }) => known(evictions, countText) },
+]
+
 function hasStatistics({ members }: Overview): boolean {
   return members.some(({ items }) => items !== null)
 }
@@ -200,12 +206,16 @@ function hasStatistics({ members }: Overview): boolean {
 function statistics(overview: Overview, look: ScreenOptions): string[] {
   const { readsPerSecond, writesPerSecond } = overview
   const members = overview.members.filter(({ items }) => items !== null)
-  const rows = members.map((member) => cellsOf(STATISTIC_COLUMNS, member))
+  const added = members.some(({ evictions }) => evictions !== null) ? EVICTION_COLUMNS : []
+  const columns = STATISTIC_COLUMNS.flatMap((column) =>
+    column.title === 'limit' ? [column, ...added] : [column],
+  )
+  const rows = members.map((member) => cellsOf(columns, member))
   // The other columns have no total, because all servers of a shard have the same items.
   const total = [known(readsPerSecond, countText), known(writesPerSecond, countText)]
-  const blanks = STATISTIC_COLUMNS.slice(1 + total.length).map(() => '')
+  const blanks = columns.slice(1 + total.length).map(() => '')
   if (rows.length > 1) rows.push(['all', ...blanks, ...total].map(asCell))
-  return table(STATISTIC_COLUMNS, rows, look)
+  return table(columns, rows, look)
 }
 
 function diskFree(member: MemberOverview): Cell {

@@ -3,8 +3,9 @@ import type { Command } from 'commander'
 import { type Disk, sleep } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { commandsIn, parseCommand } from '../../src/protocol/commands/commands.ts'
+import { evictLine, victimsIn } from '../../src/protocol/commands/removal-lines.ts'
 import { withoutNumber } from '../../src/protocol/commands/session-lines.ts'
-import { isStoreVerb, verbAt } from '../../src/protocol/commands/table.ts'
+import { hasVerb, isStoreVerb, verbAt } from '../../src/protocol/commands/table.ts'
 import { printable } from '../../src/protocol/printable.ts'
 import { findData } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding } from '../../src/server/inspect/finding.ts'
@@ -25,8 +26,9 @@ export function register(program: Command): void {
       'after',
       `
 Prints set, add and cas entries in log order, omitting those that a later leader overwrote. An
-add or cas appears even if it stored nothing. Deletes and other entries need --full. The newest
-entries may be uncommitted; --follow reports on standard error if a later leader overwrites them.
+add or cas appears even if it stored nothing. Deletes, evictions and other entries need --full.
+The newest entries may be uncommitted; --follow reports on standard error if a later leader
+overwrites them.
 
 ${ESCAPES}
 
@@ -117,12 +119,13 @@ async function followLog(
 
 function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
   // The body of a configuration is not made of commands.
-  const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(numberApart)
+  const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(partsOf)
   return bodies.flatMap((body) => (full ? fullLine(entry, body) : writeLine(entry, body)) ?? [])
 }
 
-/** Splits off an idempotent write's sequence number, which is printed on its own line. */
-function numberApart(body: Buffer): Buffer[] {
+/** An idempotent write's sequence number and each victim of an eviction get their own lines. */
+function partsOf(body: Buffer): Buffer[] {
+  if (hasVerb(body, 'evict')) return victimsIn(body).map((victim) => evictLine([victim]))
   const command = withoutNumber(body)
   const number = body.subarray(0, body.length - command.length)
   return number.length === 0 ? [body] : [number, command]

@@ -101,6 +101,9 @@ tests:
     input_series:
       - { series: 'raftcached_memory_bytes{cluster="main", instance="a"}', values: '0+50x20' }
       - { series: 'raftcached_memory_limit_bytes{cluster="main", instance="a"}', values: '1000x20' }
+      - { series: 'raftcached_memory_bytes{cluster="main", instance="cache"}', values: '1000x20' }
+      - { series: 'raftcached_memory_unevictable_bytes{cluster="main", instance="cache"}', values: '100x20' }
+      - { series: 'raftcached_memory_limit_bytes{cluster="main", instance="cache"}', values: '1000x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="a"}', values: '3221225472x20' }
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="a"}', values: '2147483648x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="b"}', values: '5368709120x20' }
@@ -118,7 +121,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
-              summary: 'Items use 100% of the memory limit of server a'
+              summary: 'Items that cannot be evicted use 100% of the memory limit of server a'
               description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
       - alertname: RaftcachedDiskLow
         eval_time: 10m

@@ -76,11 +76,12 @@ groups:
           description: 'It would be slow to take over as leader. Its disk or its network is too slow.'
 
       - alert: RaftcachedMemoryLow
-        expr: raftcached_memory_bytes / raftcached_memory_limit_bytes > 0.8
+        # A full cache is healthy. Older servers do not evict, and report only the total.
+        expr: (raftcached_memory_unevictable_bytes or raftcached_memory_bytes) / raftcached_memory_limit_bytes > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Items use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
+          summary: 'Items that cannot be evicted use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
           description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
 
       - alert: RaftcachedDiskLow

@@ -8,13 +8,19 @@ import type { MemberOverview } from './observed-shard.ts'
 
 const NEAR = 0.9
 
-export function memoryOf({ itemBytes, memoryLimitBytes }: MemberStats): Gauge | null {
-  return gaugeOf(itemBytes, memoryLimitBytes, sizeText)
+/** A full cache is healthy: only memory that cannot be evicted brings a server near its limit. */
+export function memoryOf(stats: MemberStats): Gauge | null {
+  const { itemBytes, unevictableBytes, evictions, memoryLimitBytes } = stats
+  const all = gaugeOf(itemBytes, memoryLimitBytes, sizeText)
+  const kept = gaugeOf(unevictableBytes, memoryLimitBytes, sizeText)
+  if (!all || !kept || evictions === null) return all
+  const text = `${all.text}, ${sizeText(unevictableBytes ?? 0)} not evictable`
+  return { ...all, text, isNear: kept.isNear, note: `${countText(evictions)} evicted` }
 }
 
 /** Items never quite reach the limit: the write that would pass it is refused. */
 export function isMemoryFull(stats: MemberStats): boolean {
-  const leftBytes = (stats.memoryLimitBytes ?? 0) - (stats.itemBytes ?? 0)
+  const leftBytes = (stats.memoryLimitBytes ?? 0) - (stats.unevictableBytes ?? 0)
   return memoryOf(stats)?.isNear === true && leftBytes < ITEM_SIZE_MAX
 }
 

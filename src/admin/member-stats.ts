@@ -9,6 +9,10 @@ export interface MemberStats {
   readonly uptimeS: number | null
   readonly items: number | null
   readonly itemBytes: number | null
+  /** The part of `itemBytes` that cannot be evicted: all of it while eviction is off. */
+  readonly unevictableBytes: number | null
+  /** How many items it has evicted since it started; null while eviction is off. */
+  readonly evictions: number | null
   /** 0 if there is no limit. */
   readonly memoryLimitBytes: number | null
   readonly diskFreeBytes: number | null
@@ -37,6 +41,8 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
     uptimeS: stat('uptime'),
     items: stat('curr_items'),
     itemBytes: stat('bytes'),
+    unevictableBytes: stat('unevictable_bytes') ?? stat('bytes'),
+    evictions: stat('unevictable_bytes') === null ? null : stat('evictions'),
     memoryLimitBytes: stat('limit_maxbytes'),
     diskFreeBytes: stat('disk_free'),
     diskKeptBytes: stat('disk_kept_free'),

@@ -37,7 +37,8 @@ const REFUSING = { kind: 'condition', severity: 'critical' } as const
 const WARNING = { kind: 'condition', severity: 'warning' } as const
 const DEGRADED = { ...WARNING, blocksRestart: true } as const
 
-const ADD_MEMORY = 'Delete keys, raise --memory-limit, or add a shard.'
+const ADD_MEMORY =
+  'Delete keys, raise --memory-limit, add a shard, or allow more eviction with store config evict.'
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
 const AWAIT_ELECTION =

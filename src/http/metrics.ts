@@ -152,6 +152,11 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
 function writeSpace(out: Exposition, { machine, proposer, info }: Replica): void {
   const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
   out.gauge('raftcached_memory_bytes', 'Memory used by items.', machine.items.bytes)
+  out.gauge(
+    'raftcached_memory_unevictable_bytes',
+    'Memory used by items that cannot be evicted.',
+    machine.items.keptBytes,
+  )
   out.gauge('raftcached_memory_limit_bytes', 'Item memory limit.', proposer.memoryLimitBytes)
   out.gauge(
     'raftcached_disk_free_bytes',

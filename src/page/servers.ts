@@ -111,9 +111,15 @@ function row(
 
 function gauge(figure: Gauge | null): Tree {
   if (!figure) return null
-  const { text, share, isNear } = figure
+  const { text, share, isNear, note } = figure
   const label = { role: 'img', 'aria-label': `${Math.floor(100 * (share ?? 0))} % of the limit` }
   const bar =
     share !== null && tag('svg', label, tag('rect', { width: percent(share), height: '100%' }))
-  return tag('div', { class: isNear ? 'near' : '' }, text, bar)
+  return tag(
+    'div',
+    { class: isNear ? 'near' : '' },
+    text,
+    bar,
+    note !== undefined && tag('small', {}, note),
+  )
 }

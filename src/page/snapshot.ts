@@ -94,6 +94,8 @@ export interface Gauge {
   /** From 0 to 1; null where there is no limit. */
   readonly share: number | null
   readonly isNear: boolean
+  /** A related figure, shown below the bar. */
+  readonly note?: string
 }
 
 export interface Migration {

@@ -8,7 +8,11 @@ import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
 import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { listOfWords, whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
+import {
+  isEvicting,
+  listOfWords,
+  whyNoPrefixList,
+} from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import type { Layout } from '../../protocol/cluster/shard-map.ts'
 import {
@@ -396,6 +400,8 @@ export class ClientGateway implements ClientStore {
       wallMs: io.clock.wallMs(),
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
+      unevictableBytes: items?.evictable ? items.keptBytes : undefined,
+      removals: items?.removals,
       ...listsWithin(prefix, this.lists),
       logSyncCount: this.replica?.info.logSyncCount ?? 0,
       disk: this.replica?.info.diskFacts ?? null,
@@ -426,7 +432,9 @@ export class ClientGateway implements ClientStore {
     const { io, serverId, heardBalancers } = this.#options
     const status = this.#status()
     const refusals = this.replica?.metrics.recentRefusals(io.clock.monotonicMs()) ?? []
-    const conditions = [...(status.conditions ?? []), ...ownConditions(refusals, heardBalancers())]
+    const evicts = isEvicting(this.replica?.machine.config.eviction)
+    const own = ownConditions(refusals, heardBalancers(), evicts)
+    const conditions = [...(status.conditions ?? []), ...own]
     return {
       ...status,
       server: serverId(),

@@ -12,13 +12,21 @@ const REFUSALS: Partial<Record<RefusalReason, HealthCondition>> = {
   disk: { code: 'diskRefusals', text: `requests were refused for lack of disk space ${LATELY}` },
 }
 
+const NOTHING_TO_EVICT: HealthCondition = {
+  code: 'memoryFull',
+  text: `writes were refused for lack of memory ${LATELY}: the remaining items cannot be evicted`,
+}
+
 export function ownConditions(
   refusals: readonly RefusalReason[],
   balancers: readonly HeardBalancer[],
+  isEvicting: boolean,
 ): HealthCondition[] {
   const unreachable = balancers.flatMap(({ address, isSilent }): HealthCondition[] => {
     const text = `load balancer ${addressText(address)} does not answer servers`
     return isSilent ? [{ code: 'balancerUnreachable', text }] : []
   })
-  return [...new Set(refusals.map((reason) => REFUSALS[reason] ?? FAILED)), ...unreachable]
+  const conditionOf = (reason: RefusalReason): HealthCondition =>
+    isEvicting && reason === 'memory' ? NOTHING_TO_EVICT : (REFUSALS[reason] ?? FAILED)
+  return [...new Set(refusals.map(conditionOf)), ...unreachable]
 }

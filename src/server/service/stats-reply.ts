@@ -1,7 +1,7 @@
 /**
  * Builds the replies to `stats`. Pure.
  *
- * Names and formats are memcached's, for compatibility with its tools and libraries. Eviction
+ * Names and formats are memcached's, for compatibility with its tools and libraries. LRU
  * statistics are omitted, or 0 where tools sum them. Statistics that memcached lacks come last:
  * those that `store status` shows (version, load balancers, disk) and `log_syncs`.
  *
@@ -17,6 +17,7 @@ import {
 import type { ReadMode } from '../../protocol/cluster/status.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
+import type { Removals } from '../keystore/item-store.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
 import type { PartsOfReply } from './client-store.ts'
 import { CLASS, cachedumpReply, dumpReply, type ItemLists } from './dump-reply.ts'
@@ -36,6 +37,10 @@ export interface ServerFacts extends ItemLists {
   readonly systemCpuMs: number
   readonly itemCount: number
   readonly itemBytes: number
+  /** The part of `itemBytes` that cannot be evicted; absent while eviction is off. */
+  readonly unevictableBytes?: number | undefined
+  /** Absent before the server belongs to a cluster. */
+  readonly removals?: Removals | undefined
   readonly logSyncCount: number
   /** null before the server belongs to a cluster. */
   readonly disk: DiskFacts | null
@@ -102,6 +107,7 @@ export function statsReply(
   switch (subcommandOf(word)) {
     case 'reset':
       stats.reset()
+      facts.removals?.reset()
       return 'RESET\r\n'
     case 'detail':
       return detailReply(argument, stats)
@@ -157,6 +163,7 @@ function detailReply(word: string, stats: Stats): string {
 }
 
 function general(stats: Stats, facts: ServerFacts): Line[] {
+  const { unevictableBytes } = facts
   const { total_items, ...counts } = stats.counts
   const { total_connections, rejected_connections, ...commands } = counts
   return [
@@ -185,8 +192,9 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ['bytes', facts.itemBytes],
     ['curr_items', facts.itemCount],
     ['total_items', total_items],
-    ['evictions', 0],
-    ['reclaimed', 0],
+    ['evictions', facts.removals?.evicted ?? 0],
+    ['evicted_unfetched', facts.removals?.evictedUnfetched ?? 0],
+    ['reclaimed', facts.removals?.expired ?? 0],
     ['lrutail_reflocked', 0],
     ['conn_yields', 0],
     ['lru_crawler_starts', 0],
@@ -200,6 +208,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
     ['load_balancers', facts.balancers.map(addressText).join() || '-'],
     ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
+    ...(unevictableBytes === undefined ? [] : ([['unevictable_bytes', unevictableBytes]] as const)),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
   ]
@@ -299,11 +308,11 @@ function* connections({
 }
 
 /** There is no LRU: as in memcached without a maintainer, items are cold and LRU counters are 0. */
-function items({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[] {
+function items({ counts }: Stats, { itemCount, itemBytes, removals }: ServerFacts): Line[] {
   if (itemCount === 0) return []
   const zeros = [
-    ...['evicted', 'evicted_nonzero', 'evicted_time', 'tailrepairs', 'reclaimed'],
-    ...['expired_unfetched', 'evicted_unfetched', 'evicted_active', 'crawler_reclaimed'],
+    ...['evicted_nonzero', 'evicted_time', 'tailrepairs'],
+    ...['expired_unfetched', 'evicted_active', 'crawler_reclaimed'],
     ...['crawler_items_checked', 'lrutail_reflocked', 'moves_to_cold', 'moves_to_warm'],
     ...['moves_within_lru', 'direct_reclaims', 'hits_to_hot', 'hits_to_warm', 'hits_to_temp'],
   ]
@@ -311,6 +320,9 @@ function items({ counts }: Stats, { itemCount, itemBytes }: ServerFacts): Line[]
     ['number', itemCount],
     ['age', 0],
     ['mem_requested', itemBytes],
+    ['evicted', removals?.evicted ?? 0],
+    ['evicted_unfetched', removals?.evictedUnfetched ?? 0],
+    ['reclaimed', removals?.expired ?? 0],
     ['outofmemory', counts.store_no_memory],
     ['hits_to_cold', counts.get_hits],
     ...zeros.map((name): Line => [name, 0]),

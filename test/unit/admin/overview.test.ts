@@ -126,7 +126,7 @@ test('an older load balancer reports fewer fields', () => {
 test('an older server reports fewer fields', () => {
   const samples = new Map([['00000001', sample(1, { curr_items: 5, bytes: 320 })]])
   expect(shown(1, observation({ samples }))).toMatchObject({
-    ...{ items: 5, itemBytes: 320, memoryLimitBytes: 0 },
+    ...{ items: 5, itemBytes: 320, unevictableBytes: 320, evictions: null, memoryLimitBytes: 0 },
     ...{ diskFreeBytes: null, diskKeptBytes: null, logBytes: null, keystoreBytes: null },
   })
   expect(overviewOf(observation({ samples })).problems).toEqual([])

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { StoredItem } from '../../../../src/server/keystore/item-store.ts'
+import { Removals, type StoredItem } from '../../../../src/server/keystore/item-store.ts'
 import type { PartsOfReply } from '../../../../src/server/service/client-store.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { type ServerFacts, statsReply } from '../../../../src/server/service/stats-reply.ts'
@@ -68,6 +68,30 @@ describe('stats', () => {
       'time_in_listen_disabled_us accepting_conns store_too_large store_no_memory bytes_read ' +
       'bytes_written limit_maxbytes threads'
     for (const name of names.split(' ')) expect(list.has(name), name).toBe(true)
+  })
+
+  test('reports eviction under the names of memcached, until a reset', () => {
+    const removals = Object.assign(new Removals(), { evicted: 5, evictedUnfetched: 3, expired: 2 })
+    const facts = {
+      removals,
+      unevictableBytes: 80,
+      eviction: { evict: ['all'], keep: ['a,b', 'c'] },
+    }
+    const of = (words: string) => Object.fromEntries(listOf(reply(words, facts)))
+    expect(of('')).toMatchObject({
+      evictions: '5',
+      evicted_unfetched: '3',
+      reclaimed: '2',
+      unevictable_bytes: '80',
+    })
+    expect(of('items')).toMatchObject({ 'items:1:evicted': '5', 'items:1:reclaimed': '2' })
+    expect(of('settings')).toMatchObject({
+      evictions: 'on',
+      evict_prefixes: 'all',
+      keep_prefixes: 'a%2Cb,c',
+    })
+    reply('reset', facts)
+    expect(of('')).toMatchObject({ evictions: '0', evicted_unfetched: '0', reclaimed: '0' })
   })
 
   test('reports the actual values', () => {
