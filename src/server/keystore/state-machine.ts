@@ -137,6 +137,8 @@ interface CurrentRun extends Run {
 export class StateMachine {
   readonly #items: ItemStore
   readonly sessions = new Sessions()
+  /** Whether a command applied here has marked an item as stale. Not replicated. */
+  hasInvalidated = false
   /** null if the current commands belong to no session. */
   #run: CurrentRun | null = null
   /** Reusable objects for the next fast-path commands. */
@@ -255,9 +257,14 @@ export class StateMachine {
    * Applies the next entry of the log.
    * @param onReply Called for each command, in order, with its reply and its sequence number, which
    *   is also the CAS unique that it assigns.
+   * @param beforeRun Called before the first command of a forwarded batch, unless it is skipped.
    * @returns the last reply.
    */
-  apply(entry: AppliedEntry, onReply?: (reply: CommandReply, place: number) => void): CommandReply {
+  apply(
+    entry: AppliedEntry,
+    onReply?: (reply: CommandReply, place: number) => void,
+    beforeRun?: (run: Run) => void,
+  ): CommandReply {
     if (entry.index !== this.#appliedIndex + 1) {
       throw new Error(`entry ${entry.index} applied after ${this.#appliedIndex}`)
     }
@@ -273,6 +280,7 @@ export class StateMachine {
         at = run.end
         const begun = this.sessions.begin(run)
         if (run.count > 0) this.#run = { ...run, ...begun, done: 0 }
+        if (run.count > 0 && begun.isNew) beforeRun?.(run)
         continue
       }
       if (this.#run && !this.#run.isNew) {
@@ -645,6 +653,7 @@ export class StateMachine {
       return
     }
     const { flags, expiresAtMs, casUnique, marks, value } = item
+    if (marks & STALE) this.hasInvalidated = true
     const isFetched = before?.isFetched ?? false
     const accessedS = before?.accessedS ?? this.#timeS
     const stored = { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }

@@ -64,6 +64,11 @@ export class MemoryPool {
     return Math.max(LITTLE_BYTES, (this.#limitBytes - this.#bytes) * REMAINDER_RATIO)
   }
 
+  /** Whether no connection would be throttled after this much more is used. */
+  staysAmple(bytes: number): boolean {
+    return 2 * (this.#bytes + bytes) < this.#limitBytes
+  }
+
   get isAnyoneWaiting(): boolean {
     return this.#waiting.size > 0
   }

@@ -33,6 +33,8 @@ export class ClientPace {
   promptCount = 0
   /** The batch that awaits this client; 0 for none. */
   awaitedFor = 0
+  /** How often the leader has answered its reads for this server; see leader-reads.ts. */
+  fetchCount = 0
 
   constructor(isFollower = false) {
     this.isFollower = isFollower

@@ -7,7 +7,7 @@
 import type { Clock } from '../../io/io.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
-import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -154,6 +154,7 @@ export class Forwarder {
       sentTo: null,
       stream: 0,
       isGet: hasVerb(withoutNumber(command), 'get'),
+      answer: null,
       isDone: false,
     }
     this.#writes.set(write.number, write)
@@ -205,7 +206,7 @@ export class Forwarder {
     }
     const { command, waiter, number } = write
     this.#release(write)
-    this.#end(command, waiter, number, outcome)
+    this.#end(command, waiter, number, write.answer ?? outcome)
   }
 
   /** Reports the outcome, unless the key has moved to another shard. */
@@ -373,11 +374,17 @@ export class Forwarder {
     }
   }
 
+  /** A new batch is about to be applied here. */
+  beforeRun({ session, run }: Run): void {
+    if (session === this.#outbox.session) this.#outbox.beforeApply(run, 0)
+  }
+
   /** A command has been applied here. */
   applied({ run }: StateMachine, reply: string, item: ItemReply | undefined, index: number): void {
     if (item?.value) this.#legacy?.applied(index, item.value)
     if (run === null || run.session !== this.#outbox.session) return
     this.#outbox.applied(run.run, run.done, { kind: 'applied', reply, item, index })
+    if (run.isNew) this.#outbox.beforeApply(run.run, run.done + 1)
   }
 
   /** Answers the forwarded gets that were waiting for entries to be applied here. */

@@ -14,6 +14,7 @@ import type { Forward, WriteOutcome } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
+import type { Waiter } from './writes.ts'
 
 /** Limits that make a batch fit one log entry. A longer command is a batch of its own. */
 export const RUN_COMMANDS_MAX = 256
@@ -41,6 +42,9 @@ export interface Outgoing {
   /** The version of the group's hash ranges when the write arrived. */
   readonly epoch: number
   readonly isGet: boolean
+  readonly waiter: Pick<Waiter, 'hasPinnedReads' | 'beforeApply'>
+  /** The leader's answer, while a write with pinned reads waits to be applied here. */
+  answer: WriteOutcome | null
   /** Whether its client has an answer. */
   readonly isDone: boolean
   /** How often it was sent, minus the times that a leader refused it. */
@@ -321,7 +325,9 @@ export class Outbox<T extends Outgoing> {
       if (outcome.reply === NO_SESSION) this.#endSession(run.number)
       else if (outcome.reply === GAP) this.#sendAgain(run, nowMs)
       // A get's value is known only once the get is applied here.
-      else if (!write.isGet || this.#options.bringsValues) this.#settle(run, at, outcome)
+      else if (write.isGet && !this.#options.bringsValues) return
+      else if (write.waiter.hasPinnedReads) write.answer = outcomeFor(write, outcome)
+      else this.#settle(run, at, outcome)
     } else if (outcome.kind === 'notStored') {
       // A refusal is final only if no other leader may have received the batch.
       if (write.openCount === 1) this.#options.finish(write, outcome)
@@ -332,6 +338,12 @@ export class Outbox<T extends Outgoing> {
       }
       this.#sendAgain(run, nowMs)
     }
+  }
+
+  /** Called just before a command of a batch is applied here for the first time. */
+  beforeApply(number: number, at: number): void {
+    const write = this.#runs.get(number)?.writes[at]
+    if (write && !write.isDone) write.waiter.beforeApply?.()
   }
 
   /** Called when a command of a batch is applied here. */

@@ -1,3 +1,5 @@
+import type { Run } from '../../protocol/commands/session-lines.ts'
+import type { CommandReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
@@ -96,19 +98,24 @@ export class Proposals {
     const isOurs = proposed?.term === entry.term
     let writeCount = 0
     let commandCount = 0
-    machine.apply(entry, ({ line, item }, index) => {
+    const onReply = ({ line, item }: CommandReply, index: number): void => {
       forwarder.applied(machine, line, item, index)
       const write = isOurs ? proposed.writes[writeCount] : undefined
       if (!write || ++commandCount < write.count) return
       writeCount++
       commandCount = 0
       this.#settle(write, { kind: 'applied', reply: line, item, index })
+      beforeApply(proposed?.writes[writeCount])
       onAnswered?.()
-    })
+    }
+    if (isOurs) beforeApply(proposed.writes[0])
+    machine.apply(entry, onReply, this.#beforeRun)
     if (isOurs || !proposed) return
     const why = `another leader took over before it was replicated (term ${entry.term})`
     for (const write of proposed.writes) this.#settle(write, { kind: 'notStored', why })
   }
+
+  readonly #beforeRun = (run: Run): void => this.#options.forwarder.beforeRun(run)
 
   /** A snapshot has replaced the entries up to `lastIndex`: their outcomes are not known. */
   giveUpTo(lastIndex: number): void {
@@ -135,4 +142,8 @@ export class Proposals {
     if ('done' in write) this.#options.forwarder.tell(write, outcome)
     else if ('from' in write) this.#options.onRemoteOutcome(write, outcome)
   }
+}
+
+function beforeApply(write: Waiter | RemoteWrite | Unawaited | undefined): void {
+  if (write && 'done' in write) write.beforeApply?.()
 }

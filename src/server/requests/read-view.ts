@@ -21,4 +21,19 @@ export interface ReadView {
   itemsFor(key: string): Items | null
   /** Why the barrier failed for this key although it succeeded for others; null if it did not. */
   failureOf(key: string): string | null
+  /** Whether it has this shard's items from the leader, because this server is behind. */
+  readonly isFromLeader?: boolean
+}
+
+/**
+ * The items that this server applies a connection's writes to, for reads that overlap with those
+ * writes. It has none after a snapshot was loaded, and none for a key that has migrated since.
+ */
+export interface OverlapView extends ReadView {
+  /** Whether the key belongs to this shard, and no resharding plan moves it. */
+  admits(key: string): boolean
+  /** The same for the keys of one canonical command, or of several plain sets. */
+  admitsWrite(commands: Buffer, count: number): boolean
+  /** Whether any client is known to mark items as stale. */
+  readonly hasInvalidated: boolean
 }

@@ -18,12 +18,17 @@ export interface Reader {
   /** The key, if it is known and the only one: its memory is prefetched. */
   readonly key?: string
   /** If there are several keys, returns the next ones to read, at most a few hundred. */
-  readonly keys?: () => readonly string[]
+  readonly keys?: (() => readonly string[]) | undefined
   /** Orders a client's readers in a sharded cluster: lowest first, then by arrival. Default 0. */
   readonly turn?: number
   /**
+   * `first` (the default) if the client has no earlier read or any write in flight; `obsolete` if
+   * it no longer needs the result.
+   */
+  readonly position?: (() => 'first' | 'later' | 'obsolete') | undefined
+  /**
    * @param failure Why the reads cannot be executed; null if they can.
-   * @param view The view of a cross-shard read. Absent if the local replica alone confirmed it.
+   * @param view Absent if the local replica alone confirmed the reads, and has their items.
    */
   done(failure: string | null, view?: ReadView): void
 }
@@ -33,8 +38,15 @@ export function readerOf(
   pace = new ClientPace(),
   keys?: () => readonly string[],
   turn = 0,
+  position?: Reader['position'],
 ): Reader {
-  return keys ? { pace, deadlineMs: 0, done, keys, turn } : { pace, deadlineMs: 0, done }
+  return { pace, deadlineMs: 0, done, keys, turn, position }
+}
+
+/** Reads whose index is known but not applied here yet. */
+export interface UnappliedReads {
+  readonly index: number
+  reads: Reader[]
 }
 
 interface AskedReads {
@@ -59,8 +71,7 @@ export class Reads {
   #new: Reader[] = []
   /** By request ID. After a retry, the reads are listed under each ID, and any response will do. */
   readonly #asked = new Map<number, AskedReads>()
-  /** Reads whose index is known but not applied here yet. */
-  #unapplied: { readonly index: number; readonly reads: Reader[] }[] = []
+  #unapplied: UnappliedReads[] = []
 
   constructor(options: ReadsOptions) {
     this.#options = options
@@ -120,6 +131,21 @@ export class Reads {
     }
   }
 
+  get unapplied(): readonly UnappliedReads[] {
+    return this.#unapplied
+  }
+
+  /** Ends one read early, if it still waits in this group. @param view The leader's items. */
+  serveOne(group: UnappliedReads, read: Reader, failure: string | null, view?: ReadView): void {
+    const at = group.reads.indexOf(read)
+    if (at === -1 || !this.#unapplied.includes(group)) return
+    group.reads.splice(at, 1)
+    if (group.reads.length === 0) this.#unapplied.splice(this.#unapplied.indexOf(group), 1)
+    if (view) read.pace.fetchCount++
+    read.done(failure, view)
+    this.#options.onServed(read)
+  }
+
   /** Repeats requests that seem lost. Fails timed-out reads with `why`; returns their number. */
   expire(nowMs: number, why: string): number {
     const late: Reader[] = []
@@ -142,9 +168,8 @@ export class Reads {
     }
     this.#new = keep(this.#new)
     if (this.#unapplied.length > 0) {
-      this.#unapplied = this.#unapplied
-        .map(({ index, reads }) => ({ index, reads: keep(reads) }))
-        .filter(({ reads }) => reads.length > 0)
+      for (const group of this.#unapplied) group.reads = keep(group.reads)
+      this.#unapplied = this.#unapplied.filter(({ reads }) => reads.length > 0)
     }
     // This comes last because `done` may add the next read at once.
     for (const read of late) read.done(why)

@@ -47,6 +47,13 @@ export interface Waiter {
   deadlineMs: number
   /** When it arrived, by the clock of `RequestMetrics`; the forwarder sets it. */
   arrivedUs: number
+  /** Whether reads are pinned to it: its outcome then waits until this server has applied it. */
+  readonly hasPinnedReads?: boolean
+  /**
+   * Called when this server has applied everything before the write's position in the log. Not
+   * called if the outcome arrives first, or if a snapshot covers that position.
+   */
+  beforeApply?(): void
   done(outcome: WriteOutcome): void
 }
 

@@ -112,7 +112,30 @@ export class WriteRouter {
       if (shard === null) waiter.done(outcome)
       else waiter.done({ ...outcome, reply: `${KEY_MOVED_ERROR} ${shard}` } as WriteOutcome)
     }
-    return waiterOf(waiter.client, done, waiter.count)
+    const { client, count, hasPinnedReads = false } = waiter
+    const beforeApply = () => waiter.beforeApply?.()
+    return { client, count, deadlineMs: 0, arrivedUs: 0, hasPinnedReads, beforeApply, done }
+  }
+
+  /**
+   * Whether the connection's writes in flight are all in this shard, which is served here, and no
+   * route has changed since they were sent.
+   */
+  areAllHere(client: ClientState): boolean {
+    const { routes, hasData } = this.#options.destinations
+    const { openCount, waitingCount, numberedCount } = client
+    if (!hasData || this.held.has(client) || openCount > waitingCount + numberedCount) return false
+    return openCount === 0 || client.routes === routes.version
+  }
+
+  /** This shard's epoch in the routing table. */
+  get ownEpoch(): number {
+    return this.#options.destinations.routes.epochOf(this.#options.place.index)
+  }
+
+  /** The shard to which a write for this hash is sent; null while it is migrating. */
+  shardOf(hash: number): number | null {
+    return this.#options.destinations.routes.shardOf(hash)
   }
 
   /** A write was returned, because its key has migrated. */
