@@ -1,6 +1,9 @@
 /** Replaces a file atomically. */
 import type { Disk } from './io.ts'
 
+/** A long file is synced in steps of this size, because one large sync stalls the log's syncs. */
+const SYNC_BYTES = 4 * 1024 * 1024
+
 /** The functions of a disk that are needed to replace a file. */
 export type ReplacingDisk = Pick<Disk, 'open' | 'rename' | 'syncDirectory'>
 
@@ -19,8 +22,13 @@ export async function replaceFile(
   const path = `${directory}/${name}`
   const file = await disk.open(`${path}.tmp`, { create: true })
   let offset = 0
+  let syncedBytes = 0
   try {
     for (const chunk of chunks) {
+      if (offset - syncedBytes >= SYNC_BYTES) {
+        await file.datasync()
+        syncedBytes = offset
+      }
       await file.write([chunk], offset)
       offset += chunk.length
     }

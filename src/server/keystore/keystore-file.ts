@@ -42,6 +42,9 @@ const CODED_KEY = 128
 const SESSION = 64
 /** Bytes encoded or parsed before yielding to other work. A single item may exceed this. */
 const CHUNK_BYTES = 128 * 1024
+/** Long values cost little to encode, so they may extend a chunk to this size for fewer writes. */
+const LONG_CHUNK_BYTES = 1024 * 1024
+const LONG_VALUE_BYTES = 4 * 1024
 /** Maximum overhead per item: five numbers, spaces and line endings. */
 const FRAMING_BYTES = 80
 /** The longest first line of an item: a key and the numbers after it. */
@@ -132,18 +135,23 @@ function* encode(
   let chunk: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
   let view = viewOf(chunk)
   let length = 0
+  /** The size of the long values in the chunk, including the current item's. */
+  let longBytes = 0
   for (const item of items) {
     const { flags, expiresAtMs, casUnique, marks, valueBytes } = item
     const bytesMax = LINE_BYTES_MAX + valueBytes
-    if (length + bytesMax > chunk.length) {
+    const isLong = valueBytes >= LONG_VALUE_BYTES
+    if (isLong) longBytes += valueBytes
+    if (length + bytesMax > Math.min(chunk.length, CHUNK_BYTES + longBytes)) {
       const full = chunk.subarray(0, length)
       crc = updateCrc(full, crc)
       yield full
-      if (Math.max(bytesMax, CHUNK_BYTES) !== chunk.length) {
-        chunk = Buffer.allocUnsafe(Math.max(bytesMax, CHUNK_BYTES))
+      if (isLong && chunk.length < Math.max(bytesMax, LONG_CHUNK_BYTES)) {
+        chunk = Buffer.allocUnsafe(Math.max(bytesMax, LONG_CHUNK_BYTES))
         view = viewOf(chunk)
       }
       length = 0
+      longBytes = isLong ? valueBytes : 0
     }
     const keyEnd = copyKey(item, chunk, length)
     const isCoded = keyEnd === null && needsBase64(item.key)
@@ -167,10 +175,8 @@ function* encode(
     const bytes = Buffer.from(text, 'latin1')
     return `${id} 0 0 0 ${SESSION} ${bytes.length}\r\n${text}\r\n`
   })
-  const last = Buffer.concat([
-    chunk.subarray(0, length),
-    Buffer.from(ofSessions.join(''), 'latin1'),
-  ])
+  let last = chunk.subarray(0, length)
+  if (sessions.length > 0) last = Buffer.concat([last, Buffer.from(ofSessions.join(''), 'latin1')])
   yield last
   yield Buffer.from(lastLine(updateCrc(last, crc)))
 }

@@ -14,7 +14,7 @@ export const BUFFER_BYTES = 256 * 1024
  * Limits on the free and full buffers tracked; the excess is left to the garbage collector. Full
  * buffers accumulate while a reader holds on to old entries.
  */
-const SPARE_MAX = 16
+const SPARE_MAX = 32
 const FULL_MAX = 64
 
 interface FullBuffer {

@@ -198,6 +198,27 @@ describe('round trip', () => {
     expect(isSame).toEqual([true, true, true])
   })
 
+  test('long values are written in few calls, and synced every few megabytes', async () => {
+    const disk = await emptyDisk()
+    let writeCount = 0
+    const unsynced = [0]
+    disk.onMutation = ({ kind, bytes }) => {
+      if (kind === 'datasync') unsynced.unshift(0)
+      if (!bytes) return
+      writeCount++
+      unsynced[0] = (unsynced[0] ?? 0) + bytes.length
+    }
+    const items: Items = Array.from({ length: 400 }, (_, at) => [
+      `k${at}`,
+      item(Buffer.alloc(at % 2 === 0 ? 65_536 : at, `${at},`)),
+    ])
+    await write(disk, HEADER, items)
+    expect(writeCount).toBeLessThan(20)
+    expect(Math.max(...unsynced)).toBeLessThanOrEqual(5 * 1024 * 1024)
+    const got = await read(disk)
+    expect(items.every(([, { value }], at) => got?.items[at]?.[1].value.equals(value))).toBe(true)
+  })
+
   test('write buffers are bounded for any content', async () => {
     const disk = await emptyDisk()
     const lengths: number[] = []
