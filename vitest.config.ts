@@ -42,6 +42,8 @@ const SETTINGS = {
   env: {
     // A server takes a second port for it, which another test may have drawn.
     RAFTCACHED_HPORT: '0',
+    // Otherwise every `store up` would start a proxy, and compete for port 11211.
+    RAFTCACHED_PROXY: '0',
     // Where a machine has these, Node reads all authorities at each of many hundred starts.
     NODE_EXTRA_CA_CERTS: '',
   },

@@ -12,8 +12,8 @@ A durable, replicated key-value store that any memcached client can use.
 
 Run it:
   up, serve               run a local cluster; run one server like memcached
-  addlb, addsrv           run one load balancer, or one server
-  node                    run both, with a JSON API for a sharded store
+  addlb, addsrv, proxy    run one load balancer, one server, or a failover proxy
+  node                    run a load balancer and a server, with a JSON API
   status, shards          show problems, members and leaders; reshard
   config, keygen, passwd  change a setting; create a cluster key or a user
   transfer-leadership     make another voter the leader (alias: hand-over)

@@ -27,12 +27,12 @@ export interface ClientsFlags {
   readonly verbose?: boolean
 }
 
-/** Adds the flags that say who may connect to a server, and what clients may do. */
-export function addClientsFlags(command: Command, socketHelp: string): Command {
+/** Adds the flags for client connections that servers and proxies share. */
+export function addConnectionFlags(command: Command, socketHelp: string): Command {
   return command
     .option(
       '--max-connections <count>',
-      'maximum number of client connections per server',
+      'maximum number of client connections per process',
       parseCount,
       CONNECTIONS_MAX,
     )
@@ -56,6 +56,11 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
         .argParser(parseMode)
         .default(SOCKET_MODE, SOCKET_MODE.toString(8)),
     )
+}
+
+/** Adds the flags that say who may connect to a server, and what clients may do. */
+export function addClientsFlags(command: Command, socketHelp: string): Command {
+  return addConnectionFlags(command, socketHelp)
     .option(
       '--auth-file <path>',
       'require clients to log in: a file of user:password lines, or one written by store passwd',

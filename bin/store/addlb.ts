@@ -4,7 +4,8 @@ import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
 import { addSecurityFlags } from '../lib/credentials/security.ts'
-import { parseCount, parseHost, parsePort, parseShards } from '../lib/flags.ts'
+import { parseCount, parseHost, parseHttpPort, parsePort, parseShards } from '../lib/flags.ts'
+import { withProxy } from '../lib/proxy-process.ts'
 import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
 import { addHttpFlags } from '../lib/service-flags.ts'
 
@@ -13,12 +14,13 @@ interface AddlbFlags extends ServiceFlags {
   readonly unusedDataPorts?: readonly number[]
   readonly shards?: number
   readonly singleCopy?: boolean
+  readonly proxy?: number
 }
 
 export function register(program: Command): void {
   addHttpFlags(addSecurityFlags(program.command('addlb')), '8000')
     .description(
-      'run a load balancer in the foreground; it provides discovery and proxies no traffic',
+      'run a load balancer in the foreground; it provides discovery, and with --proxy relays requests',
     )
     .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
@@ -26,6 +28,11 @@ export function register(program: Command): void {
     .option('--sport <port>', 'port for servers (UDP)', parsePort, 5001)
     .option('--data <dir>', 'data directory (default: ./data/lb-<cport>)')
     .option('--shards <count>', 'number of shards in a new cluster (default: 1)', parseShards)
+    .option(
+      '--proxy <port>',
+      'also run store proxy on this port, in a child process; 0 for none',
+      parseHttpPort,
+    )
     .option('--single-copy', 'create the cluster with a replication factor of 1: no failover')
     .addOption(
       new Option('--discover <policy>', 'which servers get-servers returns to clients')
@@ -59,7 +66,7 @@ export function register(program: Command): void {
             unusedDataPorts,
             ...(shards === undefined ? {} : { shards }),
           })
-          return withBalancerHttp(balancer, http)
+          return withProxy(await withBalancerHttp(balancer, http), logger, flags)
         })
         logger.info(
           { directory },

@@ -9,6 +9,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
   ['serve', () => import('./serve/command.ts')],
   ['addlb', () => import('./addlb.ts')],
   ['addsrv', () => import('./addsrv.ts')],
+  ['proxy', () => import('./proxy.ts')],
   ['node', () => import('./node.ts')],
   ['status', () => import('./status/command.ts')],
   ['shards', () => import('./shards/command.ts')],

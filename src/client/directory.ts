@@ -57,6 +57,11 @@ export class Directory {
     this.#seeds = seeds
   }
 
+  /** The servers to use before the first reply. */
+  get seeds(): ShardServers {
+    return { servers: this.#seeds, others: [], leader: null }
+  }
+
   /** The shards according to the latest reply; empty in an unsharded cluster. */
   get shards(): readonly ShardStatus[] {
     return this.#newest?.status.shards ?? []

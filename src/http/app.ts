@@ -178,11 +178,12 @@ export function serverRoutes(options: ServerRoutesOptions): Route[] {
   ]
 }
 
+export type ListenParts = Omit<Parts, 'events' | 'pageFiles'>
 export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
 
 /** @param defaultPort Used without `--hport`. */
-async function listen(
-  parts: Parts,
+export async function listen(
+  parts: ListenParts,
   defaultPort: number,
   rest: FrontParts,
 ): Promise<HttpFront | null> {

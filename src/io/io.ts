@@ -293,6 +293,8 @@ export interface StreamHandler {
 export interface Stream {
   /** Clients of a Unix socket have no address: `host` is `unix:` and its path, and `port` is 0. */
   readonly remote: Address
+  /** The IP address that the other side connected to; undefined if it is not known. */
+  readonly localHost?: string | undefined
   /** The ID of the pre-shared key that opened the stream; undefined if there is none (yet). */
   readonly keyId?: string | undefined
   handle(handler: StreamHandler): void

@@ -40,6 +40,10 @@ export class NodeStream implements Stream {
     this.remote = remote
   }
 
+  get localHost(): string | undefined {
+    return this.#socket.localAddress?.replace(/^::ffff:/, '')
+  }
+
   handle(handler: StreamHandler): void {
     this.#socket = this.listenTo(this.#socket, handler)
     const socket = this.#socket

@@ -34,6 +34,10 @@ export class TlsStream implements Stream {
     })
   }
 
+  get localHost(): string | undefined {
+    return this.#stream?.localHost
+  }
+
   handle(handler: StreamHandler): void {
     this.#handler = handler
   }

@@ -18,7 +18,8 @@ test('cli.md is current', async () => {
 
 test('metrics.md is current, and lists every metric that the source names', async () => {
   const page = await metricsPage()
-  const source = readFileSync(join(ROOT, 'src', 'http', 'metrics.ts'), 'utf8')
+  const read = (name: string) => readFileSync(join(ROOT, 'src', 'http', name), 'utf8')
+  const source = read('metrics.ts') + read('proxy.ts')
   const names = (text: string) => new Set(text.match(/raftcached_\w+/g))
   expect(names(page)).toEqual(names(source))
   await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'metrics.md'))

@@ -36,7 +36,11 @@ export function addKeyFlags(command: Command): Command {
 }
 
 export function addSecurityFlags(command: Command): Command {
-  return addKeyFlags(command)
+  return addTlsFlags(addKeyFlags(command))
+}
+
+export function addTlsFlags(command: Command): Command {
+  return command
     .option('--tls-cert <path>', 'certificate that enables TLS for clients and HTTP (PEM)')
     .option('--tls-key <path>', 'private key for --tls-cert')
     .option('--tls-ca <path>', 'require client certificates signed by this CA (PEM)')

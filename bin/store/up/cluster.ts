@@ -8,19 +8,21 @@
  * to this process's standard error.
  */
 
-import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
+import { isFreePort } from '../../../src/io/http.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
+import { PROXY_PORT } from '../../../src/proxy/defaults.ts'
 import { DEFAULT_RULES } from '../../../src/server/members/membership.ts'
 import { type ClusterFlags, clusterWith, readCredentials } from '../../lib/cluster-flags.ts'
 import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
-import { environmentWithout } from '../../lib/environment.ts'
+import { argumentsOf, type FlagValues, forkMember } from '../../lib/fork-member.ts'
 import { LossyOutput } from '../../lib/lossy-output.ts'
+import { proxyArguments } from '../../lib/proxy-process.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { describeStatus } from '../../lib/status-screen.ts'
 import type { UpOptions } from './options.ts'
@@ -45,14 +47,13 @@ const READY_MS = 30_000
 const PROGRESS_MS = 5_000
 /** The interval between status checks once the cluster is ready. */
 const POLL_MS = 1_000
-/**
- * Node flags that reduce tail latency when members share CPUs (docs/internals/decisions.md).
- * Parallel GC threads would wait for a CPU that another member is using, and a smaller young
- * generation reuses its memory sooner.
- */
-export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
 
-export async function up(plain: Io, command: string, options: UpOptions): Promise<void> {
+export { MEMBER_NODE_FLAGS } from '../../lib/fork-member.ts'
+
+export async function up(plain: Io, command: string, flags: UpOptions): Promise<void> {
+  const isOffered =
+    flags.proxy === undefined && (await isFreePort({ host: flags.cip, port: PROXY_PORT }))
+  const options = isOffered ? { ...flags, proxy: PROXY_PORT } : flags
   layoutOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
@@ -71,7 +72,7 @@ export async function up(plain: Io, command: string, options: UpOptions): Promis
     end = resolve
   })
   const stop = () => void supervisor.stop().then(end)
-  const supervisor = new Supervisor(membersOf(options, unused), {
+  const supervisor = new Supervisor(membersOf(options, unused, isOffered), {
     io,
     fork(args, name) {
       const child = forkMember(command, args, view !== null)
@@ -102,17 +103,6 @@ async function createView(
   const { TerminalView } = await import('./terminal-view.ts')
   print(greeting(options))
   return new TerminalView(clock, options.data, print)
-}
-
-/** @param isRead Whether the member's log is piped here, instead of sharing standard error. */
-function forkMember(command: string, args: readonly string[], isRead: boolean): ChildProcess {
-  return fork(command, args, {
-    execArgv: [...MEMBER_NODE_FLAGS, ...process.execArgv], // flags that were typed override these
-    detached: true,
-    // otherwise RAFTCACHED_LB could connect it to another cluster
-    env: environmentWithout(process.env),
-    stdio: isRead ? ['ignore', 'ignore', 'pipe', 'ipc'] : ['ignore', 1, 2, 'ipc'],
-  })
 }
 
 /** Waits until the cluster is complete, or for `READY_MS`, and then prints its state. */
@@ -202,18 +192,12 @@ function askBalancer(
   })
 }
 
-type FlagValues = Readonly<Record<string, string | number | boolean | null | undefined>>
-
-/** `{ lbport: 1, singleCopy: true }` gives `--lbport 1 --single-copy`. Unset flags are left out. */
-function argumentsOf(flags: FlagValues): string[] {
-  return Object.entries(flags).flatMap(([name, value]) => {
-    if (value === undefined || value === null || value === false) return []
-    const flag = `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`
-    return value === true ? [flag] : [flag, String(value)]
-  })
-}
-
-function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOptions[] {
+/** @param isProxyOptional Whether the cluster runs even if another process takes the proxy's port. */
+function membersOf(
+  options: UpOptions,
+  unusedPorts: readonly number[],
+  isProxyOptional: boolean,
+): MemberOptions[] {
   const { servers, data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
   const { maxConnections, clientMemory, idleTimeout, enableShutdown, verbose, socket } = options
   const { authFile, allowAnonymous, hport, lbhport = hport === 0 ? 0 : undefined } = options
@@ -243,6 +227,12 @@ function membersOf(options: UpOptions, unusedPorts: readonly number[]): MemberOp
       socketMode: socket && options.socketMode.toString(8),
     }),
   )
+  if (options.proxy) {
+    const limits = argumentsOf({ maxConnections, idleTimeout, clientMemory, verbose })
+    const advertised = argumentsOf({ advertiseCip: options.advertiseCip })
+    const args = [...proxyArguments({ ...options, cport: lbcport }), ...limits, ...advertised]
+    rest.push({ name: `proxy-${options.proxy}`, args, isOptional: isProxyOptional })
+  }
   // A load balancer waits before it bootstraps a cluster. Starting it first overlaps that delay
   // with the servers' startup, and not with their first requests.
   return [balancer, ...rest.map((server) => ({ ...server, after: balancer.name }))]

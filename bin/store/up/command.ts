@@ -58,6 +58,11 @@ export function register(program: Command): void {
     )
     .option('--lbhport <port>', "load balancer's port for HTTP (default: 8000)", parseHttpPort)
     .option(
+      '--proxy <port>',
+      'port of a proxy that hides failures from memcached clients; 0 for none (default: 11211 if it is free)',
+      parseHttpPort,
+    )
+    .option(
       '--memory-limit <size>',
       'memory limit for items, per server (default: an equal share of half of the memory)',
       parseCapacity,

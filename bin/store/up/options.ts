@@ -18,6 +18,8 @@ export interface UpOptions extends SecurityFlags, ClientsFlags {
   /** If absent, each member uses its default port, or runs without HTTP if that is in use. */
   readonly hport?: number
   readonly lbhport?: number
+  /** The proxy's port; 0 for none. */
+  readonly proxy?: number
   readonly memoryLimit?: number
   readonly diskReserve?: number
   readonly restart: boolean

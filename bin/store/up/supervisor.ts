@@ -16,6 +16,8 @@ export interface MemberOptions {
   readonly args: readonly string[]
   /** The member that must have started before this member's first start. */
   readonly after?: string
+  /** Whether the others keep running if it fails to start. */
+  readonly isOptional?: boolean
 }
 
 export interface SupervisorOptions {
@@ -117,7 +119,10 @@ export class Supervisor {
     const { io, say, restart, onFailure } = this.#options
     member.process = null
     if (this.isStopping) return
-    if (!member.hasStarted || !this.#isReady) {
+    if (member.isOptional && !member.hasStarted) {
+      member.hasStarted = true // do not wait for it
+      say(`${member.name} ${how}: continuing without it`)
+    } else if (!member.hasStarted || !this.#isReady) {
       const what = member.hasStarted ? 'the cluster was ready' : 'it had started'
       say(`${member.name} ${how} before ${what}`)
       onFailure()

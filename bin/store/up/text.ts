@@ -13,8 +13,18 @@ export function greeting(options: UpOptions): string {
   return [start, ...describeLayout(options)].join('\n')
 }
 
-/** One line on the shard layout and its fault tolerance; none unless flags chose the layout. */
+/** The first lines: the proxy's address, if there is one, and the shard layout. */
 export function describeLayout(options: UpOptions): string[] {
+  const { cip, proxy: port } = options
+  const address = port ? addressText({ host: localHostOf(cip), port }) : null
+  const proxy = address
+    ? [`Point memcached clients at ${address}, a proxy that hides failures.`]
+    : []
+  return [...proxy, ...describeShards(options)]
+}
+
+/** One line on the shard layout and its fault tolerance; none unless flags chose the layout. */
+function describeShards(options: UpOptions): string[] {
   if (options.shards === undefined && options.copies === undefined) return []
   const division = layoutOf(options)
   const { shards } = division
@@ -84,7 +94,7 @@ export function examples(
   ].join('')
   const [client, store] = [commandLineOf('client'), commandLineOf('store')]
   const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
-  const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${cport}`
+  const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${options.proxy || cport}`
   const scheme = options.tlsCert === undefined ? 'http' : 'https'
   const logs = `Each member's log is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
   return [

@@ -58,6 +58,8 @@ export const OPCODE = {
   authenticate: 0x21,
   authenticateStep: 0x22,
   getKeyAndTouch: 0x23,
+  /** ElastiCache's `config get`. */
+  getConfig: 0x60,
 } as const
 
 /** The parts of a request that are needed to build its reply. */

@@ -342,6 +342,9 @@ export class BinaryDecoder {
       case OPCODE.stat:
         if (!isBare) return this.#invalid(packet)
         return this.#done(head, { kind: 'stats', words: wordsOf(key), packet })
+      case OPCODE.getConfig:
+        if (key !== 'cluster' || !isBare) break
+        return this.#done(head, { kind: 'discovery', packet })
       case OPCODE.listMechanisms:
       case OPCODE.authenticate:
       case OPCODE.authenticateStep:

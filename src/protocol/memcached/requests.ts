@@ -102,6 +102,8 @@ export type Request =
   /** `plan` is the number from an earlier reply, or 0 to be told one. */
   | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
   | { readonly kind: 'backup' }
+  /** `config get cluster` (discovery.ts). */
+  | { readonly kind: 'discovery'; readonly packet?: Packet }
   /** Reply to the preceding requests, then close the connection. */
   | { readonly kind: 'quit' }
   /**
@@ -188,6 +190,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return { kind: 'backup' }
     case 'quit':
       return { kind: 'quit' }
+    case 'config':
+      if (words.join(' ') === 'config get cluster') return { kind: 'discovery' }
   }
   const [first, operand] = COMMANDS.get(words[0] ?? '')?.operands ?? []
   return first === 'key' ? parseWrite(words, operand) : parseOther(words)

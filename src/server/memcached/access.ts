@@ -9,7 +9,7 @@ import type { Stats } from '../service/stats.ts'
 const REVOKED = 'this user or password is not valid any more'
 /** The delay before rejecting a wrong password, and the failures that close the connection. */
 const REFUSAL_MS = 300
-const REFUSALS_MAX = 5
+export const REFUSALS_MAX = 5
 
 export class Access {
   readonly #users: Users

@@ -1,4 +1,5 @@
 /** Answers requests about the server and its cluster. */
+import { errorPacket, STATUS } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import type { ReplyQueue } from './reply-queue.ts'
@@ -8,6 +9,7 @@ type Kind =
   | 'verbosity'
   | 'memoryLimit'
   | 'cluster'
+  | 'discovery'
   | 'remove'
   | 'transferLeadership'
   | 'itemSizeMax'
@@ -42,6 +44,10 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
       return request.noreply ? '' : 'OK\r\n'
     case 'cluster':
       return store.answer(request.question)
+    case 'discovery':
+      return request.packet
+        ? errorPacket(request.packet, STATUS.unknownCommand, 'Unknown command')
+        : 'ERROR\r\n'
     case 'remove':
       return store.remove(request.server, request.isForced)
     case 'transferLeadership':

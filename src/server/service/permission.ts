@@ -20,6 +20,7 @@ export function whyDenied(user: User, request: Request): string | null {
   }
   switch (request.kind) {
     case 'cluster':
+    case 'discovery':
       return null
     case 'get':
     case 'getLocal':

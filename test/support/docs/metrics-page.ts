@@ -1,5 +1,7 @@
 /** Generates docs/reference/metrics.md from the metrics of a simulated cluster with two shards. */
 import { balancerMetricsText, metricsText, problemMetricsText } from '../../../src/http/metrics.ts'
+import { proxyMetricsText } from '../../../src/http/proxy.ts'
+import { ProxyMetrics } from '../../../src/proxy/metrics.ts'
 import { DISK_RESERVE_BYTES } from '../../simulation/cluster.ts'
 import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
 import { type ParsedMetric, parseMetrics } from '../http/parse-metrics.ts'
@@ -10,12 +12,18 @@ const ENUMERATED = ['reason', 'severity', 'command', 'status']
 
 export async function metricsPage(): Promise<string> {
   const { server, balancer } = await scrape()
+  const proxy = {
+    metrics: new ProxyMetrics(),
+    connectionCount: 0,
+    upstreamCount: 0,
+    whyNotReady: null,
+  }
   return `\
 # Metrics
 
 ${GENERATED}
 
-Servers and load balancers serve \`GET /metrics\` on their HTTP port, in Prometheus text format. See
+Servers, load balancers and proxies serve \`GET /metrics\` on their HTTP port, in Prometheus text format. See
 [Monitor a cluster](../guides/monitor.md) for scraping and alerts.
 
 ## Server
@@ -28,6 +36,10 @@ ${metricTable(server, 'raftcached_')}
 ## Load balancer
 
 ${metricTable(balancer, 'raftcached_')}
+
+## Proxy
+
+${metricTable(proxyMetricsText(proxy), 'raftcached_')}
 
 ## memcached-compatible
 

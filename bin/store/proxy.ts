@@ -1,0 +1,113 @@
+import { type Command, Option } from 'commander'
+import { withTls } from '../../src/client/tls.ts'
+import type { HttpFlags } from '../../src/http/app.ts'
+import { withProxyHttp } from '../../src/http/proxy.ts'
+import { type Address, addressText, type Io } from '../../src/io/io.ts'
+import { PROXY_PORT, PROXY_REQUEST_TIMEOUT_MS } from '../../src/proxy/defaults.ts'
+import { ProxyServer } from '../../src/proxy/proxy.ts'
+import { addTlsFlags, type SecurityFlags, watchTls } from '../lib/credentials/security.ts'
+import { readClientTls } from '../lib/credentials/tls-files.ts'
+import {
+  addBalancersFlags,
+  type BalancersFlags,
+  balancersOf,
+  parseCount,
+  parseHost,
+  parsePort,
+  parseView,
+} from '../lib/flags.ts'
+import { io } from '../lib/io.ts'
+import { connectionsFor, createLogger, runService, runUntilStopped } from '../lib/service.ts'
+import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
+
+interface ProxyFlags extends BalancersFlags, ClientsFlags, HttpFlags, SecurityFlags {
+  readonly server?: readonly Address[]
+  readonly cip: string
+  readonly cport: number
+  readonly advertiseCip?: string
+  readonly requestTimeout: number
+  readonly upstreamTls?: boolean
+  readonly upstreamTlsCa?: string
+  readonly upstreamTlsCert?: string
+  readonly upstreamTlsKey?: string
+  readonly memberTls?: boolean
+}
+
+export function register(program: Command): void {
+  const command = addBalancersFlags(program.command('proxy'), 5002, 'clients')
+    .description('run a proxy that hides server failures from memcached clients')
+    .option('--server <list>', 'servers to ask instead of a load balancer, as host:port', parseView)
+    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
+    .option('--cport <port>', 'port for clients (TCP)', parsePort, PROXY_PORT)
+    .option(
+      '--advertise-cip <host>',
+      'address in replies to config get cluster (default: the one that the client connected to)',
+      parseHost,
+    )
+    .option(
+      '--request-timeout <ms>',
+      'how long a request is retried',
+      parseCount,
+      PROXY_REQUEST_TIMEOUT_MS,
+    )
+  addConnectionFlags(
+    command,
+    'accept clients on this Unix socket; on TCP only with --cip or --cport',
+  )
+  addHttpFlags(addTlsFlags(command), '--cport plus 1000')
+    .option('--upstream-tls', 'connect to the cluster with TLS; implied by the next three flags')
+    .option('--upstream-tls-ca <path>', "CA certificate that verifies the cluster's certificates")
+    .option('--upstream-tls-cert <path>', 'client certificate, if the cluster requires one')
+    .option('--upstream-tls-key <path>', 'private key for --upstream-tls-cert')
+    .option('--verbose', 'log debug messages')
+    .addOption(new Option('--member-tls', 'set by store addlb and store up').hideHelp())
+    .addHelpText(
+      'after',
+      `
+The proxy keeps no data and needs no cluster key. Clients log in with their own credentials.
+When a server fails, they notice only a pause: each write is applied once, and in order.
+
+Examples:
+  store proxy --lb lb1.example:5002,lb2.example:5002
+  store proxy --lb lb1.example:5002 --socket /run/raftcached/proxy.sock --socket-mode 770`,
+    )
+    .action((flags: ProxyFlags) => {
+      const isGiven = (name: string) => command.getOptionValueSource(name) !== 'default'
+      const hasTcp = flags.socket === undefined || isGiven('cip') || isGiven('cport')
+      return runService('store proxy', () => run(flags, hasTcp))
+    })
+}
+
+async function run(flags: ProxyFlags, hasTcp: boolean): Promise<void> {
+  const { socket: path, socketMode: mode, server: servers } = flags
+  const logger = await createLogger(`proxy-${flags.cport}`, flags.verbose)
+  const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+  const { tls, io: memberIo } = await watchTls(io, logger, flags)
+  const client = { host: flags.cip, port: flags.cport }
+  await runUntilStopped('.', async () => {
+    const proxy = await ProxyServer.start({
+      io: flags.memberTls ? memberIo : await upstreamIo(flags),
+      ...{ logger, tls, connectionsMax, advertisedHost: flags.advertiseCip },
+      addresses: hasTcp ? [client] : [],
+      socket: path === undefined ? undefined : { path, mode },
+      balancers: servers ? [] : balancersOf(flags),
+      servers: servers ?? [],
+      requestTimeoutMs: flags.requestTimeout,
+      idleTimeoutMs: flags.idleTimeout * 1000,
+      memoryBytes: flags.clientMemory,
+    })
+    return withProxyHttp(proxy, { io, tls, logger, client, flags, httpConnectionsMax })
+  })
+  const places = [...(hasTcp ? [addressText(client)] : []), ...(path === undefined ? [] : [path])]
+  logger.info({}, `proxy for clients at ${places.join(' and ')}`)
+}
+
+async function upstreamIo(flags: ProxyFlags): Promise<Io> {
+  const { upstreamTlsCa: tlsCa, upstreamTlsCert: tlsCert, upstreamTlsKey: tlsKey } = flags
+  const given = { ...(tlsCa && { tlsCa }), ...(tlsCert && { tlsCert }), ...(tlsKey && { tlsKey }) }
+  const tls = await readClientTls(io.disk, { ...given, tls: flags.upstreamTls ?? false }).catch(
+    ({ message }: Error) =>
+      Promise.reject(new Error(message.replaceAll('--tls', '--upstream-tls'))),
+  )
+  return withTls(io, tls && (() => tls))
+}

@@ -1,0 +1,464 @@
+/**
+ * The connection of one client to the proxy. It decodes requests with the servers' decoders, turns
+ * them into operations for its pipeline, and writes the replies in order. Its limits and its
+ * backpressure are those of a server's connection.
+ */
+import { endStream } from '../io/end-stream.ts'
+import type { Address, Stream, StreamHandler } from '../io/io.ts'
+import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
+import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
+import { hashOf } from '../protocol/key-hash.ts'
+import { textOf } from '../protocol/latin1.ts'
+import { BinaryDecoder } from '../protocol/memcached/binary.ts'
+import { missPacket, type Packet } from '../protocol/memcached/binary-replies.ts'
+import { discoveryReply } from '../protocol/memcached/discovery.ts'
+import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
+import type { Request } from '../protocol/memcached/requests.ts'
+import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
+import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
+import { REFUSALS_MAX } from '../server/memcached/access.ts'
+import { Keys } from '../server/memcached/keys.ts'
+import type { Accepted } from '../server/memcached/listener.ts'
+import { MemoryBudget } from '../server/memcached/memory-budget.ts'
+import { encoderOf } from '../server/memcached/reply-encoders.ts'
+import { ReplyQueue } from '../server/memcached/reply-queue.ts'
+import type { Shared } from '../server/memcached/shared.ts'
+import { Slot } from '../server/memcached/slots.ts'
+import { errorOfLine, packetRead, packetWrite } from './binary-operations.ts'
+import { Operation } from './operation.ts'
+import { Pipeline, type PipelineOwner } from './pipeline.ts'
+import type { Pool } from './pool.ts'
+import { Relay } from './relay.ts'
+import {
+  classicWrite,
+  gatParts,
+  getParts,
+  MetaRead,
+  metaWrite,
+  SingleGet,
+} from './text-operations.ts'
+import type { Upstream } from './upstream.ts'
+
+/** The servers enforce the configured item size, which may change at any time. */
+const LIMITS = { itemSizeMax: ITEM_SIZE_BOUNDS.max }
+/** Unread replies beyond this are dropped, and read again later. */
+const UNREAD_BYTES_MAX = 8 * 1024 * 1024
+const RELAYS_MAX = 1_000
+const LOWER_G = 103
+
+type RequestOf<Kind> = Extract<Request, { readonly kind: Kind }>
+
+export interface ConnectionOptions {
+  readonly upstream: Upstream
+  /** The address that `config get cluster` reports to a client on this stream. */
+  readonly selfFor: (stream: Stream) => Address
+}
+
+export class Connection implements StreamHandler, PipelineOwner, Accepted {
+  readonly budget: MemoryBudget
+  readonly #stream: Stream
+  readonly #upstream: Upstream
+  readonly #shared: Shared
+  readonly #replies: ReplyQueue
+  readonly #text = new RequestDecoder(LIMITS)
+  #decoder: RequestDecoder | BinaryDecoder = this.#text
+  /** Both are null until the client has logged in, if it must. */
+  #pool: Pool | null = null
+  #pipeline: Pipeline | null = null
+  /** The remaining operations of a request with many keys. */
+  #parts: Iterator<Operation, void> | null = null
+  /** Starts a request that has to wait until all earlier replies are written. */
+  #held: (() => void) | null = null
+  #relay: Relay | null = null
+  /** Whether the login requirement, or the verdict on a login, is awaited. */
+  #isLoginPending = false
+  #refusalCount = 0
+  #activeMs = 0
+  #isEnded = false
+  #isPaused = false
+  #isDraining = false
+  #isFinished = false
+  #onDrained: (() => void) | null = null
+  readonly #options: ConnectionOptions
+  readonly #onClosed: () => void
+  readonly #cancelWait: (() => void) | null = null
+
+  constructor(stream: Stream, options: ConnectionOptions, shared: Shared, onClosed: () => void) {
+    const { upstream } = options
+    this.#stream = stream
+    this.#options = options
+    this.#upstream = upstream
+    this.#shared = shared
+    this.#onClosed = onClosed
+    this.#activeMs = upstream.io.clock.monotonicMs()
+    this.#replies = new ReplyQueue(this, stream, shared.flushes, upstream.metrics.stats)
+    const resume = () => this.onDrain()
+    this.budget = new MemoryBudget(shared, this.#replies, this.#activeMs, resume, resume)
+    stream.handle(this)
+    if (upstream.needsAuth !== null) this.#begin()
+    else {
+      this.#isLoginPending = true
+      this.#cancelWait = upstream.whenProbed(() => {
+        this.#begin()
+        this.#endLogin()
+      })
+    }
+  }
+
+  #begin(): void {
+    this.#text.needsAuth = this.#upstream.needsAuth === true
+    if (!this.#text.needsAuth) this.#use(this.#upstream.poolOf(null))
+  }
+
+  #use(pool: Pool): void {
+    this.#pool?.users.delete(this.#onRevoked)
+    this.#pool = pool
+    this.#pipeline = new Pipeline(this.#upstream, pool, this)
+    pool.users.add(this.#onRevoked)
+  }
+
+  readonly #onRevoked = (): void => {
+    this.#pipeline?.abort()
+    this.#parts = this.#held = null
+    this.#isDraining = true
+    this.destroy()
+    this.#finishIfDone()
+  }
+
+  // ---------------------------------------------------------------- the stream
+
+  onData(chunk: Buffer): void {
+    if (this.#isDraining) return
+    const nowMs = this.#upstream.io.clock.monotonicMs()
+    this.#activeMs = nowMs
+    this.#upstream.metrics.stats.bytesRead += chunk.length
+    if (chunk[0] === LOWER_G && !this.#replies.first && !this.#isPaused && this.#hasRoom()) {
+      const key = this.#text.singleGetKey(chunk)
+      if (key !== null) return this.#add(new SingleGet('get', key), nowMs)
+    }
+    this.#decoder.push(chunk)
+    this.#takeRequests(nowMs)
+    this.#decoder.settle(this.budget.awaitedBytes === this.#decoder.awaitedBytes)
+  }
+
+  onEnd(): void {
+    this.#isEnded = true
+    this.#replies.scheduleFlush()
+  }
+
+  onDrain(): void {
+    this.countMemory()
+    this.#relay?.resume()
+    this.#pipeline?.advance()
+    this.#takeRequests()
+  }
+
+  /** Writes that were received are still carried out: with `noreply`, a client need not wait. */
+  onClose(): void {
+    this.#replies.isClosed = true
+    this.#cancelWait?.()
+    this.#endRelay()
+    this.#pipeline?.advance()
+    this.#finishIfDone()
+  }
+
+  #finishIfDone(): void {
+    if (!this.#replies.isClosed || this.#isFinished || this.#pipeline?.isIdle === false) return
+    this.#isFinished = true
+    this.#pool?.users.delete(this.#onRevoked)
+    this.budget.close()
+    this.#onDrained?.()
+    this.#onClosed()
+  }
+
+  flush(): void {
+    const replies = this.#replies
+    if (!replies.isFlushDue || replies.isClosed) return
+    replies.writeReady()
+    if (replies.first) this.#pipeline?.advance() // reads may have waited for these to be written
+    if (this.#isPaused) this.#takeRequests()
+    const isInputLeft = this.#isPaused && !this.#isDraining
+    if (this.#isEnded && !replies.first && !isInputLeft && !this.#isLoginPending) {
+      endStream(this.#stream, this.#upstream.io.timers)
+      if (this.#stream.bufferedBytes === 0) this.#onDrained?.()
+    }
+  }
+
+  countMemory(): void {
+    if (!this.#replies.isClosed) this.budget.count(this.#decoder.heldBytes, 0)
+  }
+
+  // ---------------------------------------------------------------- the listener
+
+  get isUnauthenticated(): boolean {
+    return this.#decoder.needsAuth || this.#pool === null
+  }
+
+  facts(nowMs: number): ReturnType<Accepted['facts']> {
+    return { remote: this.#stream.remote, idleS: Math.floor((nowMs - this.#activeMs) / 1000) }
+  }
+
+  check(nowMs: number, idleMaxMs: number): void {
+    const isSending = this.#stream.bufferedBytes > 0
+    if (this.#replies.first || isSending) this.#activeMs = nowMs
+    const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
+    if (isIdle || this.budget.isStalled(nowMs, this.#activeMs, isSending)) return this.destroy()
+    if (this.budget.isAnyCounted) this.countMemory()
+    this.budget.check()
+    this.#relay?.resume()
+  }
+
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onDrained = resolve
+      this.#isDraining = true
+      this.#held = null
+      this.#stream.resume() // a paused stream does not report that it closed
+      this.onEnd()
+    })
+  }
+
+  destroy(): void {
+    this.#stream.destroy()
+  }
+
+  // ---------------------------------------------------------------- accepting requests
+
+  #hasRoom(): boolean {
+    return !this.#isLoginPending && !this.#relay && this.budget.hasRoomForRequest()
+  }
+
+  #takeRequests(nowMs = this.#upstream.io.clock.monotonicMs()): void {
+    const { budget } = this
+    let isAllTaken = false
+    while (!isAllTaken && !this.#replies.isClosed && this.#hasRoom()) {
+      const held = this.#held
+      if (held && this.#replies.first) break
+      if (held) {
+        this.#held = null
+        held()
+      } else if (this.#parts) {
+        const part = this.#parts.next()
+        if (part.done) this.#parts = null
+        else this.#add(part.value, nowMs)
+      } else {
+        const request = this.#isDraining ? null : this.#decoder.next()
+        isAllTaken = request === null
+        if (!request) break
+        budget.awaitedBytes = 0
+        this.#dispatch(request, nowMs)
+      }
+    }
+    const mayReceive = isAllTaken && this.#mayReceive(nowMs)
+    if (!mayReceive || budget.awaitedBytes > 0 || budget.isAnyCounted) this.countMemory()
+    if (mayReceive !== this.#isPaused) return
+    this.#isPaused = !mayReceive
+    if (mayReceive) this.#stream.resume()
+    else if (!this.#isDraining) this.#stream.pause()
+    if (this.#isEnded) this.#replies.scheduleFlush()
+  }
+
+  /** Whether there is memory for the rest of an incomplete request. */
+  #mayReceive(nowMs: number): boolean {
+    if (this.#decoder.awaitedBytes <= this.budget.awaitedBytes) return true
+    if (!this.budget.reserve(this.#decoder)) return false
+    this.#activeMs = nowMs
+    return true
+  }
+
+  #dispatch(request: Request, nowMs: number): void {
+    const replies = this.#replies
+    switch (request.kind) {
+      case 'get':
+      case 'getLocal': {
+        const { keys, more } = request
+        const verb = request.kind === 'getLocal' ? 'get-local' : request.withCas ? 'gets' : 'get'
+        if (keys.length === 1 && !more) return this.#add(new SingleGet(verb, keys[0] ?? ''), nowMs)
+        const pool = this.#pool as Pool
+        this.#parts = getParts(verb, new Keys(keys, more), (hash) => pool.shardOf(hash))
+        return
+      }
+      case 'gat': {
+        const exptime = request.options.get('exptime')
+        this.#parts = gatParts(`${request.withCas ? 'gats' : 'gat'} ${exptime}`, request.keys)
+        return
+      }
+      case 'metaGet':
+        if (this.#isLineTooLong()) return
+        return this.#add(new MetaRead(request.get), nowMs)
+      case 'metaDebug':
+        if (this.#isLineTooLong()) return
+        return this.#add(new Operation(`${this.#text.line}\r\n`, hashOf(request.key), false), nowMs)
+      case 'packetGet':
+      case 'packetTouch': {
+        const { packet } = request
+        const read = packetRead(packet, 'options' in request ? request.options : undefined)
+        return read ? this.#add(read, nowMs) : replies.add(missPacket(packet))
+      }
+      case 'write':
+        return this.#write(request, nowMs)
+      case 'sets':
+        return this.#add(packetWrite(request.packets?.[0] as Packet, request.commands), nowMs)
+      case 'binary':
+        this.#decoder = new BinaryDecoder({ ...LIMITS, needsAuth: this.#text.needsAuth })
+        return this.#decoder.push(request.rest)
+      case 'auth':
+        this.#held = () => this.#logIn(request)
+        return
+      case 'answer':
+        return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
+      case 'discovery': {
+        const { host, port } = this.#options.selfFor(this.#stream)
+        return replies.add(discoveryReply(1, [{ host, ip: host, port }], request.packet))
+      }
+      case 'shutdown':
+        return replies.add(request.noreply ? '' : 'SERVER_ERROR: shutdown not enabled\r\n')
+      case 'quit':
+        return this.onEnd()
+      default: {
+        const isPacket = request.kind === 'stats' && request.packet
+        if (!isPacket && this.#isLineTooLong()) return
+        const line = isPacket ? `stats ${request.words.join(' ')}` : this.#text.line
+        // A packet's key may hold line feeds, which would end the line.
+        this.#held = () => this.#startRelay(request, line.replaceAll('\n', '?'))
+      }
+    }
+  }
+
+  /** Rejects a line that might make a server close the connection. */
+  #isLineTooLong(): boolean {
+    const isTooLong = this.#text.lineBytes > LINE_BYTES_MAX / 2
+    if (isTooLong) this.#replies.add(`${FORMAT_ERROR}\r\n`)
+    return isTooLong
+  }
+
+  #write({ command, noreply, meta, once, packet }: RequestOf<'write'>, nowMs: number): void {
+    // The proxy numbers all writes itself. A client that is refused a session sends no numbers.
+    if (once) return this.#replies.add(noreply ? '' : `${SESSION_OVER}\r\n`)
+    if (isOpen(command)) return this.#replies.add('ERROR\r\n')
+    if (packet) this.#add(packetWrite(packet, command), nowMs)
+    else if (!meta) this.#add(classicWrite(command, noreply), nowMs)
+    else if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
+  }
+
+  #add(operation: Operation, nowMs: number): void {
+    this.#replies.push(operation)
+    this.#pipeline?.add(operation, nowMs)
+  }
+
+  // ---------------------------------------------------------------- the pipeline
+
+  onSettled(operation: Operation, line: string, nowMs: number): void {
+    const replies = this.#replies
+    this.#upstream.metrics.settled(operation.isWrite, line, nowMs - operation.arrivedMs)
+    if (replies.isClosed) return this.#finishIfDone()
+    const reply = operation.encode(line)
+    if (!operation.isInserted) return replies.fill(operation, reply)
+    replies.writeReady()
+    replies.writePart(typeof reply === 'string' ? [reply] : reply)
+    replies.scheduleFlush()
+  }
+
+  wantsValues(): boolean {
+    return this.#replies.isClosed || this.#replies.hasRoom()
+  }
+
+  mayHold(bytes: number, isNext: boolean, isWrite: boolean): boolean {
+    const replies = this.#replies
+    const total = bytes + replies.unsentBytes()
+    if (total <= LITTLE_BYTES || replies.isClosed) return true
+    if (isWrite) return !this.#shared.replies.isFull
+    const isWanted = total <= UNREAD_BYTES_MAX || (isNext && replies.hasRoom())
+    return isWanted && this.budget.hasRoomForReply(bytes)
+  }
+
+  onHeld(bytes: number): void {
+    this.budget.changingBytes = bytes
+    if (bytes > LITTLE_BYTES) this.countMemory()
+  }
+
+  // ---------------------------------------------------------------- logins and relays
+
+  #logIn(request: RequestOf<'auth'>): void {
+    const replies = this.#replies
+    const encoder = encoderOf(request)
+    // A text login cannot express a user with a space, and no account has one.
+    const user = request.user.includes(' ') ? '' : textOf(request.user)
+    this.#isLoginPending = true
+    this.#upstream.logIn({ user, password: textOf(request.password) }, (verdict) => {
+      if (replies.isClosed) return
+      if (verdict === 'refused') {
+        this.#upstream.metrics.stats.add('auth_errors')
+        replies.add(encoder.login(request, false))
+        if (++this.#refusalCount === REFUSALS_MAX) this.#close()
+      } else if ('why' in verdict) {
+        replies.add(encoder.failure(request, { code: 'notRead', message: verdict.why }))
+        this.#close()
+      } else {
+        this.#use(verdict)
+        this.#decoder.needsAuth = false
+        replies.add(encoder.login(request, true))
+      }
+      this.#endLogin()
+    })
+  }
+
+  /** Requests that arrived meanwhile are taken by the next flush. */
+  #endLogin(): void {
+    this.#isLoginPending = false
+    this.#replies.scheduleFlush()
+  }
+
+  #close(): void {
+    this.#decoder.close()
+    this.onEnd()
+  }
+
+  #startRelay(request: Request, line: string): void {
+    const replies = this.#replies
+    const { metrics, requestTimeoutMs: timeoutMs } = this.#upstream
+    const packet = request.kind === 'stats' ? request.packet : undefined
+    const encoder = encoderOf({ packet })
+    if (metrics.relayCount >= RELAYS_MAX) {
+      return replies.add(failureOf(request, 'too many requests have a connection of their own'))
+    }
+    const slot = replies.push(new Slot(0))
+    // A binary reply is translated from the whole text.
+    let text = ''
+    metrics.relayCount++
+    this.#relay = new Relay(this.#pool as Pool, {
+      line,
+      timeoutMs,
+      isRepeatable: request.kind === 'stats' || request.kind === 'cluster',
+      onData: (chunk) => {
+        if (packet) text += chunk.toString('latin1')
+        else replies.writePart([chunk])
+        return replies.hasRoom() && this.budget.hasRoomForReply(0)
+      },
+      onEnd: (failure, isAnyRelayed) => {
+        this.#endRelay()
+        // The client could mistake an error line for a part of the reply.
+        if (failure !== null && isAnyRelayed && !packet) return this.#stream.destroy()
+        if (failure !== null) return replies.fill(slot, failureOf(request, failure))
+        const error = errorOfLine(text.trimEnd())
+        const isDenied = error?.code === 'denied'
+        const rest = packet ? encoder.stats({ packet }, text) : ''
+        replies.fill(slot, isDenied ? encoder.failure({ packet }, error) : rest)
+      },
+    })
+  }
+
+  #endRelay(): void {
+    if (this.#relay) this.#upstream.metrics.relayCount--
+    this.#relay?.cancel()
+    this.#relay = null
+  }
+}
+
+/** The reply to a relayed request that got none, in the format that the client expects. */
+function failureOf(request: Request, message: string): string {
+  if (request.kind === 'stats')
+    return encoderOf(request).failure(request, { code: 'notRead', message })
+  if ('noreply' in request) return request.noreply ? '' : `SERVER_ERROR ${message}\r\n`
+  return `SERVER_ERROR ${message}\r\n${request.kind === 'backup' ? '' : 'end\r\n'}`
+}

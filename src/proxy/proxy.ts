@@ -1,0 +1,83 @@
+/**
+ * A proxy: one address for stock memcached clients, which stays up while servers fail. It is a
+ * client of the cluster, with no data, no cluster key and no login of its own.
+ */
+import { type Address, isWildcardAddress, type Stream } from '../io/io.ts'
+import { ClientListener, type ClientsOptions } from '../server/memcached/listener.ts'
+import { Connection } from './connection.ts'
+import { PROXY_PORT } from './defaults.ts'
+import type { ProxyMetrics } from './metrics.ts'
+import { Upstream, type UpstreamOptions } from './upstream.ts'
+
+export interface ProxyOptions extends UpstreamOptions, ClientsOptions {
+  /** The host that `config get cluster` reports. Default: the one that the client connected to. */
+  readonly advertisedHost?: string | undefined
+}
+
+/** How long a shutdown waits for the last replies to be written, after the request timeout. */
+const LINGER_MS = 500
+
+export class ProxyServer {
+  readonly #options: ProxyOptions
+  readonly #upstream: Upstream
+  readonly #clients: ClientListener
+  #isStopping = false
+
+  private constructor(options: ProxyOptions) {
+    const upstream = new Upstream(options)
+    const shared = { upstream, selfFor: (stream: Stream) => this.#selfFor(stream) }
+    this.#options = options
+    this.#upstream = upstream
+    this.#clients = new ClientListener(options, upstream.metrics.stats, (stream, pools, closed) => {
+      return new Connection(stream, shared, pools, closed)
+    })
+    const { flushes } = this.#clients
+    upstream.onReplies = () => flushes.run()
+  }
+
+  /** Listens at once, even if the cluster is down. @throws Error if a port is taken. */
+  static async start(options: ProxyOptions): Promise<ProxyServer> {
+    const proxy = new ProxyServer(options)
+    await proxy.#clients.listen().catch(async (error) => {
+      await proxy.#clients.close()
+      throw error
+    })
+    proxy.#upstream.start()
+    return proxy
+  }
+
+  get metrics(): ProxyMetrics {
+    return this.#upstream.metrics
+  }
+
+  get connectionCount(): number {
+    return this.#clients.count
+  }
+
+  /** The number of connections to servers. */
+  get upstreamCount(): number {
+    return this.#upstream.linkCount + this.metrics.relayCount
+  }
+
+  /** null if it is ready for clients. */
+  get whyNotReady(): string | null {
+    return this.#isStopping ? 'the proxy is stopping' : this.#upstream.whyNotReady
+  }
+
+  /** Stops accepting requests, and closes each connection once its requests are answered. */
+  async stop(): Promise<void> {
+    if (this.#isStopping) return
+    this.#isStopping = true
+    await this.#clients.close()
+    await this.#clients.drain(this.#options.requestTimeoutMs + LINGER_MS)
+    this.#clients.destroy()
+    this.#upstream.close()
+  }
+
+  #selfFor({ localHost }: Stream): Address {
+    const { addresses, advertisedHost } = this.#options
+    const { host, port } = addresses[0] ?? { host: '127.0.0.1', port: PROXY_PORT }
+    const own = isWildcardAddress(host) ? (localHost ?? '127.0.0.1') : host
+    return { host: advertisedHost ?? own, port }
+  }
+}

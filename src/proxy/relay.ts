@@ -1,0 +1,124 @@
+/**
+ * Relays a request over a connection of its own, because its reply may be long, slow or endless and
+ * would block a shared link. This is how every request that is not about items is sent: statistics,
+ * key listings, backups, watches and cluster commands.
+ *
+ * The proxy need not know the format of the reply. It sends `mn` and `quit` after the request, so
+ * the reply is complete if the server's stream ends with `MN`.
+ */
+import { backoffMs } from '../client/backoff.ts'
+import type { Stream, Timer } from '../io/io.ts'
+import { whyClosed } from './link.ts'
+import type { Pool } from './pool.ts'
+import { BACKOFF_STEPS_MAX, SILENCE_MS_MAX } from './route.ts'
+
+export interface RelayOptions {
+  /** The request, without its line ending. */
+  readonly line: string
+  /** Whether the request may be sent again if it got no reply. */
+  readonly isRepeatable: boolean
+  readonly timeoutMs: number
+  /** Receives the next part of the reply. @returns false to pause until `resume`. */
+  readonly onData: (chunk: Buffer) => boolean
+  /** @param failure Why the reply is incomplete; null if it is complete. */
+  readonly onEnd: (failure: string | null, isAnyRelayed: boolean) => void
+}
+
+const TRAILER = Buffer.from('MN\r\n')
+const CONNECT_MS = 1_000
+/** How long a server may be silent. Before it sends a backup, it writes a snapshot. */
+const SILENT_MS_MAX = 600_000
+const EMPTY = Buffer.alloc(0)
+
+export class Relay {
+  readonly #pool: Pool
+  readonly #options: RelayOptions
+  readonly #deadlineMs: number
+  #attemptCount = 0
+  #stream: Stream | null = null
+  #timer: Timer | null = null
+  /** The last bytes received, if they may be the trailer. */
+  #tail: Buffer = EMPTY
+  #isAnyRelayed = false
+
+  constructor(pool: Pool, options: RelayOptions) {
+    this.#pool = pool
+    this.#options = options
+    this.#deadlineMs = pool.io.clock.monotonicMs() + options.timeoutMs
+    this.#connect()
+  }
+
+  resume(): void {
+    this.#stream?.resume()
+  }
+
+  /** `onEnd` is not called afterwards. */
+  cancel(): void {
+    this.#timer?.cancel()
+    const stream = this.#stream
+    this.#stream = null
+    stream?.destroy()
+  }
+
+  #connect(): void {
+    const { io } = this.#pool
+    const { line, isRepeatable } = this.#options
+    const { addresses } = this.#pool.routeTo(0)
+    const address = addresses[this.#attemptCount++ % addresses.length]
+    if (!address) return this.#after(0, () => this.#retry('no server is known'))
+    let isSent = false
+    const end = (why: string) => {
+      if (this.#stream !== stream) return
+      this.cancel()
+      const failure = `server ${address.host}:${address.port} ${why}`
+      if (this.#tail.equals(TRAILER)) this.#options.onEnd(null, this.#isAnyRelayed)
+      else if (!this.#isAnyRelayed && (isRepeatable || !isSent)) this.#retry(failure)
+      else this.#options.onEnd(failure, this.#isAnyRelayed)
+    }
+    const awaitData = (ms: number) => this.#after(ms, () => end('does not answer'))
+    const stream: Stream = io.network.connect(address, {
+      onOpen: () => {
+        isSent = true
+        stream.write(`${line}\r\nmn\r\nquit\r\n`)
+        awaitData(isRepeatable ? SILENCE_MS_MAX : SILENT_MS_MAX)
+      },
+      onData: (chunk) => {
+        awaitData(SILENT_MS_MAX)
+        this.#take(chunk)
+      },
+      onEnd: () => end('closed the connection'),
+      onClose: (error) => {
+        this.#pool.onLinkLost(error)
+        end(whyClosed(error, isSent))
+      },
+    })
+    this.#stream = stream
+    this.#tail = EMPTY
+    awaitData(CONNECT_MS)
+  }
+
+  #take(chunk: Buffer): void {
+    const bytes = this.#tail.length > 0 ? Buffer.concat([this.#tail, chunk]) : chunk
+    let tailBytes = Math.min(TRAILER.length, bytes.length)
+    while (tailBytes > 0 && !bytes.subarray(-tailBytes).equals(TRAILER.subarray(0, tailBytes))) {
+      tailBytes--
+    }
+    const end = bytes.length - tailBytes
+    this.#tail = bytes.subarray(end)
+    if (end === 0) return
+    this.#isAnyRelayed = true
+    if (!this.#options.onData(bytes.subarray(0, end))) this.#stream?.pause()
+  }
+
+  #retry(failure: string): void {
+    const { clock, random } = this.#pool.io
+    if (clock.monotonicMs() >= this.#deadlineMs) return this.#options.onEnd(failure, false)
+    const steps = Math.min(this.#attemptCount, BACKOFF_STEPS_MAX)
+    this.#after(backoffMs(steps, random), () => this.#connect())
+  }
+
+  #after(ms: number, run: () => void): void {
+    this.#timer?.cancel()
+    this.#timer = this.#pool.io.timers.after(ms, run)
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * The operations for requests of the text and meta protocols. `noreply` and the flag `q` are not
+ * passed on, because a link needs a reply to every request; the proxy suppresses the reply instead.
+ */
+import { hashOfCommand } from '../protocol/commands/command-shard.ts'
+import { hashOf } from '../protocol/key-hash.ts'
+import { type MetaGet, type MetaRequest, PEEK_FLAG } from '../protocol/memcached/meta.ts'
+import { errorIn } from '../protocol/memcached/replies.ts'
+import type { Keys } from '../server/memcached/keys.ts'
+import type { Reply } from '../server/memcached/slots.ts'
+import { type Data, joined, Operation } from './operation.ts'
+
+const END = 'END\r\n'
+const LF = 10
+/** The maximum number of keys in one `get` to a server. */
+const PART_KEYS = 100
+/** A logged read takes this much of the window, because its value cannot be read again. */
+const LOGGED_READ_WEIGHT = 64
+/** Shorter data blocks are kept as strings, which are cheaper to join and to write. */
+const BODY_BYTES_MIN = 4 * 1024
+
+/** Appends bytes to an operation's request. They are copied, because decoders reuse their memory. */
+export function withBytes(operation: Operation, bytes: Buffer): Operation {
+  operation.bytes += bytes.length
+  if (bytes.length < BODY_BYTES_MIN) operation.text += bytes.toString('latin1')
+  else operation.body = Buffer.from(bytes)
+  return operation
+}
+
+export function asLoggedRead(operation: Operation): Operation {
+  operation.isWrite = operation.isLoggedRead = true
+  operation.weight = LOGGED_READ_WEIGHT
+  return operation
+}
+
+/** The data block of a canonical command, with its line ending; empty if it has none. */
+export function blockOf(command: Buffer): Buffer {
+  return command.subarray(command.indexOf(LF) + 1)
+}
+
+class Unanswered extends Operation {
+  override encode(): Reply {
+    return ''
+  }
+}
+
+/** @param command A canonical command without options, which is valid in the text protocol too. */
+export function classicWrite(command: Buffer, noreply: boolean): Operation {
+  const hash = hashOfCommand(command)
+  const write = noreply ? new Unanswered('', hash, true) : new Operation('', hash, true)
+  withBytes(write, command)
+  // The server would take this key for the option, and not reply.
+  if (write.text === 'delete noreply\r\n') write.text = 'delete noreply 0\r\n'
+  return write
+}
+
+// ---------------------------------------------------------------- get, gat
+
+/** What the parts of one request share. */
+interface Retrieval {
+  /** The words before the keys. */
+  readonly verb: string
+  /** The error line of the first part that failed. */
+  failure: string | null
+}
+
+export class SingleGet extends Operation {
+  constructor(verb: string, key: string) {
+    super(`${verb} ${key}\r\n`, hashOf(key), false)
+  }
+
+  override encode(line: string): Reply {
+    return line === 'END' ? joined(this.data, END) : `${line}\r\n`
+  }
+}
+
+/** Consecutive keys of one request that belong to one shard. */
+class Part extends Operation {
+  readonly #retrieval: Retrieval
+  readonly #isLast: boolean
+  #keys: readonly string[]
+
+  constructor(retrieval: Retrieval, keys: readonly string[], isLast: boolean) {
+    super(`${retrieval.verb} ${keys.join(' ')}\r\n`, hashOf(keys[0] as string), false)
+    this.#retrieval = retrieval
+    this.#isLast = isLast
+    this.#keys = keys
+    this.weight = keys.length
+    this.bytes *= 2 // the keys are kept too
+  }
+
+  override get isObsolete(): boolean {
+    return this.#retrieval.failure !== null
+  }
+
+  override split(): Operation[] {
+    const parts = this.#keys.map((key) => new Part(this.#retrieval, [key], false))
+    const { text, hash } = parts.pop() as Part
+    Object.assign(this, { text, hash, weight: 1 })
+    this.#keys = this.#keys.slice(-1)
+    return parts
+  }
+
+  override encode(line: string): Reply {
+    const retrieval = this.#retrieval
+    if (line !== 'END') retrieval.failure ??= this.isWrite ? partlyTouched(line) : line
+    if (retrieval.failure !== null) return this.#isLast ? `${retrieval.failure}\r\n` : ''
+    return this.#isLast ? joined(this.data, END) : this.data
+  }
+}
+
+/** A request that may have been applied in part must not be reported as not stored. */
+function partlyTouched(line: string): string {
+  const isRefusal = line.startsWith('SERVER_ERROR ') && errorIn(line)?.code === 'notStored'
+  const why = line.slice('SERVER_ERROR '.length)
+  return isRefusal ? `SERVER_ERROR outcome unknown: not all keys were touched: ${why}` : line
+}
+
+/** The parts of a `get` with several keys, created as they are needed. */
+export function* getParts(
+  verb: string,
+  keys: Keys,
+  shardOf: (hash: number) => number,
+): Generator<Operation, void> {
+  const retrieval = { verb, failure: null }
+  while (keys.next !== undefined) {
+    const shard = shardOf(hashOf(keys.next))
+    const part: string[] = []
+    do {
+      part.push(keys.next)
+      keys.advance()
+    } while (part.length < PART_KEYS && keys.next && shardOf(hashOf(keys.next)) === shard)
+    yield new Part(retrieval, part, keys.next === undefined)
+  }
+}
+
+/** A `gat` is one write per key. @param verb Includes the exptime. */
+export function* gatParts(verb: string, keys: readonly string[]): Generator<Operation, void> {
+  if (keys.length === 1) return yield asLoggedRead(new SingleGet(verb, keys[0] as string))
+  const retrieval = { verb, failure: null }
+  for (const [at, key] of keys.entries()) {
+    yield asLoggedRead(new Part(retrieval, [key], at === keys.length - 1))
+  }
+}
+
+// ---------------------------------------------------------------- meta commands
+
+/** The request line without its line ending, and without the flags `q`, `P` and `L`. */
+function metaLine({ code, keyText, flags, valueBytes }: MetaRequest): string {
+  const [key] = keyText.split(' ')
+  const kept = flags.filter((flag) => !'qPL'.includes(flag.charAt(0)))
+  return [code, key, ...(code === 'ms' ? [valueBytes] : []), ...kept].join(' ')
+}
+
+/** It is sent as a read first. Only if it would change the item is it numbered and logged. */
+export class MetaRead extends Operation {
+  readonly #get: MetaGet
+
+  constructor(get: MetaGet) {
+    super(`${metaLine(get.meta)} ${PEEK_FLAG}\r\n`, hashOf(get.meta.key), false)
+    this.#get = get
+  }
+
+  /** Every meta get has the `win` option, which matters only for a stale item. */
+  override get mayChange(): boolean {
+    return this.#get.options.size > 1
+  }
+
+  override becomeWrite(): void {
+    this.text = `${metaLine(this.#get.meta)}\r\n`
+    asLoggedRead(this)
+  }
+
+  override encode(line: string): Reply {
+    return this.#get.meta.isQuiet && line.startsWith('EN') ? '' : metaReply(line, this.data)
+  }
+}
+
+class MetaWrite extends Operation {
+  readonly #isQuiet: boolean
+
+  constructor(meta: MetaRequest) {
+    super(`${metaLine(meta)}\r\n`, hashOf(meta.key), true)
+    this.#isQuiet = meta.isQuiet
+  }
+
+  override encode(line: string): Reply {
+    return this.#isQuiet && /^(HD|VA)/.test(line) ? '' : metaReply(line, this.data)
+  }
+}
+
+export function metaWrite(meta: MetaRequest, command: Buffer): Operation {
+  return withBytes(new MetaWrite(meta), blockOf(command))
+}
+
+function metaReply(line: string, data: Data): Reply {
+  return typeof data === 'string' ? `${line}\r\n${data}` : [`${line}\r\n`, ...data]
+}
