@@ -2,14 +2,15 @@
  * The connection of one memcached client: decodes its requests, decides when each may start, and
  * dispatches it.
  *
- * Writes overlap with writes, and reads with reads. A read waits for the writes before it on this
- * connection, and a write for the reads before it, so a client's requests take effect in order.
+ * A client's requests take effect in order. Reads and writes overlap where pinned-reads.ts allows
+ * it. Otherwise a read waits for the writes before it, and a write for the reads before it.
  *
  * Requests in flight are bounded, and a client that does not read its replies gets backpressure. A
  * client that has half-closed the connection still gets every reply.
  */
 import { endStream } from '../../io/end-stream.ts'
 import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
@@ -24,14 +25,18 @@ import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { answerAbout } from './answers.ts'
+import { Backlog } from './backlog.ts'
 import type { Context } from './context.ts'
+import { Deadlines, keysToRead } from './deadlines.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { pinningOf } from './pinned-reads.ts'
 import { answerGet, answerStats, startRead, valueReply } from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
 import { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
+import { WriteOrder } from './write-order.ts'
 
 /** The maximum number of plain sets in a batch. */
 const SETS_MAX = 64
@@ -53,6 +58,8 @@ export class Connection implements StreamHandler, Context {
   readonly client = new ClientState()
   readonly replies: ReplyQueue
   readonly budget: MemoryBudget
+  readonly writes = new WriteOrder()
+  readonly deadlines: Deadlines
   /** Created by the first read that cannot take the fast path. */
   #reads: ReadQueue | null = null
   #decoder: RequestDecoder | BinaryDecoder
@@ -66,9 +73,14 @@ export class Connection implements StreamHandler, Context {
   /** Reused for sets or a get that arrive while nothing is in flight, which is the common case. */
   readonly #fastSets = new SetsSlot(this, this.client)
   readonly #fastGet = new GetSlot(this, this.client)
-  #writesInFlight = 0
+  /** When the input in the decoder arrived. */
+  #arrivedMs = 0
   /** A request that has to wait for earlier ones. No more are decoded meanwhile. */
   #held: Request | null = null
+  /** Input that arrived meanwhile; null if there is none. */
+  #backlog: Backlog | null = null
+  /** The client has half-closed the connection, but some of its input is not decoded yet. */
+  #isEndDue = false
   /** The backup that is being sent. Meanwhile no request is accepted or answered. */
   #backup: BackupReply | null = null
   #isEnded = false
@@ -99,6 +111,7 @@ export class Connection implements StreamHandler, Context {
       () => this.#takeRequests(),
       () => this.onDrain(),
     )
+    this.deadlines = new Deadlines(store, clock, timers, () => this.#takeRequests())
     this.#access = store.users && new Access(store.users, () => this.#onUserKnown())
     this.#text = new RequestDecoder(store)
     this.#text.needsAuth = store.needsAuth
@@ -112,6 +125,12 @@ export class Connection implements StreamHandler, Context {
     if (this.#onDrained) return
     this.#activeMs = this.#clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
+    if (this.#held || this.#backlog) {
+      this.#backlog ??= new Backlog()
+      this.#backlog.add(chunk, this.#activeMs)
+      return this.#takeRequests()
+    }
+    this.#arrivedMs = this.#activeMs
     if (this.#hasAllKeys() && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
     this.replies.isBuffering = true
     this.#decoder.push(chunk)
@@ -124,6 +143,11 @@ export class Connection implements StreamHandler, Context {
   }
 
   onEnd(): void {
+    if (this.#held || this.#backlog) this.#isEndDue = true
+    else this.#end()
+  }
+
+  #end(): void {
     this.#isEnded = true
     this.replies.scheduleFlush()
   }
@@ -149,7 +173,7 @@ export class Connection implements StreamHandler, Context {
     if (!replies.isFlushDue || replies.isClosed) return
     replies.writeReady()
     this.#resumeReads()
-    if (this.#isPaused || !this.#hasRoom()) this.#takeRequests() // otherwise no input is left
+    if (this.#isPaused || this.#held || !this.#hasRoom()) this.#takeRequests() // otherwise no input is left
     if (this.#isPaused && this.#decoder.heldBytes > 0 && !this.#onDrained) return // input is left
     if (this.#isEnded && !replies.first && !this.#held && !this.#backup && this.#isUserKnown()) {
       endStream(this.#stream, this.#timers)
@@ -193,7 +217,7 @@ export class Connection implements StreamHandler, Context {
       this.#onDrained = resolve
       this.#held = null
       if (this.#isPaused) this.#stream.resume() // a paused stream does not report that it closed
-      this.onEnd()
+      this.#end()
     })
   }
 
@@ -205,24 +229,36 @@ export class Connection implements StreamHandler, Context {
 
   #takeRequests(): void {
     if (this.#onDrained) return
-    const { replies, budget } = this
+    const { replies, budget, writes, deadlines } = this
+    deadlines.inputMs = replies.isBuffering ? this.#activeMs : this.#clock.monotonicMs()
+    writes.countAtInput = writes.count
     let isAllTaken = false
     while (!replies.isClosed && this.#hasRoom()) {
       const request = this.#held ?? this.#nextRequest()
       if (!request) {
+        if (this.#backlog && this.#decodeBacklog(this.#backlog)) continue
         isAllTaken = true
         break
       }
       budget.awaitedBytes = 0
-      if (this.#mustWait(request)) {
-        this.#held = replies.isBuffering ? request : withOwnBytes(request)
+      let verdict = deadlines.verdict(request, this.#arrivedMs)
+      if (verdict === 'start' && this.#mustWait(request)) verdict = 'wait'
+      if (verdict === 'refuse' && this.#isAnyInFlight()) verdict = 'wait'
+      if (verdict === 'wait') {
+        if (request !== this.#held)
+          this.#held = replies.isBuffering ? request : withOwnBytes(request)
         break
       }
       this.#held = null
-      this.#dispatch(request)
+      if (verdict === 'start') this.#dispatch(request)
+      else this.#refuseLate(request)
     }
     this.#reads?.endInput()
-    const mayReceive = isAllTaken && this.#mayReceive()
+    if (isAllTaken && this.#isEndDue) {
+      this.#isEndDue = false
+      this.#end()
+    }
+    const mayReceive = isAllTaken ? this.#mayReceive() : this.#mayReadAhead()
     const isMore = this.#held !== null || budget.awaitedBytes > 0 || !mayReceive
     if (isMore || budget.isAnyCounted) this.countMemory()
     const shouldPause = !mayReceive || !this.#hasRoom()
@@ -232,6 +268,43 @@ export class Connection implements StreamHandler, Context {
       else this.#stream.resume()
       if (this.#isEnded) replies.scheduleFlush()
     }
+  }
+
+  /** Passes the oldest chunk to the decoder. @returns false if there is none. */
+  #decodeBacklog(backlog: Backlog): boolean {
+    const next = backlog.take()
+    if (!next) this.#backlog = null
+    else {
+      this.#arrivedMs = next.arrivedMs
+      this.#decoder.push(next.chunk)
+    }
+    return next !== undefined
+  }
+
+  /** Whether to keep receiving while a read or a write waits for its turn. */
+  #mayReadAhead(): boolean {
+    const held = this.#held
+    if (!held || this.#backlog?.isFull || !this.shared.requests.isAmple) return false
+    return held.kind === 'write' || held.kind === 'sets' || keysToRead(held).length > 0
+  }
+
+  #isAnyInFlight(): boolean {
+    return this.writes.inFlightCount > 0 || this.#isAnyReadWaiting()
+  }
+
+  /** Answers a request whose shard has been unavailable for all of its time. */
+  #refuseLate(request: Request): void {
+    const { store, deadlines } = this
+    deadlines.noteFailure()
+    if (request.kind === 'write') return this.#write(request, true)
+    if (request.kind === 'sets') {
+      return this.#writeEach(commandsIn(request.commands), request.packets, true)
+    }
+    const framing = 'packet' in request ? request : PLAIN_TEXT
+    const error = { code: 'notRead', message: deadlines.whyNotRead } as const
+    store.stats.requestCount++
+    store.countTimeout()
+    this.replies.add(encoderOf(framing).failure(framing, error))
   }
 
   /** Permissions are checked now, even if the request has to wait for earlier ones. */
@@ -268,7 +341,8 @@ export class Connection implements StreamHandler, Context {
   /** Updates the memory accounting. Needed only if usage is or was above `LITTLE_BYTES`. */
   countMemory(): void {
     if (this.replies.isClosed) return
-    this.budget.count(this.#decoder.heldBytes, this.#held ? ownBytes(this.#held) : 0)
+    const waitingBytes = (this.#held ? ownBytes(this.#held) : 0) + (this.#backlog?.bytes ?? 0)
+    this.budget.count(this.#decoder.heldBytes, waitingBytes)
   }
 
   #mustWait(request: Request): boolean {
@@ -280,10 +354,12 @@ export class Connection implements StreamHandler, Context {
       case 'metaDebug':
       case 'packetGet':
       case 'packetTouch':
-        return this.#writesInFlight > 0 || this.#reads?.isChanging === true
+        if (this.writes.inFlightCount === 0) return this.#reads?.isChanging === true
+        return pinningOf(request) === null || !this.#readQueue().admits(keysToRead(request))
       case 'write':
+        return this.#isAnyReadWaiting() && !this.#pinReads(commandOf(request), 1)
       case 'sets':
-        return this.#isAnyReadWaiting()
+        return this.#isAnyReadWaiting() && !this.#pinReads(request.commands, request.count)
       case 'stats':
         return this.replies.first !== null || !this.budget.hasRoomForReply(STATS_BYTES)
       case 'backup':
@@ -294,6 +370,10 @@ export class Connection implements StreamHandler, Context {
       default:
         return false
     }
+  }
+
+  #pinReads(commands: Buffer, count: number): boolean {
+    return !this.isFastGetWaiting() && this.#readQueue().pinTo(commands, count)
   }
 
   #dispatch(request: Request): void {
@@ -327,7 +407,7 @@ export class Connection implements StreamHandler, Context {
       case 'shutdown':
         return this.#shutDown(request.isValid, request.noreply)
       case 'quit':
-        return this.onEnd()
+        return this.#end()
       default:
         return answerAbout(request, this.store, replies)
     }
@@ -374,7 +454,7 @@ export class Connection implements StreamHandler, Context {
       const line = mayShutDown ? mode : 'SERVER_ERROR: shutdown not enabled\r\n'
       return this.replies.add(noreply ? '' : line)
     }
-    this.onEnd()
+    this.#end()
     this.store.shutDown()
   }
 
@@ -427,6 +507,7 @@ export class Connection implements StreamHandler, Context {
     const { key } = slot
     const items = failure === null ? view.itemsFor(key) : `SERVER_ERROR ${failure}\r\n`
     if (items === null) return this.store.barrier(slot)
+    if (failure !== null) this.deadlines.noteFailure()
     if (failure === null && !this.shared.replies.isAmple) return this.#getWhenRoom(key, view)
     if (slot.next) {
       replies.fill(
@@ -443,7 +524,10 @@ export class Connection implements StreamHandler, Context {
   #getWhenRoom(key: string, view: ReadView): void {
     const slot = this.replies.replaceFirst()
     const execute = (items: Items) => valueReply(this, items, key, PLAIN_TEXT)
-    this.#readQueue().addFirst({ slot, key, keys: undefined, packet: undefined, execute }, view)
+    this.#readQueue().addFirst(
+      { slot, key, keys: undefined, packet: undefined, pinning: null, execute },
+      view,
+    )
   }
 
   /** Answers a get while nothing else is in flight. @param items The items, or an error line. */
@@ -452,7 +536,7 @@ export class Connection implements StreamHandler, Context {
     replies.isBuffering = true
     if (typeof items === 'string') replies.add(items)
     else answerGet(this, items, key, false)
-    if (this.#isPaused || this.#isEnded) replies.scheduleFlush()
+    if (this.#isPaused || this.#held || this.#isEnded) replies.scheduleFlush()
     replies.isBuffering = false
     replies.writeBuffered()
     this.flush()
@@ -460,30 +544,53 @@ export class Connection implements StreamHandler, Context {
 
   // ---------------------------------------------------------------- writes
 
-  #write({ command: asked, noreply, meta, once, packet }: WriteRequest): void {
+  /** @param isLate Whether its time is over, so that it cannot wait for a leader. */
+  #write(request: WriteRequest, isLate = false): void {
+    const { command: asked, noreply, meta, packet } = request
     const { stats } = this.store
-    const command = once ? Buffer.concat([once, asked]) : asked
+    const command = commandOf(request)
     const bytes = this.#decoder.lineBytes + command.length
     const kind = stats.kindOf(asked)
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
-    this.#writesInFlight++
+    slot.hasPinnedReads = this.#isAnyReadWaiting()
+    slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
+    if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
     stats.requestCount++
+    const why = isLate ? this.store.whyUnavailable(hashOfCommand(asked)) : null
+    if (why !== null) {
+      this.store.countTimeout()
+      return slot.done({
+        kind: 'notStored',
+        why: `${why}, waited ${this.store.requestTimeoutMs} ms`,
+      })
+    }
     this.store.write(command, slot)
+  }
+
+  beforeApply({ number }: WriteSlot | SetsSlot): void {
+    this.writes.reached = number
+    this.#reads?.beforeApply(number)
+  }
+
+  #endWrite({ number }: WriteSlot | SetsSlot, outcome: WriteOutcome): void {
+    this.writes.end(number)
+    if (outcome.kind !== 'applied') this.deadlines.noteFailure()
+    this.replies.scheduleFlush()
+    this.#reads?.writeEnded(number, outcome)
   }
 
   /** Called with the outcome of a write. */
   settle(slot: WriteSlot, outcome: WriteOutcome): void {
     const { kind } = slot
     const { stats, localView } = this.store
-    this.#writesInFlight--
     const line = replyLine(outcome)
     if (outcome.kind === 'applied') stats.wrote(kind, line)
     // A touch counts as an access.
     if (line === 'TOUCHED') localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
     slot.reply = encoderOf(slot).written(slot, outcome, line)
-    this.replies.scheduleFlush()
+    this.#endWrite(slot, outcome)
   }
 
   /**
@@ -500,10 +607,16 @@ export class Connection implements StreamHandler, Context {
 
   #writeSets(commands: Buffer, count: number, packets?: readonly Packet[]): void {
     if (this.#proposeSets(commands, count, packets)) return
-    const each = count === 1 ? [commands] : commandsIn(commands)
-    for (const [at, command] of each.entries()) {
+    this.#writeEach(count === 1 ? [commands] : commandsIn(commands), packets, false)
+  }
+
+  #writeEach(sets: readonly Buffer[], packets: SetsSlot['packets'], isLate: boolean): void {
+    for (const [at, command] of sets.entries()) {
       const packet = packets?.[at]
-      this.#write(packet ? { command, noreply: false, packet } : { command, noreply: false })
+      this.#write(
+        packet ? { command, noreply: false, packet } : { command, noreply: false },
+        isLate,
+      )
     }
   }
 
@@ -514,18 +627,21 @@ export class Connection implements StreamHandler, Context {
     const slot = this.replies.first ? new SetsSlot(this, this.client) : this.#fastSets
     if (!this.store.writeSets(commands, slot.begin(commands.length, count, packets))) return false
     this.replies.push(slot)
-    this.#writesInFlight++
+    slot.number = this.writes.begin(commands.length, false)
     stats.requestCount += count
     return true
   }
 
   /** Called with the shared outcome of a batch of plain sets. */
   settleSets(slot: SetsSlot, outcome: WriteOutcome): void {
-    this.#writesInFlight--
     if (outcome.kind === 'applied') this.store.stats.set(slot.count)
     slot.reply = setsReply(slot, outcome)
-    this.replies.scheduleFlush()
+    this.#endWrite(slot, outcome)
   }
+}
+
+function commandOf({ command, once }: WriteRequest): Buffer {
+  return once ? Buffer.concat([once, command]) : command
 }
 
 /** The number of bytes that `withOwnBytes` copies. */

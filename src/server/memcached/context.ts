@@ -1,8 +1,10 @@
 import type { ClientState } from '../requests/writes.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import type { Deadlines } from './deadlines.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
+import type { WriteOrder } from './write-order.ts'
 
 /** The parts of a connection that reads use. */
 export interface Context {
@@ -11,6 +13,8 @@ export interface Context {
   readonly client: ClientState
   readonly replies: ReplyQueue
   readonly budget: MemoryBudget
+  readonly writes: WriteOrder
+  readonly deadlines: Deadlines
   nowS(): number
   countMemory(): void
   /** Whether a fast-path get is waiting for its barrier. It is then the first request in flight. */

@@ -9,6 +9,8 @@ import type { Shared } from './shared.ts'
 /** The limit of unanswered requests. A batch of plain sets may exceed it. */
 const IN_FLIGHT_MAX = 1_024
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
+/** The limit of unsent replies together with the memory reserved for pinned reads. */
+const PINNED_BYTES_MAX = 2 * 1024 * 1024
 
 export class MemoryBudget {
   /** Whether the connection holds more than `LITTLE_BYTES` in either pool. */
@@ -17,6 +19,8 @@ export class MemoryBudget {
   awaitedBytes = 0
   /** Reserved for the reply to a read whose change is being logged. */
   changingBytes = 0
+  /** Reserved for the replies to pinned reads. */
+  pinnedBytes = 0
   readonly #queue: ReplyQueue
   readonly #requests: Holding
   readonly #replies: Holding
@@ -44,7 +48,7 @@ export class MemoryBudget {
   count(partialBytes: number, heldBytes: number): void {
     const inputBytes = Math.max(this.awaitedBytes, partialBytes) + heldBytes
     this.#requests.set(this.#queue.requestBytes() + inputBytes)
-    this.#replies.set(this.#queue.unsentBytes() + this.changingBytes)
+    this.#replies.set(this.#queue.unsentBytes() + this.changingBytes + this.pinnedBytes)
     this.isAnyCounted = this.#requests.isAny || this.#replies.isAny
   }
 
@@ -71,6 +75,20 @@ export class MemoryBudget {
 
   hasRoomForReply(bytes: number): boolean {
     return this.#replies.mayHold(this.#queue.unsentBytes() + bytes)
+  }
+
+  /** Reserves memory for a pinned read, unless memory is scarce. */
+  pin(bytes: number): boolean {
+    const total = this.#queue.unsentBytes() + this.pinnedBytes + bytes
+    if (total > LITTLE_BYTES && (total > PINNED_BYTES_MAX || !this.#replies.pool.staysAmple(total)))
+      return false
+    this.pinnedBytes += bytes
+    return true
+  }
+
+  /** Whether a pinned read may use more memory than it has reserved. */
+  hasRoomToGrow(bytes: number): boolean {
+    return this.#queue.unsentBytes() + this.pinnedBytes + bytes <= this.#replies.pool.partBytes
   }
 
   hasRoomForValue(view: ReadView, key: string | undefined, context: { nowS(): number }): boolean {

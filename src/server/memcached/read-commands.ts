@@ -4,8 +4,10 @@ import type { Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
+import { keysToRead } from './deadlines.ts'
 import { END_REPLY, isShort, PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
+import { pinningOf } from './pinned-reads.ts'
 import type { Read, ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import { type Reply, Slot } from './slots.ts'
@@ -35,7 +37,7 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
     const items = queue.itemsNow(key)
     if (items) return replies.add(valueReply(context, items, key, request))
   }
-  const keys = keysOf(request)
+  const keys = keysToRead(request)
   const slot = replies.push(new Slot(bytes + keys.length * KEY_BYTES))
   if (request.kind === 'get' && keys.length === 1 && !request.more) {
     return queue.add(new SingleGet(context, slot, keys[0] as string, request.withCas), keys)
@@ -57,6 +59,7 @@ class SingleGet implements Read {
   readonly key: string
   readonly keys = undefined
   readonly packet = undefined
+  readonly pinning = 'plain'
 
   constructor(context: Context, slot: Slot, key: string, withCas: boolean) {
     this.#context = context
@@ -71,19 +74,6 @@ class SingleGet implements Read {
     if (found) values.addFound(this.key, found)
     return values.take()
   }
-}
-
-function keysOf(request: ReadRequest): readonly string[] {
-  switch (request.kind) {
-    case 'metaGet':
-      return [request.get.meta.key]
-    case 'metaDebug':
-      return [request.key]
-    case 'packetGet':
-    case 'packetTouch':
-      return [request.packet.key]
-  }
-  return request.keys
 }
 
 function readOf(
@@ -101,11 +91,20 @@ function readOf(
   else if (request.kind === 'get' || request.kind === 'getLocal') {
     keys = new Keys(first, request.more, isLocal)
   } else if ('packet' in request) packet = request.packet
-  const execute = (items: Items, view: ReadView): Reply | null => {
+  const execute = (items: Items, view: ReadView, isWhole = false): Reply | null => {
     switch (request.kind) {
       case 'get':
+        return isWhole
+          ? nextValues(
+              context,
+              view,
+              keys as Keys,
+              request.withCas,
+              Number.POSITIVE_INFINITY,
+            ).take()
+          : getMany(queue, view, slot, keys as Keys, request.withCas)
       case 'getLocal':
-        return getMany(queue, view, slot, keys as Keys, request.kind !== 'get' || request.withCas)
+        return getMany(queue, view, slot, keys as Keys, true)
       case 'packetGet':
         return valueReply(context, items, key, request)
       case 'metaDebug':
@@ -118,7 +117,7 @@ function readOf(
         return packetTouch(queue, view, slot, request)
     }
   }
-  return { slot, key, keys, packet, execute }
+  return { slot, key, keys, packet, pinning: pinningOf(request), execute }
 }
 
 function find(context: Context, items: Items, key: string): FoundItem | null {
@@ -160,10 +159,15 @@ function getMany(
 }
 
 /** Looks up as many of the next keys as fit into one part. */
-function nextValues(context: Context, view: ReadView, keys: Keys, withCas: boolean): Values {
+function nextValues(
+  context: Context,
+  view: ReadView,
+  keys: Keys,
+  withCas: boolean,
+  bytesMax = context.budget.partBytes(),
+): Values {
   const values = new Values(context.shared.flushes.scratch, withCas)
   const nowS = context.nowS()
-  const bytesMax = context.budget.partBytes()
   for (let count = 0; count < PART_KEYS && keys.next !== undefined; count++) {
     const key = keys.next
     const items = view.itemsFor(key)

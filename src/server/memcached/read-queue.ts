@@ -1,17 +1,19 @@
 /**
  * Confirms the reads of one connection and executes them in order, so that none sees an older state
- * than the one before it.
+ * than the one before it. A read also waits for the connection's earlier writes, and is executed
+ * before its later ones: see pinned-reads.ts.
  */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
-import type { Items, ReadView } from '../requests/read-view.ts'
+import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
 import { waiterOf } from '../requests/writes.ts'
 import { failureOf } from '../service/outcome-lines.ts'
 import type { Context } from './context.ts'
 import type { Keys } from './keys.ts'
+import { bytesToPin, keysOf, type Pinning, WHY_SKIPPED, whyNotNow } from './pinned-reads.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import type { Reply, Slot } from './slots.ts'
 import { StreamedReply, type StreamOptions } from './streamed-reply.ts'
@@ -23,11 +25,13 @@ export interface Read {
   /** All keys, if there may be several. `execute` consumes them. */
   readonly keys: Keys | undefined
   readonly packet: Packet | undefined
+  readonly pinning: Pinning
   /**
    * @param items Where to look up the first key.
+   * @param isWhole Whether the reply must be complete at once, however long it is.
    * @returns null if the read fills its slot later, because it logs a change or is streamed.
    */
-  readonly execute: (items: Items, view: ReadView) => Reply | null
+  readonly execute: (items: Items, view: ReadView, isWhole?: boolean) => Reply | null
 }
 
 /** One key of a read that may change items. */
@@ -38,7 +42,7 @@ export interface Part {
   readonly change: Buffer | null
 }
 
-/** Reads that arrived together and share one barrier. */
+/** Reads that arrived together, without a write between them, and share one barrier. */
 interface Batch {
   readonly reads: Read[]
   /** Its position among the connection's batches. */
@@ -47,7 +51,21 @@ interface Batch {
   view: ReadView | null
   failure: string | null
   executedCount: number
+  /** Incremented whenever a pending barrier becomes obsolete. */
   barrierCount: number
+  /** Whether it has no barrier yet, in the hope that a write will confirm it. */
+  isUnasked: boolean
+  /** The client's `fetchCount` when the barrier was requested. */
+  fetchCount: number
+  readonly startedMs: number
+  /** The number of the last write before it. */
+  readonly writesBefore: number
+  /** Whether that write was submitted after these reads arrived, so that its commit confirms them. */
+  readonly isCovered: boolean
+  /** Set if it overlaps with any write. */
+  overlap: OverlapView | null
+  /** The memory reserved for each of its first reads. */
+  readonly pinnedBytes: number[]
 }
 
 export class ReadQueue {
@@ -59,6 +77,10 @@ export class ReadQueue {
   /** Whether that input's reads need no barrier; null until the first read checks. */
   #canReadNow: boolean | null = null
   #lastTurn = 0
+  /** All batches before this turn are pinned. */
+  #unpinnedTurn = 0
+  /** The view with which the read that is being added was admitted. */
+  #overlap: OverlapView | null = null
   /** A change made by a read is being logged. Later reads wait. */
   isChanging = false
   /** Later reads wait until this reply is complete. */
@@ -76,6 +98,7 @@ export class ReadQueue {
   itemsNow(key: string): Items | null {
     const { context } = this
     if (this.isAnyWaiting() || context.isFastGetWaiting()) return null
+    if (context.writes.inFlightCount > 0) return null
     if (!context.replies.hasRoom() || !context.shared.replies.isAmple) return null
     this.#canReadNow ??= context.store.canReadNow()
     return this.#canReadNow ? context.store.localView.itemsFor(key) : null
@@ -89,7 +112,7 @@ export class ReadQueue {
     // A read that may take long gets its own batch, so that it delays no earlier read.
     const isAlone = store.isSharded && keys.some((key) => store.isUnavailable(key))
     if (isAlone) this.#confirmNew()
-    this.#newBatch ??= this.#push(newBatch([], ++this.#lastTurn, null))
+    this.#newBatch ??= this.#push(this.#batchOf([], ++this.#lastTurn, null))
     this.#newBatch.reads.push(read)
     if (isAlone) this.#confirmNew()
   }
@@ -98,13 +121,14 @@ export class ReadQueue {
   addLocal(read: Read): void {
     const { whyNoLocalReads, localView } = this.context.store
     this.#confirmNew() // a later read that joined the earlier batch would overtake this one
-    this.#push(newBatch([read], ++this.#lastTurn, localView)).failure = whyNoLocalReads
+    this.#push(this.#batchOf([read], ++this.#lastTurn, localView)).failure = whyNoLocalReads
     this.resume()
   }
 
   /** Adds a confirmed read that precedes all others. */
   addFirst(read: Read, view: ReadView): void {
-    this.#batches = [newBatch([read], 0, view), ...(this.#batches ?? [])]
+    this.#unpinnedTurn = 0
+    this.#batches = [this.#batchOf([read], 0, view), ...(this.#batches ?? [])]
     this.resume()
   }
 
@@ -114,6 +138,26 @@ export class ReadQueue {
     this.#confirmNew()
   }
 
+  #batchOf(reads: Read[], turn: number, view: ReadView | null): Batch {
+    const { writes, client, deadlines } = this.context
+    const isOverlapping = writes.inFlightCount > 0
+    return {
+      reads,
+      turn,
+      view,
+      failure: null,
+      executedCount: 0,
+      barrierCount: 0,
+      isUnasked: false,
+      fetchCount: client.fetchCount,
+      startedMs: deadlines.inputMs,
+      writesBefore: writes.count,
+      isCovered: isOverlapping && writes.count > writes.countAtInput,
+      overlap: isOverlapping ? this.#overlap : null,
+      pinnedBytes: [],
+    }
+  }
+
   #push(batch: Batch): Batch {
     if (this.#batches) this.#batches.push(batch)
     else this.#batches = [batch]
@@ -121,48 +165,221 @@ export class ReadQueue {
   }
 
   #confirmNew(): void {
-    if (this.#newBatch) this.#confirm(this.#newBatch)
+    const batch = this.#newBatch
     this.#newBatch = null
+    if (!batch) return
+    if (!batch.isCovered) return this.#confirm(batch)
+    batch.isUnasked = true
+    this.resume()
   }
 
   #confirm(batch: Batch): void {
-    const { store, client } = this.context
+    const { store, client, writes } = this.context
     const count = ++batch.barrierCount
     batch.view = null
+    batch.isUnasked = false
+    batch.fetchCount = client.fetchCount
     const done = (failure: string | null, view = store.localView) => {
       if (batch.barrierCount !== count) return // a later barrier has replaced this one
       batch.view = view
       batch.failure = failure
+      if (view.isFromLeader) batch.fetchCount = client.fetchCount
       this.resume()
     }
-    const keys = store.isSharded ? () => remainingKeys(batch) : undefined
-    store.barrier(readerOf(done, client, keys, batch.turn))
+    const position = () => {
+      if (batch.barrierCount !== count) return 'obsolete'
+      const isBusy = this.isChanging || this.streamed || this.context.isFastGetWaiting()
+      return this.#batches?.[0] === batch && !isBusy && writes.inFlightCount === 0
+        ? 'first'
+        : 'later'
+    }
+    // Items from another server would have no known order relative to the writes in flight.
+    const keys = writes.inFlightCount > 0 ? undefined : () => remainingKeys(batch)
+    store.barrier(readerOf(done, client, keys, batch.turn, position))
   }
+
+  /** Ends the batch's wait for a barrier. */
+  #decide(batch: Batch, view: ReadView, failure: string | null): void {
+    batch.barrierCount++
+    batch.isUnasked = false
+    batch.view = view
+    batch.failure = failure
+  }
+
+  // ---------------------------------------------------------------- overlapping with writes
+
+  /** Whether a read of these keys may be added although writes are in flight. */
+  admits(keys: readonly string[]): boolean {
+    const { store, client } = this.context
+    const view = store.overlapView(client)
+    this.#overlap = view
+    return view !== null && keys.every((key) => view.admits(key))
+  }
+
+  /** Pins all waiting reads to the next write. @returns false if that write must wait instead. */
+  pinTo(commands: Buffer, count: number): boolean {
+    const { context } = this
+    const { store, client, budget } = context
+    const batches = this.#batches
+    if (!batches || this.isChanging || this.streamed) return false
+    const view = store.overlapView(client)
+    if (!view?.admitsWrite(commands, count)) return false
+    let at = batches.length
+    while (at > 0 && (batches[at - 1] as Batch).turn >= this.#unpinnedTurn) at--
+    for (; at < batches.length; at++) {
+      const batch = batches[at] as Batch
+      const { reads, pinnedBytes } = batch
+      while (pinnedBytes.length < reads.length) {
+        const isDone = pinnedBytes.length < batch.executedCount
+        const bytes = isDone ? 0 : bytesToPin(context, view, reads[pinnedBytes.length] as Read)
+        if (bytes === null || !budget.pin(bytes)) return false
+        pinnedBytes.push(bytes)
+      }
+      batch.overlap ??= view
+    }
+    if (budget.pinnedBytes > LITTLE_BYTES) context.countMemory()
+    this.#unpinnedTurn = this.#lastTurn + 1
+    if (this.#newBatch) this.#newBatch.isUnasked = true
+    this.#newBatch = null
+    return true
+  }
+
+  /** Executes the reads before this write, which this server is about to apply. */
+  beforeApply(number: number): void {
+    if (this.context.replies.isClosed) return
+    for (let batch = this.#batches?.[0]; batch && batch.writesBefore < number; ) {
+      batch.barrierCount++
+      while (batch.executedCount < batch.reads.length) this.#executePinned(batch)
+      batch = this.#shift()
+    }
+  }
+
+  /** Called once the write is no longer counted as in flight. */
+  writeEnded(number: number, { kind }: WriteOutcome): void {
+    const { writes, store, deadlines } = this.context
+    const batches = this.#batches
+    if (!batches) return
+    if (writes.reached !== number && (kind === 'applied' || kind === 'unknown')) {
+      for (const batch of batches) {
+        if (batch.failure !== null || batch === this.#newBatch) continue
+        if (batch.writesBefore < number) {
+          // From now on, any state may include the write.
+          const why = deadlines.isOver(batch.startedMs) ? deadlines.whyNotRead : WHY_SKIPPED
+          this.#decide(batch, store.localView, why)
+        } else if (kind === 'applied' && !batch.isUnasked) {
+          // Its barrier may not include the write, and this server may not have applied it.
+          batch.barrierCount++
+          batch.view = null
+          batch.isUnasked = true
+        }
+      }
+    }
+    if (writes.inFlightCount === 0) {
+      for (const batch of [...batches]) if (batch.isUnasked) this.#askIfNeeded(batch)
+    }
+    this.resume()
+  }
+
+  /** Confirms a batch whose earlier writes have ended, unless the next write still may. */
+  #askIfNeeded(batch: Batch): void {
+    const { writes, store, deadlines } = this.context
+    const { writesBefore, overlap } = batch
+    if (batch.isCovered && overlap && writes.reached === writesBefore) {
+      this.#decide(batch, overlap, null)
+    } else if (writes.count > writesBefore && writes.doneThrough === writesBefore) return
+    else if (deadlines.isOver(batch.startedMs)) {
+      this.#decide(batch, store.localView, deadlines.whyNotRead)
+    } else this.#confirm(batch)
+  }
+
+  /** Executes or fails the batch's next read now. Later writes are in flight. */
+  #executePinned(batch: Batch): void {
+    const view = batch.overlap as OverlapView
+    const reservedBytes = batch.pinnedBytes[batch.executedCount] as number
+    const read = this.#takeNext(batch)
+    const why = batch.failure ?? whyNotNow(this.context, view, read, reservedBytes)
+    if (why !== null) return this.#fail(read, why)
+    const reply = read.execute(view.itemsFor(read.key) as Items, view, true)
+    if (reply !== null) this.context.replies.fill(read.slot, reply)
+  }
+
+  // ---------------------------------------------------------------- executing
 
   /** Executes confirmed reads, as long as there is room for their replies. */
   resume(): void {
     const { context } = this
     const { replies, budget } = context
     if (this.#batches === null || replies.isClosed || context.isFastGetWaiting()) return
-    for (let batch = this.#batches[0]; batch?.view; batch = this.#batches?.[0]) {
+    const { writes } = context
+    for (let batch = this.#batches[0]; batch; batch = this.#shift()) {
+      if (writes.doneThrough < batch.writesBefore) return
+      if (batch.isUnasked) this.#askIfNeeded(batch)
+      if (batch !== this.#batches?.[0]) return // its barrier has failed at once
       while (batch.executedCount < batch.reads.length) {
         const { view } = batch
-        if (!view || this.isChanging || this.streamed || !replies.hasRoom()) return
+        if (this.isChanging || this.streamed) return
+        if (this.#isOutdated(batch)) return this.#confirmAll(batch)
+        if (!view || !replies.hasRoom()) return
         const read = batch.reads[batch.executedCount] as Read
+        if (writes.inFlightCount > 0) {
+          if (batch.failure === null && !hasSameItems(view, batch.overlap, read)) return
+          this.#executePinned(batch)
+          continue
+        }
         if (!budget.hasRoomForValue(view, read.key, context)) return
         const items = batch.failure ?? this.#failureOf(view, read) ?? view.itemsFor(read.key)
         if (items === null) return this.#confirm(batch)
-        batch.executedCount++
-        if (typeof items !== 'string') this.#execute(read, items, view)
-        else
-          replies.fill(
-            read.slot,
-            encoderOf(read).failure(read, { code: 'notRead', message: items }),
-          )
+        this.#takeNext(batch)
+        if (typeof items === 'string') this.#fail(read, items)
+        else this.#execute(read, items, view)
       }
-      if (this.#batches?.length === 1) this.#batches = null
-      else this.#batches?.shift()
+      if (batch !== this.#batches?.[0]) return // a nested call has continued
     }
+  }
+
+  /** Removes the first batch. @returns the next one. */
+  #shift(): Batch | undefined {
+    if (this.#batches?.length === 1) this.#batches = null
+    else this.#batches?.shift()
+    return this.#batches?.[0]
+  }
+
+  #takeNext(batch: Batch): Read {
+    const at = batch.executedCount++
+    if (at < batch.pinnedBytes.length)
+      this.context.budget.pinnedBytes -= batch.pinnedBytes[at] as number
+    return batch.reads[at] as Read
+  }
+
+  #fail(read: Read, message: string): void {
+    const { replies, deadlines } = this.context
+    deadlines.noteFailure()
+    replies.fill(read.slot, encoderOf(read).failure(read, { code: 'notRead', message }))
+  }
+
+  /** Whether the leader has since served an earlier read, possibly from a newer state. */
+  #isOutdated(batch: Batch): boolean {
+    if (batch.fetchCount === this.context.client.fetchCount || batch.failure !== null) return false
+    return batch.barrierCount > 0 && !batch.isUnasked
+  }
+
+  /** Confirms the first batch again. The next ones join it, to share its request to the leader. */
+  #confirmAll(first: Batch): void {
+    const { store, writes, budget } = this.context
+    const batches = this.#batches as Batch[]
+    const mayJoin = !store.isSharded && writes.inFlightCount === 0 && budget.pinnedBytes === 0
+    for (let next = batches[1]; mayJoin && next; next = batches[1]) {
+      if (next.barrierCount === 0 || next.failure !== null) break
+      next.barrierCount++
+      first.reads.push(...next.reads)
+      batches.splice(1, 1)
+      this.#unpinnedTurn = 0
+    }
+    // A batch that is never empty must not keep its executed reads.
+    first.pinnedBytes.splice(0, first.executedCount)
+    first.reads.splice(0, first.executedCount)
+    first.executedCount = 0
+    this.#confirm(first)
   }
 
   #execute(read: Read, items: Items, view: ReadView): void {
@@ -171,9 +388,9 @@ export class ReadQueue {
     else this.context.replies.fill(read.slot, reply)
   }
 
-  #failureOf(view: ReadView, { key, keys }: Read): string | null {
+  #failureOf(view: ReadView, read: Read): string | null {
     if (view === this.context.store.localView) return null // saves listing the keys
-    for (const each of keys?.upcoming ?? [key]) {
+    for (const each of keysOf(read)) {
       const why = view.failureOf(each)
       if (why !== null) return why
     }
@@ -215,6 +432,7 @@ export class ReadQueue {
         this.isChanging = false
         budget.changingBytes = 0
         const failure = failureOf(outcomes)
+        if (failure) this.context.deadlines.noteFailure()
         done(failure && encoderOf(request).failure(request, failure))
         this.resume()
         replies.scheduleFlush()
@@ -224,8 +442,11 @@ export class ReadQueue {
   }
 }
 
-function newBatch(reads: Read[], turn: number, view: ReadView | null): Batch {
-  return { reads, turn, view, failure: null, executedCount: 0, barrierCount: 0 }
+/** Whether a barrier's view has confirmed the very items that the later writes will change. */
+function hasSameItems(view: ReadView, overlap: OverlapView | null, read: Read): boolean {
+  return (
+    view === overlap || keysOf(read).every((key) => view.itemsFor(key) === overlap?.itemsFor(key))
+  )
 }
 
 function isLocal({ view, barrierCount }: Batch): boolean {

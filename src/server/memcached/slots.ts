@@ -13,6 +13,7 @@ import type { Fragment } from './reply-buffer.ts'
 
 /** The connection that the slots belong to. */
 interface SlotOwner {
+  beforeApply(slot: WriteSlot | SetsSlot): void
   settle(slot: WriteSlot, outcome: WriteOutcome): void
   settleSets(slot: SetsSlot, outcome: WriteOutcome): void
   settleGet(slot: GetSlot, failure: string | null, view?: ReadView): void
@@ -38,6 +39,9 @@ export class WriteSlot extends Slot implements Waiter {
   readonly client: ClientState
   deadlineMs = 0
   arrivedUs = 0
+  /** Its number in the connection's `WriteOrder`. */
+  number = 0
+  hasPinnedReads = false
   readonly kind: WriteKind
   readonly noreply: boolean
   readonly meta: MetaRequest | undefined
@@ -62,6 +66,10 @@ export class WriteSlot extends Slot implements Waiter {
     this.packet = packet
   }
 
+  beforeApply(): void {
+    this.#owner.beforeApply(this)
+  }
+
   done(outcome: WriteOutcome): void {
     this.#owner.settle(this, outcome)
   }
@@ -72,6 +80,7 @@ export class SetsSlot extends Slot implements Waiter {
   readonly client: ClientState
   deadlineMs = 0
   arrivedUs = 0
+  number = 0
   /** Present if the sets arrived in the binary protocol. */
   packets: readonly Packet[] | undefined
   readonly #owner: SlotOwner
@@ -90,6 +99,10 @@ export class SetsSlot extends Slot implements Waiter {
     this.packets = packets
     this.reply = null
     return this
+  }
+
+  beforeApply(): void {
+    this.#owner.beforeApply(this)
   }
 
   done(outcome: WriteOutcome): void {

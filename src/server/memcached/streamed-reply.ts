@@ -64,7 +64,9 @@ export class StreamedReply {
     this.#isBuilding = true
     this.#view = null
     // In a sharded cluster, the previous part's barrier may not have covered this server's shard.
-    if (keys && !keys.isLocal && store.isSharded) this.#confirm(keys)
+    // If the leader has served that part, this server's items may be older.
+    const needsBarrier = store.isSharded || this.#context.client.fetchCount > 0
+    if (keys && !keys.isLocal && needsBarrier) this.#confirm(keys)
     else this.#context.shared.makeSoon(() => this.#build(store.localView))
   }
 
@@ -74,6 +76,7 @@ export class StreamedReply {
       if (replies.isClosed) return
       this.#view = view
       const failure = why ?? keys.upcoming.map((key) => view.failureOf(key)).find(Boolean)
+      if (failure) this.#context.deadlines.noteFailure()
       if (failure) this.send([], `SERVER_ERROR ${failure}\r\n`)
       else this.#build(view)
     }

@@ -22,14 +22,15 @@ import {
   type ReadMode,
 } from '../../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { ReadView } from '../requests/read-view.ts'
+import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
-import type { Waiter } from '../requests/writes.ts'
+import type { ClientState, Waiter } from '../requests/writes.ts'
 import { type BalancersNow, type ReshardResult, reshard } from '../shards/migration/reshard.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/topology/status.ts'
@@ -39,6 +40,7 @@ import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { ownConditions } from './own-conditions.ts'
 import { RefusedLogins } from './refused-logins.ts'
+import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
 
@@ -92,6 +94,7 @@ export class ClientGateway implements ClientStore {
   readonly #backups: Backups
   readonly #refusedLogins: RefusedLogins
   #verbosity = 0
+  #overlapView: ReplicaView | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
 
@@ -144,6 +147,7 @@ export class ClientGateway implements ClientStore {
     this.#itemSizeMaxBefore = this.itemSizeMax
     this.replica = null
     this.shards = null
+    this.#overlapView = null
     this.isHolding = false
   }
 
@@ -202,6 +206,36 @@ export class ClientGateway implements ClientStore {
     return !this.#mustWait && (this.replica?.canReadNow() ?? false)
   }
 
+  overlapView(client: ClientState): OverlapView | null {
+    const { replica, shards } = this
+    if (replica?.raft.role !== 'leader' || this.#mustWait) return null
+    if (shards && !shards.writes.areAllHere(client)) return null
+    if (!this.#overlapView?.isUpToDate) this.#overlapView = new ReplicaView(this, replica)
+    return this.#overlapView.isUsable ? this.#overlapView : null
+  }
+
+  get requestTimeoutMs(): number {
+    return this.#options.requestTimeoutMs
+  }
+
+  whyUnavailable(hash: number | null): string | null {
+    const { replica, shards } = this
+    if (this.#isChangingShard || this.isHolding) return null // these requests may wait longer
+    if (!replica) return this.#options.whyNoReplica()
+    if (this.#mustWait) return this.#options.admission.whyNotServing
+    if (!shards || hash === null)
+      return replica.raft.leaderId === null ? 'no leader is known' : null
+    if (!shards.reads.isUnavailable(hash)) return null
+    const shard = shards.writes.shardOf(hash)
+    return shard === null
+      ? 'the key is migrating to another shard'
+      : `no leader is known for shard ${shard}`
+  }
+
+  countTimeout(): void {
+    this.replica?.metrics.refuse('no_leader')
+  }
+
   get whyNoLocalReads(): string | null {
     return this.replica || this.#isChangingShard ? null : this.#options.whyNoReplica()
   }
@@ -225,7 +259,7 @@ export class ClientGateway implements ClientStore {
   }
 
   isUnavailable(key: string): boolean {
-    return this.shards?.reads.isUnavailable(key) ?? false
+    return this.shards?.reads.isUnavailable(hashOf(key)) ?? false
   }
 
   preview(item: Item | undefined, options: Options) {

@@ -5,9 +5,9 @@ import type { Options } from '../../protocol/commands/commands.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
-import type { Items, ReadView } from '../requests/read-view.ts'
+import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
-import type { Waiter } from '../requests/writes.ts'
+import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
 
@@ -38,6 +38,13 @@ export interface ClientStore {
   barrier(reader: Reader): void
   /** Whether reads are linearizable now. The result holds until more input is accepted. */
   canReadNow(): boolean
+  /** null if this connection's reads and writes cannot overlap now. */
+  overlapView(client: ClientState): OverlapView | null
+  readonly requestTimeoutMs: number
+  /** Why a request would have to wait for a leader; null if not. @param hash null without a key. */
+  whyUnavailable(hash: number | null): string | null
+  /** Counts a request that timed out before it was submitted. */
+  countTimeout(): void
   /** Whether other shards own some keys. */
   readonly isSharded: boolean
   /** Whether a read of this key may block for long while other shards remain available. */

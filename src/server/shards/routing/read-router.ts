@@ -25,10 +25,10 @@ export class ReadRouter {
     return isHere && destinations.routes.shardOf(hash) === place.index
   }
 
-  /** Whether a read of this key may take long: it is migrating, or its shard has no leader. */
-  isUnavailable(key: string): boolean {
+  /** Whether a request may take long: its key is migrating, or its shard has no leader. */
+  isUnavailable(hash: number): boolean {
     const { destinations } = this.#options
-    const shard = destinations.routes.shardOf(hashOf(key))
+    const shard = destinations.routes.shardOf(hash)
     return shard === null || destinations.isUnavailable(shard)
   }
 

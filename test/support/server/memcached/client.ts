@@ -5,13 +5,14 @@
 import type { Users } from '../../../../src/auth/users.ts'
 import type { Address, Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
+import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
 import type { Item } from '../../../../src/server/keystore/item-store.ts'
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
-import type { ReadView } from '../../../../src/server/requests/read-view.ts'
+import type { OverlapView, ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import type { Backup } from '../../../../src/server/service/backup.ts'
@@ -24,6 +25,7 @@ export const START_MS = 1_795_167_038_000
 
 interface PendingWrite {
   readonly command: Buffer
+  readonly beforeApply: () => void
   readonly done: (outcome: WriteOutcome) => void
 }
 
@@ -46,12 +48,22 @@ export class ReplicaStore implements ClientStore {
   isLeased = false
   /** Whether consecutive plain sets are batched into one write. */
   takesSets = false
+  /** Whether a connection's reads and writes may overlap. */
+  mayOverlap = false
+  readonly requestTimeoutMs = 2_000
+  /** Keys whose shard has no leader. */
+  readonly unavailable = new Set<string>()
+  timeoutCount = 0
   users: Users | null = null
   #remoteKey: string | null = null
   #remoteReadCount = 0
 
   write(command: Buffer, waiter: Waiter): void {
-    this.writes.push({ command: Buffer.from(command), done: (outcome) => waiter.done(outcome) })
+    this.writes.push({
+      command: Buffer.from(command),
+      beforeApply: () => waiter.beforeApply?.(),
+      done: (outcome) => waiter.done(outcome),
+    })
   }
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
@@ -91,6 +103,24 @@ export class ReplicaStore implements ClientStore {
     failureOf: () => null,
   }
 
+  overlapView(): OverlapView | null {
+    if (!this.mayOverlap) return null
+    return {
+      ...this.localView,
+      admits: (key) => !this.unavailable.has(key),
+      admitsWrite: () => true,
+      hasInvalidated: this.machine.hasInvalidated,
+    }
+  }
+
+  whyUnavailable(hash: number | null): string | null {
+    return [...this.unavailable].some((key) => hashOf(key) === hash) ? 'no leader is known' : null
+  }
+
+  countTimeout(): void {
+    this.timeoutCount++
+  }
+
   isUnavailable(): boolean {
     return false
   }
@@ -116,6 +146,7 @@ export class ReplicaStore implements ClientStore {
   /** Completes the oldest pending write with `outcome`, or by applying it. */
   finishWrite(outcome?: WriteOutcome): void {
     const write = this.writes.shift()
+    if (!outcome) write?.beforeApply()
     write?.done(outcome ?? this.apply(write.command))
   }
 

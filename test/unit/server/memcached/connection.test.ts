@@ -77,7 +77,7 @@ describe('a single get', () => {
     const client = clientWith('set k 0 0 1\r\nv\r\n')
     client.receive('get k\r\n')
     client.receive('set k 0 0 1\r\nw\r\n')
-    expect([client.store.writes.length, client.isPaused]).toEqual([0, true])
+    expect([client.store.writes.length, client.isPaused]).toEqual([0, false])
     client.store.confirm()
     expect(client.repliesAtOnce()).toBe(value)
     expect([client.store.writes.length, client.isPaused]).toEqual([1, false])

@@ -1,0 +1,96 @@
+/**
+ * Makes the request timeout count from a request's arrival, so that the waits for an unavailable
+ * shard do not add up on one connection.
+ *
+ * A request that waited behind a failed one, and whose own shard is unavailable too, stays in the
+ * connection for the rest of its time and is then refused. Any other request gets the full timeout
+ * when its turn comes: a long pipeline that makes progress must not fail for its length.
+ */
+import type { Clock, Timers } from '../../io/io.ts'
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
+import { commandsIn } from '../../protocol/commands/commands.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import type { Request } from '../../protocol/memcached/requests.ts'
+import type { ClientStore } from '../service/client-store.ts'
+
+/** How often a waiting request checks whether its shard has become available. */
+const POLL_MS = 20
+
+export class Deadlines {
+  readonly #store: ClientStore
+  readonly #clock: Clock
+  readonly #timers: Timers
+  readonly #retry: () => void
+  /** When the connection began to process its present input. */
+  inputMs = 0
+  #failedMs = 0
+  #isTimerSet = false
+
+  /** @param retry Called when a request that had to wait should be checked again. */
+  constructor(store: ClientStore, clock: Clock, timers: Timers, retry: () => void) {
+    this.#store = store
+    this.#clock = clock
+    this.#timers = timers
+    this.#retry = retry
+  }
+
+  noteFailure(): void {
+    this.#failedMs = this.#clock.monotonicMs()
+  }
+
+  /** Whether the timeout has passed for a request that was started at this time. */
+  isOver(startedMs: number): boolean {
+    return this.#clock.monotonicMs() >= startedMs + this.#store.requestTimeoutMs
+  }
+
+  get whyNotRead(): string {
+    return `no leader confirmed the read within ${this.#store.requestTimeoutMs} ms`
+  }
+
+  /** Decides about a request whose turn has come. */
+  verdict(request: Request, arrivedMs: number): 'start' | 'wait' | 'refuse' {
+    if (this.#failedMs <= arrivedMs) return 'start'
+    if (hashesOf(request).every((hash) => this.#store.whyUnavailable(hash) === null)) return 'start'
+    const leftMs = arrivedMs + this.#store.requestTimeoutMs - this.#clock.monotonicMs()
+    if (leftMs <= 0) return 'refuse'
+    if (!this.#isTimerSet) {
+      this.#isTimerSet = true
+      this.#timers.after(Math.min(Math.ceil(leftMs), POLL_MS), () => {
+        this.#isTimerSet = false
+        this.#retry()
+      })
+    }
+    return 'wait'
+  }
+}
+
+/** The hashes of the request's keys; null for a write without a key. */
+function hashesOf(request: Request): readonly (number | null)[] {
+  switch (request.kind) {
+    case 'write':
+      return [hashOfCommand(request.command)]
+    case 'sets':
+      return commandsIn(request.commands).map(hashOfCommand)
+    case 'getLocal':
+      return []
+  }
+  return keysToRead(request).map((key) => hashOf(key))
+}
+
+/** The first keys of a read; none for other requests. */
+export function keysToRead(request: Request): readonly string[] {
+  switch (request.kind) {
+    case 'get':
+    case 'getLocal':
+    case 'gat':
+      return request.keys
+    case 'metaGet':
+      return [request.get.meta.key]
+    case 'metaDebug':
+      return [request.key]
+    case 'packetGet':
+    case 'packetTouch':
+      return [request.packet.key]
+  }
+  return []
+}

@@ -1,0 +1,84 @@
+/**
+ * The rules for reads that overlap with writes of their connection.
+ *
+ * A write need not wait for earlier reads if they are *pinned* to it: executed just before this
+ * server applies the write. The write was submitted after they arrived, so its commit is also their
+ * barrier; the connection's earlier writes are applied by then, and its later ones are not.
+ *
+ * A pinned read cannot wait at that point. So memory for its reply is reserved before the write is
+ * submitted, and the write waits instead if that fails. A read that still cannot be executed at its
+ * point fails: at any other point it could return a wrong value.
+ */
+import { parseOptions } from '../../protocol/commands/commands.ts'
+import type { Request } from '../../protocol/memcached/requests.ts'
+import { STALE } from '../keystore/arena.ts'
+import type { OverlapView } from '../requests/read-view.ts'
+import type { Context } from './context.ts'
+import { PART_KEYS } from './get-reply.ts'
+import type { Read } from './read-queue.ts'
+
+/** `meta`: a plain `mg`, which changes an item only if it is stale. null: the read must wait. */
+export type Pinning = 'plain' | 'meta' | null
+
+/** A value may always grow to this size: its request is charged as much. */
+const FREE_BYTES = 1_024
+const WIN = parseOptions(['win'], 0)
+
+const PREFIX = 'the read could not be executed before a later write on this connection'
+export const WHY_SKIPPED = `${PREFIX}, because this server fell behind or the key moved: try again`
+const WHY_GROWN = `${PREFIX}, because the value outgrew the memory for replies: try again`
+const WHY_INVALIDATED = `${PREFIX}, because the item was just marked as stale: try again`
+
+export function pinningOf(request: Request): Pinning {
+  switch (request.kind) {
+    case 'get':
+      return !request.more && request.keys.length <= PART_KEYS ? 'plain' : null
+    case 'packetGet':
+      return 'plain'
+    case 'metaGet':
+      return request.get.options.size === 1 ? 'meta' : null // it always has `win`
+  }
+  return null
+}
+
+/** @returns the reply memory to reserve for the read; null if it cannot be pinned. */
+export function bytesToPin({ writes }: Context, view: OverlapView, read: Read): number | null {
+  const { pinning } = read
+  if (pinning === null) return null
+  if (pinning === 'meta' && (view.hasInvalidated || writes.hasInvalidated)) return null
+  let bytes = 0
+  for (const key of keysOf(read)) {
+    if (!view.admits(key)) return null
+    const item = view.itemsFor(key)?.look(key)
+    if (pinning === 'meta' && item && item.marks & STALE) return null
+    bytes += writes.sizeAfter(item?.value.length ?? 0)
+  }
+  return bytes
+}
+
+/** Why a pinned read cannot be executed now; null if it can. */
+export function whyNotNow(
+  { budget, shared, store }: Context,
+  view: OverlapView,
+  read: Read,
+  reservedBytes: number,
+): string | null {
+  if (read.keys === undefined && read.pinning === 'plain' && shared.replies.isAmple) {
+    return view.itemsFor(read.key) ? null : WHY_SKIPPED
+  }
+  let bytes = 0
+  for (const key of keysOf(read)) {
+    const items = view.itemsFor(key)
+    if (!items) return WHY_SKIPPED
+    const item = items.look(key)
+    if (read.pinning === 'meta' && store.preview(item, WIN).after !== undefined) {
+      return WHY_INVALIDATED
+    }
+    bytes += item?.value.length ?? 0
+  }
+  return bytes <= reservedBytes + FREE_BYTES || budget.hasRoomToGrow(bytes) ? null : WHY_GROWN
+}
+
+export function keysOf({ key, keys }: Read): readonly string[] {
+  return keys?.upcoming ?? [key]
+}
