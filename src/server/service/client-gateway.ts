@@ -191,15 +191,23 @@ export class ClientGateway implements ClientStore {
   /** A barrier without keys needs this server's own shard, so it outwaits a change of shards. */
   #acrossShardChange(reader: Reader): Reader {
     const { io, requestTimeoutMs } = this.#options
-    const [{ shards }, startMs] = [this, io.clock.monotonicMs()]
+    const untilMs = io.clock.monotonicMs() + SHARD_CHANGE_MS
+    let [{ shards }, askedMs] = [this, io.clock.monotonicMs()]
     const done: Reader['done'] = (failure, view) => {
       const nowMs = io.clock.monotonicMs()
-      const isChanging = this.isHolding || nowMs < this.#leftMs + SHARD_CHANGE_MS
-      const mayPass = this.shards !== shards || nowMs >= startMs + requestTimeoutMs
-      if (failure !== null && isChanging && mayPass) this.barrier(reader)
-      else reader.done(failure, view)
+      const hasEnded = shards !== null && shards.place.index >= shards.place.count
+      const isChanging = hasEnded || this.isHolding || nowMs < this.#leftMs + SHARD_CHANGE_MS
+      const mayPass = this.shards !== shards || nowMs >= askedMs + requestTimeoutMs
+      if (failure === null || !isChanging || !mayPass || nowMs >= untilMs) {
+        return reader.done(failure, view)
+      }
+      shards = this.shards
+      askedMs = nowMs
+      this.barrier(retrying)
     }
-    return { ...readerOf(done, reader.pace), turn: reader.turn ?? 0 }
+    // The empty list of keys keeps `barrier` from wrapping it again.
+    const retrying = readerOf(done, reader.pace, () => [], reader.turn)
+    return retrying
   }
 
   canReadNow(): boolean {

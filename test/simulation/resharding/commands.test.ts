@@ -44,7 +44,7 @@ test('key lists and barriers wait at the servers of a shard that ends', async ()
   const repeat = (request: (done: (result: string | number | null) => void) => void) => {
     request((result) => {
       results.add(result)
-      cluster.world.after(150, () => repeat(request))
+      cluster.world.after(250, () => repeat(request))
     })
   }
   for (const { server } of cluster.shards[1] ?? []) {
@@ -56,8 +56,13 @@ test('key lists and barriers wait at the servers of a shard that ends', async ()
       ),
     )
   }
+  // This server stays behind without a quorum, because it cannot join another shard yet.
+  cluster.network.cuts.add(`lb>${cluster.shards[1]?.[0]?.host.name}`)
+  await cluster.pass(4_000)
   expect(await reshard(cluster, 1)).toBe('done')
-  await cluster.pass(7_000)
+  await cluster.pass(5_500)
+  cluster.network.cuts.clear()
+  await cluster.pass(5_000)
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
   expect(results).toEqual(new Set([null, 20]))
 })
