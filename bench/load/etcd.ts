@@ -77,7 +77,7 @@ function encodeCall(method: string, message: Buffer): Buffer {
 }
 
 /** Encodes a length-delimited protobuf field. */
-function encodeBytesField(field: number, value: Buffer): Buffer {
+export function encodeBytesField(field: number, value: Buffer): Buffer {
   const head = [(field << 3) | 2]
   let length = value.length
   for (; length > 127; length >>>= 7) head.push((length & 127) | 128)

@@ -18,6 +18,7 @@ import { runScript } from './script.ts'
 import { Session } from './session.ts'
 import { runSingle, type SingleFlags } from './single.ts'
 import { runExport, runImport } from './transfer/command.ts'
+import { checkWatchTarget, runWatch, WATCH_HELP, type WatchFlags } from './watch.ts'
 
 /** Commands with the flag `--raw`, which prints only the value. */
 const HAS_RAW = ['get', 'read', 'iget']
@@ -91,6 +92,17 @@ Examples:
     )
 
   for (const word of COMMANDS) addCommand(program, word)
+
+  addFlags(program.command('watch [key]'))
+    .description('print the state of a key or a prefix, and then its changes')
+    .option('--prefix <prefix>', 'watch all keys with this prefix')
+    .addHelpText('after', WATCH_HELP)
+    .action((key: string | undefined, flags: ClientFlags & WatchFlags) =>
+      run(flags, () => {
+        checkWatchTarget(key, flags)
+        return withClient(io, flags, ({ client }) => runWatch(client, key, flags))
+      }),
+    )
 
   addFlags(program.command('import <file>'))
     .description('import items from a JSON Lines file, as written by client export')

@@ -7,6 +7,7 @@
  *     await client.close()
  */
 import type { Address, ClientTls, Io } from '../io/io.ts'
+import type { StoreError } from './errors.ts'
 import type { Login } from './login.ts'
 
 export type { Address, ClientTls, Login }
@@ -77,6 +78,48 @@ export interface Item {
   readonly flags: number
   /** The item's version, which changes on every modification. Pass it to `cas`. */
   readonly casUnique: bigint
+}
+
+/** An item as a watch reports it. */
+export interface WatchedItem extends Item {
+  /** When the item expires, in Unix milliseconds; null if it never does. */
+  readonly expiresAtMs: number | null
+}
+
+/**
+ * What a watch of a prefix yields.
+ *
+ * - `put` and `delete`: a key has this item now, or none.
+ * - `synced`: the events so far add up to the complete state.
+ * - `stale`: the watch has been out of sync for `timeoutMs`. It keeps trying, and then yields the
+ *   differences and `synced`.
+ */
+export type WatchEvent =
+  | { readonly type: 'put'; readonly key: string; readonly item: WatchedItem }
+  | { readonly type: 'delete'; readonly key: string }
+  | { readonly type: 'synced' }
+  | { readonly type: 'stale'; readonly error: StoreError }
+
+/** Options of `watch`. */
+export interface WatchOptions {
+  /**
+   * How long the watch may be out of sync before it says so, in milliseconds. Default: 5,000,
+   * whatever the client's timeout is.
+   */
+  readonly timeoutMs?: number
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal
+}
+
+/** Options of `watch` for one key. The callbacks run while the iterator is being awaited. */
+export interface KeyWatchOptions extends WatchOptions {
+  /**
+   * Called when the watch has been out of sync for `timeoutMs`; it then keeps trying. Without this
+   * callback, the iterator throws the error instead.
+   */
+  readonly onStale?: (error: StoreError) => void
+  /** Called when the watch is in sync: at its start, and again after `onStale`. */
+  readonly onSynced?: () => void
 }
 
 /** A value to store. Do not change the bytes of a Buffer until the call has succeeded or failed. */
@@ -194,7 +237,19 @@ export interface Client {
    * @returns a Map from name to value.
    */
   stats(about?: string, options?: CallOptions): Promise<Map<string, string>>
-  /** Waits for all pending calls to settle, then closes the connections. */
+  /**
+   * Yields the key's current item, or null if it has none, and then each change: writes, deletes,
+   * expiry, eviction and flushes. It converges on the current state and never goes backwards, but
+   * may skip intermediate values. It starts when it is first awaited, and ends with `break`, the
+   * signal or `close`.
+   */
+  watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>
+  /** Watches all keys with a prefix: yields their items, then `synced`, then their changes. */
+  watch(
+    keys: { readonly prefix: string },
+    options?: WatchOptions,
+  ): AsyncIterableIterator<WatchEvent>
+  /** Ends all watches, waits for all pending calls to settle, then closes the connections. */
   close(): Promise<void>
 
   /** An alias of `set`. */

@@ -12,8 +12,12 @@ import type {
   Cluster,
   ConnectOptions,
   Item,
+  KeyWatchOptions,
   ReadOptions,
   Value,
+  WatchEvent,
+  WatchedItem,
+  WatchOptions,
   WriteOptions,
 } from './api.ts'
 import { Caller } from './caller.ts'
@@ -38,6 +42,8 @@ import {
 import { ShardedCaller } from './shards.ts'
 import { withTls } from './tls.ts'
 import { Updater } from './updater.ts'
+import { iterate, keyStates, prefixEvent, targetOf } from './watch/iterators.ts'
+import { WATCH_TIMEOUT_MS, Watcher } from './watch/watcher.ts'
 import { parseCluster } from './where.ts'
 import { writeOptionsOf } from './write-options.ts'
 
@@ -49,9 +55,13 @@ export type {
   Cluster,
   ConnectOptions,
   Item,
+  KeyWatchOptions,
   Login,
   ReadOptions,
   Value,
+  WatchEvent,
+  WatchedItem,
+  WatchOptions,
   Where,
   WriteOptions,
 } from './api.ts'
@@ -83,7 +93,8 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
     await shards.close()
     throw error
   }
-  return new ShardsClient(shards, new Updater(io), timeoutMs, () => io.clock.wallMs())
+  const watcher = new Watcher(serversIo, directory)
+  return new ShardsClient(shards, new Updater(io), watcher, timeoutMs, () => io.clock.wallMs())
 }
 
 function checkedTls(given: true | ClientTls): ClientTls {
@@ -104,13 +115,21 @@ export const init = connect
 class ShardsClient implements Client {
   readonly #shards: ShardedCaller
   readonly #updater: Updater
+  readonly #watcher: Watcher
   readonly #timeoutMs: number
   readonly #wallMs: () => number
   #closing: Promise<void> | null = null
 
-  constructor(shards: ShardedCaller, updater: Updater, timeoutMs: number, wallMs: () => number) {
+  constructor(
+    shards: ShardedCaller,
+    updater: Updater,
+    watcher: Watcher,
+    timeoutMs: number,
+    wallMs: () => number,
+  ) {
     this.#shards = shards
     this.#updater = updater
+    this.#watcher = watcher
     this.#timeoutMs = timeoutMs
     this.#wallMs = wallMs
   }
@@ -237,12 +256,29 @@ class ShardsClient implements Client {
     })
   }
 
+  watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>
+  watch(
+    keys: { readonly prefix: string },
+    options?: WatchOptions,
+  ): AsyncIterableIterator<WatchEvent>
+  watch(what: string | { readonly prefix: string }, options: KeyWatchOptions = {}) {
+    const start = () => {
+      if (this.#closing) throw closedError('watch')
+      const timeoutMs = checkedTimeout('watch', options.timeoutMs, WATCH_TIMEOUT_MS)
+      return this.#watcher.watch(targetOf(what), timeoutMs)
+    }
+    return typeof what === 'string'
+      ? iterate(start, options.signal, keyStates(options))
+      : iterate(start, options.signal, prefixEvent)
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
   }
 
   async #close(): Promise<void> {
+    this.#watcher.close()
     await this.#updater.idle()
     await this.#shards.idle()
     await this.#shards.close()

@@ -284,7 +284,7 @@ export function shownKey(key: string): string {
 }
 
 /** @returns the key's bytes as latin1 text, one character for each. */
-function keyText(verb: string, key: string): string {
+export function keyText(verb: string, key: string): string {
   let isAscii = typeof key === 'string'
   for (let k = 0; isAscii && k < key.length; k++) {
     const code = key.charCodeAt(k)

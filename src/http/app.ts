@@ -28,6 +28,8 @@ import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } fr
 import { OPENAPI } from './openapi.ts'
 import type { Route } from './routes.ts'
 import { shared } from './shared.ts'
+import { watchRoute } from './watch.ts'
+import { Watchers } from './watchers.ts'
 
 /** Offset of the default HTTP port from the client port. */
 export const PORT_STEP = 1_000
@@ -136,6 +138,10 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   }
   const { observed, status } = sharedStatus(io, clusterFor)
   logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(gateway)))
+  const watchers = new Watchers({
+    ...{ io, users, server: reachable(client), memoryBytes: clientMemoryBytes / 2 },
+    isStopped: () => server.isStopped,
+  })
   const page = pageOfServer(server, { ...parts, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
@@ -145,7 +151,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
     routes: unlessRefused(
       serverRoutes({
-        ...{ store: gateway, lists: () => gateway.lists, io, status, events },
+        ...{ store: gateway, watchers, lists: () => gateway.lists, io, status, events },
         unixMs: () => gateway.unixMs,
         metrics: () => metricsText(gateway, replies) + problemMetricsText(diagnoseSelf(gateway)),
       }).concat(page.routes),
@@ -156,6 +162,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
 
 export interface ServerRoutesOptions {
   readonly store: ClientStore
+  readonly watchers: Watchers
   readonly lists: () => ItemLists
   readonly io: Pick<Io, 'clock' | 'timers'>
   readonly unixMs: () => number
@@ -165,10 +172,11 @@ export interface ServerRoutesOptions {
 }
 
 export function serverRoutes(options: ServerRoutesOptions): Route[] {
-  const { store, lists, io, unixMs, status, events, metrics } = options
+  const { store, watchers, lists, io, unixMs, status, events, metrics } = options
   return [
-    ...keyRoutes({ store, unixMs, wallMs: () => io.clock.wallMs() }),
+    ...keyRoutes({ store, watchers, unixMs, wallMs: () => io.clock.wallMs() }),
     keyListRoute({ store, lists, ...io }),
+    watchRoute(watchers, io.timers),
     statusRoute(status),
     eventRoute(events),
     metricsRoute(metrics),

@@ -118,6 +118,33 @@ export class Call {
     else response.end(body.toString('latin1'), 'latin1') // sent in one write with the head
   }
 
+  /** Starts a 200 reply of unknown length. The caller ends `response`. */
+  beginStream(headers: Headers): void {
+    this.response.writeHead(200, [...this.#common, ...headers])
+  }
+
+  /**
+   * Writes a part of that reply, and waits until the client can take more.
+   * @returns false, without writing, if the part does not fit in memory.
+   */
+  async writeStream(text: string): Promise<boolean> {
+    const { response } = this
+    const share = new Share(this.#budgets.replies)
+    if (!share.grow(text.length)) return false
+    if (!response.destroyed && !response.write(text)) {
+      this.#shortenTimeout(this.#budgets.replies)
+      await new Promise<void>((resolve) => {
+        const done = () => {
+          response.off('drain', done).off('close', done)
+          resolve()
+        }
+        response.on('drain', done).on('close', done)
+      })
+    }
+    share.end()
+    return true
+  }
+
   #failBusy(): void {
     this.fail('busy', 'too much data is in flight: try again', ['Retry-After', '1'])
   }

@@ -148,14 +148,14 @@ function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists):
 }
 
 /** The key as text; null if its bytes are not UTF-8. */
-function textOf(key: string): string | null {
+export function textOf(key: string): string | null {
   const bytes = Buffer.from(key, 'latin1')
   const text = bytes.toString()
   return Buffer.from(text).equals(bytes) ? text : null
 }
 
 /** A query parameter, decoded to latin1; null if its percent-encoding is invalid. */
-function queryBytes(url = '', name: string): string | null {
+export function queryBytes(url = '', name: string): string | null {
   const query = url.slice(url.indexOf('?') + 1)
   const value = query.split('&').find((part) => part.startsWith(`${name}=`)) ?? ''
   return decodePath(value.slice(name.length + 1).replaceAll('+', ' '))

@@ -8,6 +8,7 @@
 import { encodePath } from './routes.ts'
 
 export const KEYS_PATH = '/v1/keys/'
+export const WATCH_PATH = '/v1/watch'
 
 /** @param key As latin1. */
 export function hasDotSegment(key: string): boolean {

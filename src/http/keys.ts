@@ -1,7 +1,8 @@
 /** The routes under `/v1/keys/`, which read and write single keys. */
 
 import { whyNotOwn } from '../auth/permissions.ts'
-import { httpDate } from '../io/http.ts'
+import type { WatchEvent } from '../client/api.ts'
+import { httpDate, STALLED_MS } from '../io/http.ts'
 import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
@@ -19,11 +20,13 @@ import {
   type Preconditions,
   parseTags,
 } from './conditions.ts'
-import { hasDotSegment, KEYS_PATH, keyReference, splitTarget } from './key-paths.ts'
+import { hasDotSegment, KEYS_PATH, keyReference, splitTarget, WATCH_PATH } from './key-paths.ts'
 import type { Route } from './routes.ts'
+import type { Watchers } from './watchers.ts'
 
 const FLAGS_HEADER = 'Raftcached-Flags'
 const TTL_S_MAX = 10_000_000_000
+const WAIT_S_MAX = 300
 const BYTES: Headers = ['Content-Type', 'application/octet-stream']
 const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
 const KEY_PATH = `${KEYS_PATH}{key}`
@@ -39,6 +42,7 @@ const ATTEMPTS_MAX = 10
 
 export interface KeysOptions {
   readonly store: ClientStore
+  readonly watchers: Watchers
   /** This machine's clock. */
   readonly wallMs: () => number
   /** The cluster's clock, against which expiry times are interpreted. */
@@ -58,7 +62,7 @@ export function keyRoutes(options: KeysOptions): Route[] {
     call.fail('invalid', `a key is limited to ${most}`)
   }
   return [
-    { method: 'GET', path, query: ['read'], handle: withKey((call) => keys.get(call)) },
+    { method: 'GET', path, query: ['read', 'wait'], handle: withKey((call) => keys.get(call)) },
     { method: 'PUT', path, query: ['ttl'], handle: withKey((call) => keys.put(call)) },
     { method: 'POST', path, query: CHANGES, handle: withKey((call) => keys.change(call)) },
     { method: 'DELETE', path, query: [], handle: withKey((call) => keys.delete(call)) },
@@ -76,7 +80,10 @@ export function redirects(origin: (asked: string) => string | null): Route[] {
     call.reply(307, ['Location', `${call.scheme}://${to}${redirectTarget(call)}`])
   }
   const routes = METHODS.map((method) => ({ method, path: KEY_PATH, handle }))
-  return [...routes, { method: 'GET', path: KEY_LIST_PATH, handle }]
+  return [
+    ...routes,
+    ...[KEY_LIST_PATH, WATCH_PATH].map((path) => ({ method: 'GET' as const, path, handle })),
+  ]
 }
 
 /** Clients resolve dot segments in `Location`, even those that sent the path as it is. */
@@ -92,11 +99,13 @@ type CommandFor = (condition: Condition) => Buffer
 
 class Keys {
   readonly #store: ClientStore
+  readonly #watchers: Watchers
   readonly #wallMs: () => number
   readonly #unixMs: () => number
 
-  constructor({ store, wallMs, unixMs }: KeysOptions) {
+  constructor({ store, watchers, wallMs, unixMs }: KeysOptions) {
     this.#store = store
+    this.#watchers = watchers
     this.#wallMs = wallMs
     this.#unixMs = unixMs
   }
@@ -107,6 +116,7 @@ class Keys {
     const isLocal = from === 'local'
     if (from !== null && !isLocal) return call.fail('invalid', 'read= takes only local')
     store.stats.requestCount++
+    if (call.query.has('wait')) return this.#poll(call)
     const why = isLocal ? store.whyNoLocalReads : null
     if (why !== null) return call.fail('notRead', why)
     const items = store.localView.itemsFor(call.parameter)
@@ -114,14 +124,58 @@ class Keys {
     whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))
   }
 
-  #answer(call: Call, items: Items | string): void {
+  /** A long poll: answers like `get`, but not while the answer would tell the client nothing new. */
+  #poll(call: Call): void {
+    const wait = call.query.get('wait') ?? ''
+    if (!/^\d+$/.test(wait) || Number(wait) > WAIT_S_MAX || call.query.has('read')) {
+      return call.fail('invalid', `wait= takes 0 to ${WAIT_S_MAX} seconds, and excludes read=`)
+    }
+    whenReadable(this.#store, call.parameter, call.client, (items) => {
+      const isOld = typeof items !== 'string' && isKnown(call, items.get(call.parameter))
+      if (isOld && Number(wait) > 0) void this.#awaitChange(call, 1000 * Number(wait))
+      else this.#answer(call, items)
+    })
+  }
+
+  async #awaitChange(call: Call, limitMs: number): Promise<void> {
+    const { parameter: key, request } = call
+    let preconditions = preconditionsOf(call)
+    let isSeen = false
+    let whyStale: string | null = null
+    const isStillKnown = (event: WatchEvent): boolean => {
+      if (event.type === 'stale') whyStale = event.error.message
+      if (event.type === 'synced') return isSeen || isKnown(call, undefined)
+      if (event.type !== 'put') return false
+      // Some changes, such as `touch`, keep the ETag.
+      if (isSeen && preconditions.noneMatch !== '*') {
+        preconditions = { ...preconditions, noneMatch: null }
+        return false
+      }
+      isSeen = true
+      return isKnown(call, event.item)
+    }
+    request.socket.setTimeout(limitMs + STALLED_MS)
+    const failure = await this.#watchers.follow(
+      call,
+      { key, isPrefix: false },
+      isStillKnown,
+      limitMs,
+    )
+    request.socket.setTimeout(STALLED_MS)
+    if (failure) return call.fail(failure.error, failure.message)
+    if (whyStale !== null) return call.fail('notRead', whyStale)
+    if (call.isGone) return
+    whenReadable(this.#store, key, call.client, (items) => this.#answer(call, items, preconditions))
+  }
+
+  #answer(call: Call, items: Items | string, preconditions = preconditionsOf(call)): void {
     if (typeof items === 'string') return call.fail('notRead', items)
     const store = this.#store
     const item = items.get(call.parameter, Math.floor(this.#wallMs() / 1000))
     store.stats.read(call.parameter, item !== undefined)
     if (!item) return call.fail('notFound', NO_KEY)
     const tag = `"${item.casUnique}"`
-    const failed = failedPrecondition(preconditionsOf(call), tag)
+    const failed = failedPrecondition(preconditions, tag)
     if (failed === 'match') return call.fail('condition', OTHER_VERSION)
     const headers = ['ETag', tag]
     if (item.expiresAtMs > 0) {
@@ -293,6 +347,13 @@ function verbFor(condition: Condition): StoreVerb {
 /** The command option that makes a write conditional on the item's CAS unique. */
 function comparing(condition: Condition): string[] {
   return 'unique' in condition ? [`compare=${condition.unique}`] : []
+}
+
+/** Whether the client has this state: the item that `If-None-Match` names or, without it, none. */
+function isKnown(call: Call, item: { readonly casUnique: number | bigint } | undefined): boolean {
+  const preconditions = preconditionsOf(call)
+  if (!item) return preconditions.noneMatch === null
+  return failedPrecondition(preconditions, `"${item.casUnique}"`) === 'noneMatch'
 }
 
 function preconditionsOf(call: Call): Preconditions {

@@ -311,6 +311,10 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         const { host, port } = this.#options.selfFor(this.#stream)
         return replies.add(discoveryReply(1, [{ host, ip: host, port }], request.packet))
       }
+      case 'follow': // it covers one shard, and the client has to choose the server
+        return replies.add(
+          'SERVER_ERROR watches ended: this is a proxy, so connect to a server\r\n',
+        )
       case 'shutdown':
         return replies.add(request.noreply ? '' : 'SERVER_ERROR: shutdown not enabled\r\n')
       case 'quit':

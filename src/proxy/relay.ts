@@ -1,7 +1,7 @@
 /**
  * Relays a request over a connection of its own, because its reply may be long, slow or endless and
  * would block a shared link. This is how every request that is not about items is sent: statistics,
- * key listings, backups, watches and cluster commands.
+ * key listings, backups and cluster commands.
  *
  * The proxy need not know the format of the reply. It sends `mn` and `quit` after the request, so
  * the reply is complete if the server's stream ends with `MN`.

@@ -149,7 +149,17 @@ test('every file imports only what its folder may', () => {
 /** Of src/server, from those who use others to those who are used. */
 const SERVER_PARTS = [
   ...['server.ts', 'member.ts', 'options.ts', 'identify.ts', 'standalone.ts', 'offline'],
-  ...['memcached', 'service', 'shards', 'replica', 'inspect', 'snapshots', 'requests', 'members'],
+  ...[
+    'memcached',
+    'service',
+    'watch',
+    'shards',
+    'replica',
+    'inspect',
+    'snapshots',
+    'requests',
+    'members',
+  ],
   ...['relocation', 'peers', 'limits', 'keystore', 'log', 'raft'],
 ]
 

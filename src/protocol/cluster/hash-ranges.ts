@@ -80,3 +80,11 @@ export function withRange(ranges: readonly HashRange[], added: HashRange): HashR
   }
   return joined
 }
+
+/** The hashes that are in either list, sorted. `ranges` must be sorted. */
+export function union(
+  ranges: readonly HashRange[],
+  added: readonly HashRange[],
+): readonly HashRange[] {
+  return added.reduce((all, range) => withRange(all, range), ranges)
+}

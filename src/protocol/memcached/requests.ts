@@ -9,6 +9,7 @@ import { shardToOpenIn } from '../commands/session-lines.ts'
 import { COMMANDS, type Operand } from '../commands/table.ts'
 import { canonicalExptime, canonicalUint32, canonicalUint64 } from '../numbers.ts'
 import type { Packet } from './binary-replies.ts'
+import { type FollowRequest, parseFollow } from './follow.ts'
 import type { KeyLine } from './key-line.ts'
 import {
   areFlags,
@@ -82,6 +83,7 @@ export type Request =
       readonly password: string
       readonly packet?: Packet
     }
+  | FollowRequest
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
   | {
@@ -186,6 +188,10 @@ export function parseLine(words: readonly string[]): Request | null {
     }
     case 'shard-count':
       return { kind: 'reshard', wanted: words[1] ?? '', plan: words[2] }
+    case 'follow':
+    case 'follow-ack':
+    case 'unfollow':
+      return parseFollow(words) ?? answer(FORMAT_ERROR)
     case 'backup':
       return { kind: 'backup' }
     case 'quit':

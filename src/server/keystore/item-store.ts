@@ -50,6 +50,13 @@ export interface ItemPosition extends KeyPosition {
   readonly valueEnd: number
 }
 
+/** Is told of changes while they are made, so it must not use the store. */
+export interface ItemObserver {
+  /** An item was stored or removed. The key is valid only during the call. */
+  changed(key: ItemKey): void
+  cleared(): void
+}
+
 /** How many keys are looked up together. */
 export const PREFETCH_MAX = 16
 
@@ -95,6 +102,8 @@ export class ItemStore {
   #count = 0
   #expiringCount = 0
   #bytes = 0
+  /** Set while any key is watched. */
+  observer: ItemObserver | null = null
 
   get count(): number {
     return this.#count
@@ -212,6 +221,7 @@ export class ItemStore {
 
   /** Removes all items. Their memory is reused or freed during subsequent changes. */
   clear(): void {
+    this.observer?.cleared()
     this.#index.clear()
     this.#arena.releaseAll()
     this.#count = 0
@@ -344,6 +354,7 @@ export class ItemStore {
     const key = this.#key
     const size = recordBytes(key.length, end - start)
     let changedBytes = size
+    this.observer?.changed(key)
     const before = this.#index.get(key)
     if (this.#evictable) {
       const after = this.#evictable.allows(key, fields.marks) ? size + INDEX_BYTES : 0
@@ -368,6 +379,7 @@ export class ItemStore {
   #delete(): number | null {
     const location = this.#index.delete(this.#key)
     if (location === 0) return null
+    this.observer?.changed(this.#key)
     const expiresAtMs = this.#arena.expiresAtMs(location)
     this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
     this.#arena.clean(this.#forget(location), this.#index)
@@ -398,6 +410,7 @@ export class ItemStore {
   #reclaim(location: number, cause: 'expired' | 'evicted'): number {
     const isUnfetched = this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
     this.removals[cause]++
+    this.observer?.changed(this.#key)
     if (cause === 'evicted' && isUnfetched) this.removals.evictedUnfetched++
     return this.#forget(location)
   }

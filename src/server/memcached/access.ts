@@ -40,6 +40,11 @@ export class Access {
     return !this.#isChecking
   }
 
+  /** null before a login, and once it is revoked. Current only if `isKnown`. */
+  get user(): User | null {
+    return this.#user
+  }
+
   /** Whether the client may get and set any key, so those requests need no permission check. */
   get hasAllKeys(): boolean {
     return this.isKnown && this.#user?.prefix === '' && this.#user.right !== 'read'

@@ -26,6 +26,7 @@ import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { answerAbout } from './answers.ts'
 import { Backlog } from './backlog.ts'
+import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
 import { MemoryBudget } from './memory-budget.ts'
@@ -88,6 +89,8 @@ export class Connection implements StreamHandler, Context {
   // Rarely used fields come last, for cache locality.
   readonly #timers: Timers
   readonly #onClosed: () => void
+  /** Created by the first `follow`. */
+  #watches: ConnectionWatches | null = null
 
   constructor(
     stream: Stream,
@@ -163,6 +166,7 @@ export class Connection implements StreamHandler, Context {
     this.replies.isClosed = true
     this.budget.close()
     this.#backup?.closed()
+    this.#watches?.close()
     this.#onDrained?.()
     this.#onClosed()
   }
@@ -201,7 +205,8 @@ export class Connection implements StreamHandler, Context {
    */
   check(nowMs: number, idleMaxMs: number): void {
     const isSending = this.#stream.bufferedBytes > 0
-    if (this.replies.first || isSending || this.#backup) this.#activeMs = nowMs
+    if (this.replies.first || isSending || this.#backup || this.#watches?.isAny)
+      this.#activeMs = nowMs
     const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
     if (isIdle) this.store.stats.add('idle_kicks')
     // A backup has its own time limits.
@@ -399,6 +404,9 @@ export class Connection implements StreamHandler, Context {
         return this.#authenticate(request)
       case 'backup':
         return this.#sendBackup()
+      case 'follow':
+        this.#watches ??= new ConnectionWatches(this, this.#access)
+        return this.#watches.handle(request)
       case 'answer':
         if (request.line === TOO_LARGE_LINE) this.store.stats.add('store_too_large')
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
@@ -478,6 +486,7 @@ export class Connection implements StreamHandler, Context {
   }
 
   #resumeReads(): void {
+    this.#watches?.resume()
     this.#reads?.streamed?.resume()
     this.#reads?.resume()
   }

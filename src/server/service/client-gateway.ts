@@ -34,6 +34,7 @@ import type { ClientState, Waiter } from '../requests/writes.ts'
 import { type BalancersNow, type ReshardResult, reshard } from '../shards/migration/reshard.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/topology/status.ts'
+import { Watches } from '../watch/watches.ts'
 import type { Admission } from './admission.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
@@ -82,6 +83,7 @@ const LOADING = 'this server is loading a snapshot: try again, or ask another se
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
+  readonly watches: Watches
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
@@ -103,6 +105,7 @@ export class ClientGateway implements ClientStore {
     this.#options = options
     this.#startedMs = io.clock.monotonicMs()
     this.memoryLimitBytes = memoryLimitBytes
+    this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.#refusedLogins = new RefusedLogins(io.timers, logger)
     this.#backups = new Backups({
       disk: io.disk,

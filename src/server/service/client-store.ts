@@ -8,6 +8,7 @@ import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
+import type { Watches } from '../watch/watches.ts'
 import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
 
@@ -19,6 +20,7 @@ export interface PartsOfReply extends Iterator<string, string> {
 
 export interface ClientStore {
   readonly stats: Stats
+  readonly watches: Watches
   /** The maximum value size. */
   readonly itemSizeMax: number
   /** @param command Valid only during the call. */

@@ -20,6 +20,7 @@ export function whyDenied(user: User, request: Request): string | null {
   }
   switch (request.kind) {
     case 'cluster':
+    case 'follow': // checked for as long as it lasts, see connection-watches.ts
     case 'discovery':
       return null
     case 'get':

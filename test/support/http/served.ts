@@ -6,6 +6,7 @@ import { expect } from 'vitest'
 import { serverRoutes } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { type FrontOptions, HttpFront } from '../../../src/http/front.ts'
+import { Watchers } from '../../../src/http/watchers.ts'
 import type { ItemLists } from '../../../src/server/service/dump-reply.ts'
 import { eventually } from '../eventually.ts'
 import { freePorts } from '../ports.ts'
@@ -16,6 +17,12 @@ import { whyUndescribed } from './described.ts'
 export const KIB = 1024
 export const MIB = 1024 * KIB
 const STATUS = { problems: [] }
+
+/** Watches need a server's client port, so test/e2e/watch.test.ts covers them. */
+export const STOPPED_WATCHERS = new Watchers({
+  ...{ io, server: { host: '127.0.0.1', port: 0 }, users: null, memoryBytes: 0 },
+  isStopped: () => true,
+})
 
 /** Polls a value for up to 30 seconds. */
 export const expectSoon = <T>(get: () => T) => expect.poll(get, { timeout: 30_000 })
@@ -89,6 +96,7 @@ export class Served {
       routes: serverRoutes({
         ...{
           store,
+          watchers: STOPPED_WATCHERS,
           lists: () => store.lists,
           status: async () => STATUS,
           events,

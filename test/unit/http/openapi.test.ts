@@ -12,7 +12,7 @@ import { EventLog } from '../../../src/http/events.ts'
 import { FAILURES, type Failure } from '../../../src/http/failures.ts'
 import document from '../../../src/http/openapi.json' with { type: 'json' }
 import { codesOf, PATHS, RESPONSES, resolve } from '../../support/http/described.ts'
-import { AutoReplyStore, expectSoon, Served } from '../../support/http/served.ts'
+import { AutoReplyStore, expectSoon, Served, STOPPED_WATCHERS } from '../../support/http/served.ts'
 import { io } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
@@ -30,7 +30,7 @@ afterAll(() => served.stop())
 const events = new EventLog(SILENT, io.clock)
 const store = new AutoReplyStore()
 const routes = serverRoutes({
-  ...{ store, lists: () => store.lists, io, events },
+  ...{ store, watchers: STOPPED_WATCHERS, lists: () => store.lists, io, events },
   unixMs: () => 0,
   status: async () => ({}),
   metrics: () => '',

@@ -115,6 +115,10 @@ export class FakeClient implements Client {
     ])
   }
 
+  watch(): never {
+    throw new Error('this client cannot watch')
+  }
+
   async close(): Promise<void> {}
 
   put(key: string, value: Value, options?: WriteOptions): Promise<void> {

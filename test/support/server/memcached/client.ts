@@ -4,6 +4,7 @@
  */
 import type { Users } from '../../../../src/auth/users.ts'
 import type { Address, Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
+import { createNodeIo } from '../../../../src/io/node-js.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
@@ -19,6 +20,7 @@ import type { Backup } from '../../../../src/server/service/backup.ts'
 import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
 import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
+import { Watches } from '../../../../src/server/watch/watches.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'
 
 export const START_MS = 1_795_167_038_000
@@ -32,6 +34,10 @@ interface PendingWrite {
 export class ReplicaStore implements ClientStore {
   readonly stats = new Stats()
   readonly machine = new StateMachine()
+  watches = new Watches({
+    io: createNodeIo(),
+    replica: () => 'this store serves no watches',
+  })
   /** The log time of the next entry. */
   timeMs = START_MS
   itemSizeMax = ITEM_SIZE_MAX

@@ -1,0 +1,77 @@
+/** Runs `client watch`, which prints one line for each change until it is interrupted. */
+import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
+import { onOneLine, printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import { EXIT, errorJson, UsageError } from './outcome.ts'
+import { valueJson } from './reply.ts'
+
+export interface WatchFlags {
+  readonly prefix?: string
+  readonly json?: boolean
+  readonly timeout?: number
+}
+
+export const WATCH_HELP = `
+Prints the current state and then each change, as "put KEY VALUE" or "delete KEY". Intermediate
+values may be skipped. With --prefix, "synced" follows the current state.
+
+If the watch has been out of sync for --timeout (default: 5000 ms), it prints "stale: REASON" and
+keeps trying. It prints "synced" when it has caught up.
+
+Examples:
+  client watch greeting
+  client watch --prefix services/ --json`
+
+/** @throws UsageError unless there is either a key or a prefix. */
+export function checkWatchTarget(key: string | undefined, { prefix }: WatchFlags): void {
+  if ((key === undefined) === (prefix === undefined)) {
+    throw new UsageError('watch takes either a key or --prefix; see client watch --help')
+  }
+}
+
+/** Runs until a signal ends the process, or the watch fails. @returns the exit status. */
+export async function runWatch(
+  client: Client,
+  key: string | undefined,
+  { prefix = '', json, timeout }: WatchFlags,
+): Promise<number> {
+  const options: WatchOptions = timeout === undefined ? {} : { timeoutMs: timeout }
+  const show = (event: WatchEvent) => print(json ? printableJson(jsonOf(event)) : lineOf(event))
+  if (key === undefined) {
+    for await (const event of client.watch({ prefix }, options)) await show(event)
+    return EXIT.done
+  }
+  let wasStale = false
+  const items = client.watch(key, {
+    ...options,
+    onStale: (error) => {
+      wasStale = true
+      void show({ type: 'stale', error })
+    },
+    onSynced: () => void (wasStale && show({ type: 'synced' })),
+  })
+  for await (const item of items) {
+    await show(item ? { type: 'put', key, item } : { type: 'delete', key })
+  }
+  return EXIT.done
+}
+
+/** Waits for a slow reader, so that the watch skips values instead of buffering them. */
+function print(line: string): Promise<void> {
+  return new Promise((resolve) => process.stdout.write(`${line}\n`, () => resolve()))
+}
+
+function lineOf(event: WatchEvent): string {
+  if (event.type === 'synced') return 'synced'
+  if (event.type === 'stale') return `stale: ${printableMessage(event.error.message)}`
+  const head = `${event.type} ${onOneLine(Buffer.from(event.key))}`
+  return event.type === 'put' ? `${head} ${onOneLine(event.item.value)}` : head
+}
+
+function jsonOf(event: WatchEvent): object {
+  if (event.type === 'stale')
+    return { type: 'stale', ...errorJson(event.error, event.error.message) }
+  if (event.type !== 'put') return event
+  const { value, flags, casUnique, expiresAtMs } = event.item
+  const { type, key } = event
+  return { type, key, ...valueJson(value), flags, casUnique: String(casUnique), expiresAtMs }
+}
