@@ -14,6 +14,7 @@ import {
   type ToBalancer,
 } from '../protocol/cluster/balancer.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
+import { hasRoom, placementOf, type ShardServers } from '../protocol/cluster/placement.ts'
 import {
   clusterOfGroup,
   groupIdOf,
@@ -28,7 +29,6 @@ import {
   type CoordinatorTiming,
   type DiscoverPolicy,
 } from './coordinator.ts'
-import { placementOf } from './placement.ts'
 
 export interface ShardCoordinatorsOptions {
   readonly nowMs: number
@@ -49,6 +49,8 @@ export interface ShardCoordinatorsOptions {
 const FORMING_MS = 10_000
 /** Bootstrap waits this long after the first registration, in case a server with data is slower. */
 const START_SPREAD_MS = 500
+/** After this long without a leader, the servers that wait to join a shard go to another. */
+const LEADERLESS_MS = 3_000
 
 export class ShardCoordinators {
   readonly #options: ShardCoordinatorsOptions
@@ -237,34 +239,41 @@ export class ShardCoordinators {
 
   /**
    * The shard that a new server should join. Until the cluster exists, all wait in shard 0. After
-   * that the assignment is stable: a server offered several shards might join the wrong one.
+   * that the assignment stays while it is possible: a server offered several might join the wrong one.
    */
-  #place(nowMs: number, { id, joins, zone, sip, was }: Report): number {
+  #place(nowMs: number, report: Report): number {
     if (this.records.length === 0) return 0
+    const { id, joins, zone, sip } = report
+    const shards = this.#coordinators.map((each, shard) =>
+      this.#serversOf(nowMs, each, shard, report),
+    )
     const placed = joins ?? this.#placed.get(id)
-    const wanted = this.#plan?.wanted ?? this.count
-    if (placed !== undefined && placed < wanted) return placed
-    // A shard that is being removed can't migrate its keys with only one server.
-    const alone = this.#coordinators.findIndex((coordinator, shard) => {
-      const leader = shard < wanted ? null : coordinator.leader(nowMs)
-      if (!leader || leader.isSingle) return false
-      return coordinator.registry
-        .liveReports(nowMs)
-        .every((each) => each.id === id || each.id === leader.id)
-    })
-    if (alone !== -1) return alone
-    const zones = this.#coordinators.slice(0, wanted).map((coordinator) => {
-      const others = coordinator.registry.liveReports(nowMs).filter((report) => report.id !== id)
-      const zones = others.map((report) => report.zone ?? report.sip)
-      // A shard has at least its bootstrap server, even if no member has reported.
-      const { record } = coordinator
-      const isHeard = others.some((each) => each.cluster !== null || each.id === record?.formedBy)
-      return isHeard || !record ? zones : ['', ...zones]
-    })
-    const server = { id, zone: zone ?? sip, isRebalanced: was !== undefined }
-    const shard = placementOf([server], zones).get(id) ?? 0
+    if (placed !== undefined && shards[placed] && hasRoom(shards[placed])) return placed
+    const shard = placementOf(shards, [{ id, zone: zone ?? sip }]).get(id) ?? 0
     this.#placed.set(id, shard)
     return shard
+  }
+
+  /** A shard's live servers other than `joiner`, and whether it can add that one. */
+  #serversOf(nowMs: number, coordinator: Coordinator, shard: number, joiner: Report): ShardServers {
+    const { registry, record, detector, bootstrap } = coordinator
+    const others = registry.liveReports(nowMs).filter(({ id }) => id !== joiner.id)
+    const servers = others.map(({ id, zone, sip }) => ({ id, zone: zone ?? sip }))
+    const hasMembers = others.some(({ id, cluster }) => cluster !== null || id === record?.formedBy)
+    // A shard has at least its bootstrap server, even if no member has reported.
+    if (record && !hasMembers) servers.push({ id: '', zone: '' })
+    const leader = coordinator.leader(nowMs)
+    // A shard that is being retired cannot migrate its keys with only one server.
+    const isRetiring = shard >= (this.#plan?.wanted ?? this.count)
+    if (isRetiring) return { servers, sizeMax: leader && !leader.isSingle ? 2 : 0 }
+    const exists = record?.formedBy === null && this.#plan?.groups[shard] !== null
+    const isDown =
+      exists &&
+      !leader &&
+      bootstrap.claimedCluster === null &&
+      nowMs - detector.leaderlessSinceMs > LEADERLESS_MS
+    // New servers wait for a shard that has lost all its servers: `store recover --lost` needs one.
+    return { servers, sizeMax: isDown && (hasMembers || joiner.was !== undefined) ? 0 : undefined }
   }
 
   /** Distributes the waiting servers across the shards, once there are enough to bootstrap. */
@@ -273,8 +282,8 @@ export class ShardCoordinators {
     const needed = this.count * this.first.bootstrap.serversNeeded
     if (live.length < needed || this.first.bootstrap.chooseBootstrapper(nowMs) === null) return
     const servers = live.map(({ id, zone, sip }) => ({ id, zone: zone ?? sip }))
-    const empty = this.#coordinators.map(() => [])
-    this.#placed = placementOf(servers, empty)
+    const empty = this.#coordinators.map(() => ({ servers: [] }))
+    this.#placed = placementOf(empty, servers)
     for (const [id, shard] of this.#placed)
       this.#coordinators[shard]?.registry.takeFrom(this.first.registry, id)
   }

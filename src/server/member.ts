@@ -24,7 +24,7 @@ import {
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
-import type { Release, ShardGossip, ShardView } from './peers/peer-messages.ts'
+import type { PeerMessage, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
@@ -138,7 +138,7 @@ export class Member {
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
       onMessage: (message) => {
-        if (!this.#shards && message.type === 'shards') this.#learnOfShards(message)
+        if (!this.#shards) this.#learnOfShards(message)
         if (!this.#shards?.receive(message)) this.#replica?.receive(message)
       },
       onBalancer: (message, from) => this.#link.receive(message, from),
@@ -403,7 +403,12 @@ export class Member {
   }
 
   /** Learns of sharding from gossip: this server may lag, or be recovered from older data. */
-  #learnOfShards({ views }: ShardGossip): void {
+  #learnOfShards(message: PeerMessage): void {
+    if (message.type !== 'beacon' && message.type !== 'shards' && message.type !== 'views') return
+    const views = message.type === 'beacon' ? [] : message.views
+    if (views.length === 0 && this.#replica && !memberOf(this.#replica.raft.config, message.from)) {
+      this.#peers.send({ type: 'views', from: this.id, to: message.from, asks: true, views })
+    }
     const group = this.#identity.clusterId
     const count = newestPlan(views.map(({ state }) => state))?.groups.length ?? 1
     const isOurs = views[0] && clusterOfGroup(views[0].group) === clusterOfGroup(group ?? '')
@@ -419,10 +424,11 @@ export class Member {
     views: readonly ShardView[],
   ): ShardRouter {
     const { io, directory, requestTimeoutMs } = this.#options
-    const { clientMemoryBytes = CLIENT_MEMORY_BYTES } = this.#options
+    const { clientMemoryBytes = CLIENT_MEMORY_BYTES, protocol = PROTOCOL } = this.#options
     return new ShardRouter({
-      ...{ io, replica, group, place, views, requestTimeoutMs, self: this.#self },
+      ...{ io, replica, group, place, views, requestTimeoutMs, protocol, self: this.#self },
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
+      zones: () => this.#link.zones,
       heldBytesMax: clientMemoryBytes * HELD_PART,
       send: (message) => this.#peers.send(message),
       flush: () => this.#peers.flush(),

@@ -265,6 +265,7 @@ export class ServerProcess extends Process {
     const { limits, oldProtocol, batchBytes, requestTimeoutMs, slowness } = this.#settings
     const { clientMemoryBytes } = this.#settings
     const zone = this.#settings.zoneOf?.(name)
+    if (this.#isOld || this.overrides.protocol) this.network.olderHosts.add(name)
     const server = await Server.start({
       io,
       logger: this.logger(),
@@ -320,6 +321,7 @@ export class ServerProcess extends Process {
 export class BalancerProcess extends Process {
   /** Number of shards to bootstrap. */
   shards = 1
+  timing = BALANCER_TIMING
 
   async start(io: ReturnType<Host['boot']>, onFailure: (error: Error) => void): Promise<void> {
     await Balancer.start({
@@ -329,7 +331,7 @@ export class BalancerProcess extends Process {
       server: { host: this.host.name, port: BALANCER_PORT },
       directory: DATA,
       keys: this.network.keyring?.keysFor(this),
-      timing: BALANCER_TIMING,
+      timing: this.timing,
       shards: this.shards,
       onFailure,
     })

@@ -19,6 +19,7 @@ import type {
   StreamHandler,
 } from '../../src/io/io.ts'
 import '../support/protocol/poison-loans.ts'
+import { DATAGRAM_BYTES_MAX } from '../../src/protocol/cluster/parts.ts'
 import type { Host } from './host.ts'
 import type { Keyring } from './keyring.ts'
 import type { World } from './world.ts'
@@ -77,6 +78,8 @@ export class SimNetwork {
   readonly slowTo = new Map<string, number>()
   /** Bandwidth of each stream to these hosts, in bytes per millisecond. */
   readonly thinTo = new Map<string, number>()
+  /** Hosts that have run an older version. Only their datagrams may exceed the size limit. */
+  readonly olderHosts = new Set<string>()
   readonly streams = new Set<SimStream>()
   /** Called for every datagram sent, even a lost one. @returns whether it is a vote message. */
   onDatagram: (from: Host, bytes: Uint8Array) => boolean = () => false
@@ -205,6 +208,11 @@ export class SimNetwork {
 
   #sendDatagram(from: Host, local: Address, bytes: Uint8Array, to: Address): void {
     const { world, weather } = this
+    const isOlder = this.olderHosts.has(from.name) || this.olderHosts.has(to.host)
+    if (bytes.length > DATAGRAM_BYTES_MAX && !isOlder) {
+      const start = Buffer.from(bytes).toString('latin1', 0, 100)
+      throw new Error(`${from.name} sent a datagram of ${bytes.length} bytes: ${start}`)
+    }
     this.onSent?.(bytes, to, null)
     const isVote = this.onDatagram(from, this.keyring?.see(bytes, local, to) ?? bytes)
     const copies = weather.doubleRatio > 0 && world.chance(weather.doubleRatio) ? 2 : 1

@@ -5,6 +5,7 @@
  * server must serve reads and writes, and replicas must converge. The history must be linearizable.
  */
 
+import { newestPlan } from '../../src/server/shards/migration/planner.ts'
 import { Checkers, fail, voteIn } from './checkers.ts'
 import { type ClientStats, SimClient } from './clients.ts'
 import {
@@ -62,6 +63,7 @@ const BATCH_MS = 15_000
 /** On slow hardware, leadership must stay stable for this long. */
 const STEADY_MS = 10_000
 /** A probe's retry interval. */
+const FAIR_MS = 60_000
 const PROBE_MS = 3_000
 /** Clients continue after the faults until they have made this many operations. */
 const OPERATIONS_MIN = 200
@@ -333,6 +335,7 @@ class Simulation {
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)
     }
+    await this.#checkFairShares()
     await new Operator(world, this.#network, this.#balancers).checkHealed(this.#servers)
   }
 
@@ -423,6 +426,22 @@ class Simulation {
     this.#ownership.checkComplete()
     if (!this.#isConverged()) fail('replicas agree once faults are over', '')
     for (const each of this.#checkers) each.checkConverged()
+  }
+
+  /** Not while a cancelled plan leaves shards to retire or to create: those have no equal share. */
+  async #checkFairShares(): Promise<void> {
+    const world = this.#world
+    const states = this.#servers.map(({ replica }) => replica?.machine.config.shard)
+    const plan = newestPlan(states)
+    if (plan && (plan.groups.length > plan.firsts.length || plan.groups.includes(null))) return
+    const count = plan?.groups.length ?? states[0]?.count ?? 1
+    for (const deadlineMs = world.nowMs + FAIR_MS; ; await world.runUntil(world.nowMs + 1_000)) {
+      const sizes = Array.from({ length: count }, (_, at) => {
+        return this.#servers.filter(({ replica, shard }) => replica && shard === at).length
+      })
+      if (Math.max(...sizes) - Math.min(...sizes) <= 1) return
+      if (world.nowMs > deadlineMs) fail('every shard has its share of the servers', `${sizes}`)
+    }
   }
 
   /** Slow disks and slow links alone must not cause an election. */

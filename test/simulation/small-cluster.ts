@@ -65,7 +65,7 @@ export class SmallCluster {
     seed = 1,
     shards = 1,
     serverCount = 3 * shards,
-    { balancerCount = 1, isSingle = false } = {},
+    { balancerCount = 1, isSingle = false, nameOf = (at: number) => `s${at + 1}` } = {},
   ) {
     const world = new World(seed)
     const network = new SimNetwork(world)
@@ -75,7 +75,7 @@ export class SmallCluster {
     const Kind = isSingle ? SingleCopyBalancer : BalancerProcess
     this.balancers = names.map((name) => Object.assign(new Kind(world, network, name), { shards }))
     this.balancer = this.balancers[0] as BalancerProcess
-    this.servers = Array.from({ length: serverCount }, (_, at) => `s${at + 1}`).map(
+    this.servers = Array.from({ length: serverCount }, (_, at) => nameOf(at)).map(
       (name) =>
         new ServerProcess(world, network, name, names, { ...SETTINGS, ...settings }, (_, error) => {
           throw error

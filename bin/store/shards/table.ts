@@ -1,6 +1,6 @@
 /**
  * `store shards`: shows each shard's hash ranges, servers and pending changes. These follow from
- * the placement rules (src/lb/placement.ts) and from each leader's membership report.
+ * the placement rules (src/protocol/cluster/placement.ts) and from each leader's membership report.
  */
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { describeRanges } from '../../../src/admin/format.ts'
@@ -10,7 +10,7 @@ import { isMember, type MemberOverview } from '../../../src/admin/observed-shard
 import { overviewOf, type ShardOverview, shardsOf } from '../../../src/admin/overview.ts'
 import { describeVotes, roleText } from '../../../src/admin/roles.ts'
 import { addressText } from '../../../src/io/io.ts'
-import { placementOf } from '../../../src/lb/placement.ts'
+import { placementOf } from '../../../src/protocol/cluster/placement.ts'
 import { printable, printableJson } from '../../../src/protocol/printable.ts'
 import { printing } from '../../lib/output.ts'
 
@@ -59,12 +59,16 @@ export function planOf(observation: Observation): Plan {
       problem: problemOf(shard, isSingle),
     }
   })
-  const zones = shards.map(({ members }) => {
-    return members.filter(({ alive }) => alive !== false).map(({ zone }) => zone)
+  const live = shards.map(({ members, leader }) => {
+    const servers = members
+      .filter(({ alive }) => alive !== false)
+      .map(({ id, zone }) => ({ id, zone }))
+    return { servers, sizeMax: leader === null && servers.length > 0 ? 0 : undefined }
   })
-  const nextIn = (zone: string) => placementOf([{ id: '', zone }], zones).get('') ?? 0
+  const zones = live.flatMap(({ servers }) => servers.map(({ zone }) => zone))
+  const nextIn = (zone: string) => placementOf(live, [{ id: '', zone }]).get('') ?? 0
   const next = nextIn('')
-  const others = [...new Set(zones.flat())].sort().filter((zone) => nextIn(zone) !== next)
+  const others = [...new Set(zones)].sort().filter((zone) => nextIn(zone) !== next)
   const nextInZones = Object.fromEntries(others.map((zone) => [zone, nextIn(zone)]))
   const moving = [...observation.told.values()].map((status) => status.moving).find(Boolean) ?? null
   return { cluster, whyNoLeader, next, nextInZones, shards, moving }

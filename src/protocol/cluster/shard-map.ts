@@ -28,6 +28,15 @@ export interface ShardState extends ShardPosition {
   readonly moves?: MigrationState | undefined
   /** Server count left after an operator moved a server out. Not rebalanced until the next plan. */
   readonly serversMin?: number | undefined
+  /** Only in shard 0: the servers that are changing shards. */
+  readonly placement?: Placement | undefined
+}
+
+export interface Placement {
+  /** The new shard of each server, by its ID before the move. */
+  readonly moves: Readonly<Record<string, number>>
+  /** The number of live members in all shards. It is lower while servers are between shards. */
+  readonly serverCount: number
 }
 
 export interface MigrationState {
@@ -163,7 +172,6 @@ export function acceptsHash(state: ShardState, hash: number, epoch: number): boo
 /** The number of retired groups that a plan remembers. */
 export const ENDED_MAX = 16
 
-/** With more shards, the member list would not fit in a datagram. */
 export const SHARDS_MAX = 16
 
 const GROUP_ID = /^([^.-]+)(?:-(\d+)(?:-([0-9a-f]+))?)?/

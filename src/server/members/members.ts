@@ -7,7 +7,6 @@ import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
 import { type Noted, noted } from '../../protocol/cluster/conditions.ts'
-import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
@@ -160,8 +159,12 @@ export class Members {
     })
   }
 
+  isLive(id: ServerId): boolean {
+    return this.#healthOf(id).isLive
+  }
+
   get liveCount(): number {
-    return this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive).length
+    return this.#raft.config.members.filter(({ id }) => this.isLive(id)).length
   }
 
   /** Members whose process runs, although it may be too busy loading data to answer the leader. */
@@ -179,21 +182,6 @@ export class Members {
       return !isLive || (protocol ?? 0) < version
     })
     return members.map(({ id }) => id)
-  }
-
-  /** The most dispensable other member: from the largest zone, and preferably a standby. */
-  get spare(): ServerId | null {
-    const live = this.#raft.config.members.filter(({ id }) => this.#healthOf(id).isLive)
-    const zoneOf = ({ id, sip }: ServerAddress) => {
-      return this.#registered.find((server) => server.id === id)?.zone ?? sip
-    }
-    const zoneSizeOf = (member: ServerAddress) => {
-      return live.filter((other) => zoneOf(other) === zoneOf(member)).length
-    }
-    const others = live.filter(({ id }) => id !== this.#raft.id)
-    const most = Math.max(...others.map(zoneSizeOf))
-    const crowded = others.filter((member) => zoneSizeOf(member) === most)
-    return (crowded.findLast(({ voter }) => !voter) ?? crowded.at(-1))?.id ?? null
   }
 
   /** On the leader: proposes the next change, if one is due. */

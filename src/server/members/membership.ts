@@ -28,7 +28,7 @@ export const SILENT_MS = 3_000
 /** A registration expires after this time; servers register every second. */
 const REGISTERED_MS = 1_500
 /** Voters and learners together. */
-const MEMBERS_MAX = 16
+export const MEMBERS_MAX = 16
 /** Once a group has had three voters, its minimum voter count is three. */
 const FLOOR_MAX = 3
 /** A single voter would lose acknowledged writes with its disk. */

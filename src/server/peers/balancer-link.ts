@@ -158,6 +158,15 @@ export class BalancerLink {
     return this.#balancers
   }
 
+  /** The zones of the cluster's servers. */
+  get zones(): Map<string, string | undefined> {
+    const servers = this.#balancers.flatMap(({ said }) => [
+      ...(said?.servers ?? []),
+      ...(said?.neighbours ?? []),
+    ])
+    return new Map(servers.flatMap(({ id, zone }) => (zone === undefined ? [] : [[id, zone]])))
+  }
+
   /** Whether any load balancer has responded recently, and not before `sinceMs`. */
   isAnswered(sinceMs = Number.NEGATIVE_INFINITY): boolean {
     const fromMs = Math.max(sinceMs, this.#options.io.clock.monotonicMs() - 2 * REGISTER_MS)

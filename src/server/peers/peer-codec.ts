@@ -74,6 +74,31 @@ const NOTICES: Readonly<Record<string, Shape>> = {
   superseded: { life: isName, settledMs: isCount, at: isNameOrNull },
 }
 
+const SUMMARY: Shape = {
+  group: isName,
+  term: isCount,
+  leader: isNameOrNull,
+  configIndex: isCount,
+  stateIndex: isCount,
+  flush: isCount,
+}
+
+const GOSSIP: Shape = {
+  protocol: optional(isCount),
+  asks: isBoolean,
+  eviction: areEvictionSettings,
+  views: listOf(
+    shaped({
+      ...SUMMARY,
+      members: listOf(shaped({ ...ADDRESS, voter: isBoolean }), MEMBERS_MAX),
+      state: isShardStateOrNull,
+      nextFlush: optional(isCount),
+      protocol: optional(isCount),
+    }),
+    SHARDS_MAX,
+  ),
+}
+
 const DATAGRAMS: Readonly<Record<string, Shape>> = {
   ...NOTICES,
   preVote: { term: isCount, last: shaped(ENTRY_ID) },
@@ -95,29 +120,21 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
     wallMs: optional(isCount),
     held: optional(shaped(ENTRY_ID)),
   },
-  shards: {
-    asks: isBoolean,
-    eviction: areEvictionSettings,
-    views: listOf(
-      shaped({
-        group: isName,
-        term: isCount,
-        leader: isNameOrNull,
-        configIndex: isCount,
-        members: listOf(shaped({ ...ADDRESS, voter: isBoolean }), MEMBERS_MAX),
-        state: isShardStateOrNull,
-        stateIndex: isCount,
-        flush: isCount,
-        nextFlush: optional(isCount),
-        protocol: optional(isCount),
-      }),
-      SHARDS_MAX,
-    ),
-  },
+  shards: GOSSIP,
+  beacon: { summary: shaped(SUMMARY), asks: isBoolean, wants: isCount },
 }
 
 /** Messages that servers of other shards may also send, with their own group ID. */
-const OF_ANY_SHARD = new Set(['hello', 'shards', 'list', 'listResp', 'pull', 'pullResp'])
+const OF_ANY_SHARD = new Set([
+  'hello',
+  'shards',
+  'views',
+  'beacon',
+  'list',
+  'listResp',
+  'pull',
+  'pullResp',
+])
 
 const isKey: Check = (value) => typeof value === 'string' && value.length <= KEY_BYTES_MAX
 const isKeyOrNull: Check = (value) => value === null || isKey(value)
@@ -138,6 +155,7 @@ const FRAMES: Readonly<Record<string, Shape>> = {
     matchIndex: isCount,
     reject: optional(shaped({ index: isCount, hint: shaped(ENTRY_ID) })),
   },
+  views: GOSSIP,
   timeoutNow: { term: isCount },
   leave: { term: optional(isCount) },
   release: { step: oneOf('prepare', 'ready', 'done'), shard: optional(isCount) },
@@ -228,7 +246,8 @@ export class PeerCodec {
 
   /** @param mayBeLine false until the peer's hello: only JSON reveals a superseded sender. */
   encodeDatagram(message: PeerMessage | Notice, mayBeLine = false): Buffer {
-    const line = mayBeLine && !isNotice(message) ? lineOf(message) : null
+    const isLine = message.type === 'beacon' || (mayBeLine && !isNotice(message))
+    const line = isLine ? lineOf(message as PeerMessage) : null
     if (line === null) return Buffer.from(JSON.stringify(this.#envelope(message)))
     return Buffer.from(
       `${this.#clusterId} ${this.#group} ${message.from} ${message.to} ${line}`,
@@ -258,12 +277,17 @@ export class PeerCodec {
 
   #decodeDatagramLine(text: string): PeerMessage | null {
     const words = text.split(' ', 4)
-    const [cluster, group, from = '', to = ''] = words
-    if (cluster !== this.#clusterId || group !== String(this.#group)) return null
-    if (!isName(from) || !isName(to)) return null
+    const [cluster = '', group, from = '', to = ''] = words
+    if (group !== String(this.#group) || ![cluster, from, to].every(isName)) return null
     const line = text.slice(words.join(' ').length + 1)
-    const message = messageIn(line, { from, to }, NO_PAYLOAD)
-    return message && isDatagram(message) ? message : null
+    const message = messageIn(line, { from, to, cluster }, NO_PAYLOAD)
+    return message && isDatagram(message) && this.#mayComeFrom(cluster, message.type)
+      ? message
+      : null
+  }
+
+  #mayComeFrom(cluster: unknown, type: string): boolean {
+    return cluster === this.#clusterId || (OF_ANY_SHARD.has(type) && this.isNeighbour(cluster))
   }
 
   #decodeFrameObject(header: string, payload: Buffer): PeerMessage | null {
@@ -308,9 +332,7 @@ export class PeerCodec {
     if (object?.group !== this.#group) return null
     const { type, cluster } = object
     if (typeof type !== 'string' || !Object.hasOwn(shapes, type)) return null
-    if (cluster !== this.#clusterId && !(OF_ANY_SHARD.has(type) && this.isNeighbour(cluster))) {
-      return null
-    }
+    if (!this.#mayComeFrom(cluster, type)) return null
     const isValid = isName(object.from) && isName(object.to) && hasShape(object, shapes[type] ?? {})
     return isValid ? object : null
   }

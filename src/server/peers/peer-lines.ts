@@ -16,12 +16,13 @@
  *     readsResp <id> [<item>, or - (miss), or + (moved)]…               the values are the payload
  *         an item is <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>
  *     notRead <id> <why>
+ *     beacon <term> <leader, or -> <config index> <state index> <flush> <asks> <wants>
  *
  * JSON would take a tenth of a server's CPU time when clients use all servers. A line does not name
  * its sender and receiver. An invalid line decodes to null.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import { parseObject } from '../../protocol/cluster/shape.ts'
+import { isName, parseObject } from '../../protocol/cluster/shape.ts'
 import type { ServerId } from '../raft/types.ts'
 import type {
   Forward,
@@ -37,6 +38,8 @@ import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
 export interface Route {
   readonly from: ServerId
   readonly to: ServerId
+  /** The sender's group ID; known only for a datagram. */
+  readonly cluster?: string
 }
 
 const FORWARD_RESP = 'forwardResp'
@@ -71,6 +74,10 @@ export function lineOf(message: PeerMessage): string | null {
       // Newer fields are sent as JSON, where older versions ignore them.
       if (message.busy !== undefined) return null
       return `${message.type} ${message.term} ${message.round}`
+    case 'beacon': {
+      const { term, leader, configIndex, stateIndex, flush } = message.summary
+      return `beacon ${term} ${leader ?? '-'} ${configIndex} ${stateIndex} ${flush} ${Number(message.asks)} ${message.wants}`
+    }
     case 'readIndex':
       return `readIndex ${message.term} ${message.id}`
     case 'readIndexResp':
@@ -127,7 +134,8 @@ export function broughtValue(outcome: WriteOutcome): Buffer | undefined {
  * @param payload The frame's payload; ignored for an append.
  * @returns null if the line is invalid. An append is returned without its entries.
  */
-export function messageIn(line: string, { from, to }: Route, payload: Buffer): PeerMessage | null {
+export function messageIn(line: string, route: Route, payload: Buffer): PeerMessage | null {
+  const { from, to } = route
   if (line === FORWARD_RESP || line.startsWith(`${FORWARD_RESP}\n`)) {
     const results = readResults(line.slice(FORWARD_RESP.length + 1), payload)
     return results && { type: 'forwardResp', from, to, results }
@@ -145,11 +153,12 @@ export function messageIn(line: string, { from, to }: Route, payload: Buffer): P
     return words.isComplete ? { type: 'readsResp', from, to, id, failure, items: [] } : null
   }
   const words = new Words(line)
-  const message = read(words, from, to, payload)
+  const message = read(words, route, payload)
   return words.isComplete ? message : null
 }
 
-function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): PeerMessage | null {
+function read(words: Words, route: Route, payload: Buffer): PeerMessage | null {
+  const { from, to, cluster: group } = route
   const type = words.word()
   const term = words.count()
   switch (type) {
@@ -170,6 +179,14 @@ function read(words: Words, from: ServerId, to: ServerId, payload: Buffer): Peer
     case 'heartbeatResp':
     case 'confirmResp':
       return { type, from, to, term, round: words.count() }
+    case 'beacon': {
+      const name = words.word()
+      const [configIndex, stateIndex, flush] = [words.count(), words.count(), words.count()]
+      if (group === undefined || !isName(name)) return null
+      const leader = name === '-' ? null : name
+      const summary = { group, term, leader, configIndex, stateIndex, flush }
+      return { type, from, to, summary, asks: words.count() === 1, wants: words.count() }
+    }
     case 'readIndex':
       return { type, from, to, term, id: words.count() }
     case 'readIndexResp':

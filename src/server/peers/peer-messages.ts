@@ -25,7 +25,7 @@ const SINCE_SHARDS = new Set([
 /** Messages allowed on a stream between shards, after the hello. */
 const BETWEEN_SHARDS = new Set([
   ...['forward', 'forwardResp', 'reads', 'readsResp'],
-  ...['list', 'listResp', 'pull', 'pullResp'],
+  ...['list', 'listResp', 'pull', 'pullResp', 'views'],
 ])
 
 export function isBetweenShards({ type }: PeerMessage): boolean {
@@ -266,15 +266,37 @@ export interface ShardMember extends ServerAddress {
   readonly voter: boolean
 }
 
-/** A gossip update for a server of another shard. */
+/** The part of a view that changes often. The indexes tell whether the rest has changed. */
+export type ShardSummary = Required<
+  Pick<ShardView, 'group' | 'term' | 'leader' | 'configIndex' | 'stateIndex' | 'flush'>
+>
+
+/** A small datagram that shows that the sender is alive, and summarizes its shard. */
+export interface Beacon {
+  readonly type: 'beacon'
+  readonly from: ServerId
+  readonly to: ServerId
+  readonly summary: ShardSummary
+  /** Whether the receiver should reply with a beacon. */
+  readonly asks: boolean
+  /** A bit for each shard whose view the receiver should send. */
+  readonly wants: number
+}
+
+/**
+ * Views of shards, beginning with the sender's own. `views` travels on a stream. `shards` is a
+ * datagram, which is all that older versions understand; without views, it asks for the version.
+ */
 export interface ShardGossip {
-  readonly type: 'shards'
+  readonly type: 'shards' | 'views'
+  /** The sender's version; absent before version 11. */
+  readonly protocol?: number | undefined
   readonly from: ServerId
   readonly to: ServerId
   /** Whether the receiver should reply with its own views. */
   readonly asks: boolean
   readonly views: readonly ShardView[]
-  /** From a leader: its shard's committed eviction settings. */
+  /** The newest committed eviction settings that the sender knows of. */
   readonly eviction?: EvictionSettings | undefined
 }
 
@@ -430,6 +452,7 @@ export type PeerMessage =
   | ListResp
   | Pull
   | PullResp
+  | Beacon
   | ShardGossip
   | Accessed
   | Leave

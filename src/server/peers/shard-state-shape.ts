@@ -34,11 +34,14 @@ const isPlan = shaped({
   settings: shaped({ itemSizeMax: optional(isCount), reads: optional((mode) => mode === 'lease') }),
 })
 const isMigrationOutcome = shaped({ id: isCount, isTaken: isBoolean })
-const isTaken: Check = (value) => {
-  return (
-    typeof value === 'object' && value !== null && Object.values(value).every(isMigrationOutcome)
-  )
-}
+const recordOf =
+  (check: Check): Check =>
+  (value) =>
+    typeof value === 'object' && value !== null && Object.values(value).every(check)
+const isPlacement = shaped({
+  moves: recordOf(countWithin(0, SHARDS_MAX - 1)),
+  serverCount: isCount,
+})
 
 const MOVES: Shape = {
   epoch: isCount,
@@ -47,13 +50,18 @@ const MOVES: Shape = {
   returned: orNull(shaped({ range: isRange, epoch: isCount })),
   since: isCount,
   gift: orNull(isOutgoingMigration),
-  taken: isTaken,
+  taken: recordOf(isMigrationOutcome),
   firstPlace: isCount,
   plan: orNull(isPlan),
   isUnsure: optional(isBoolean),
   heard: optional(shaped({ groups: listOf(isName, SHARDS_MAX), place: isCount })),
 }
-const STATE: Shape = { ...SHARD, moves: optional(shaped(MOVES)), serversMin: optional(isCount) }
+const STATE: Shape = {
+  ...SHARD,
+  moves: optional(shaped(MOVES)),
+  serversMin: optional(isCount),
+  placement: optional(isPlacement),
+}
 
 export const isShardStateOrNull: Check = (value) => {
   return value === null || hasShape(value as Record<string, unknown>, STATE)

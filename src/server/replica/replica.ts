@@ -266,6 +266,8 @@ export class Replica {
       case 'pull':
       case 'pullResp':
       case 'shards':
+      case 'views':
+      case 'beacon':
         break
       case 'accessed':
         return this.#accessHints.receive(message.hashes)

@@ -4,9 +4,10 @@
  */
 import type { Address, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
-import { bootstrapState, type ShardState } from '../../protocol/cluster/shard-map.ts'
+import { bootstrapState, type Plan, type ShardState } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import { MEMBERS_MAX } from '../members/membership.ts'
 import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
 import { WHY_OLDER } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
@@ -28,9 +29,12 @@ import { ShardTable } from './topology/shard-table.ts'
 
 export interface ShardRouterOptions extends RoutingOptions {
   readonly group: string
+  /** This server's peer protocol version. */
+  readonly protocol: number
   /** What this server knew about other shards when it last ran. */
   readonly views: readonly ShardView[]
   readonly hasBalancer: RebalancerOptions['hasBalancer']
+  readonly zones: RebalancerOptions['zones']
   /** The servers of other shards, or their addresses, have changed. */
   readonly onAddresses: (views: readonly ShardView[]) => void
   /** The shard was retired, or bootstrapped but never used: the server must join another one. */
@@ -58,6 +62,7 @@ export class ShardRouter implements CrossShardRouter {
   readonly #migrator: Migrator
   readonly #rebalancer: Rebalancer
   readonly #retirement = new Retirement()
+  #plan: Plan | null = null
   /** This group's status in the plan. Without a plan, all groups are the original ones. */
   #hasEnded = false
   #isNamed = true
@@ -78,6 +83,7 @@ export class ShardRouter implements CrossShardRouter {
     this.gossip = new Gossip({
       ...{ io, self: self.id, place, replica, send, table: this.#table },
       group: options.group,
+      protocol: options.protocol,
       onAddresses: options.onAddresses,
       onLeaders: () => {
         for (const remote of this.#destinations.remotes) remote?.viewChanged()
@@ -87,8 +93,7 @@ export class ShardRouter implements CrossShardRouter {
     const { group } = options
     this.#migrator = new Migrator({
       ...{ io, self: self.id, replica, group, send, flush },
-      serverCount: () =>
-        this.#rebalancer.inTransitCount + this.#sizes.reduce((sum, size) => sum + size, 0),
+      isReadyForKeys: (to) => this.#rebalancer.isReadyForKeys(to),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
       ended: () => this.#ended,
@@ -99,19 +104,15 @@ export class ShardRouter implements CrossShardRouter {
     })
     this.#rebalancer = new Rebalancer({
       ...{ clock: io.clock, self: self.id, replica, send, flush, own: place.index },
-      states: () => this.states,
+      gossip: this.gossip,
+      plan: () => this.#plan,
+      zones: options.zones,
       hasBalancer: options.hasBalancer,
-      // Count only this shard's live servers: dead ones cannot leave, or replace one that does.
-      sizes: () => {
-        return this.#sizes.map((size, shard) =>
-          shard === place.index ? replica.members.liveCount : size,
-        )
-      },
     })
     const destinations = new Destinations({
       ...options,
       table: this.#table,
-      discoverLeader: (shard) => this.gossip.sendToShard(shard, true),
+      discoverLeader: (shard) => this.gossip.discoverLeader(shard),
       onMoved: (command, waiter, number) => this.writes.movedElsewhere(command, waiter, number),
     })
     this.#destinations = destinations
@@ -151,11 +152,16 @@ export class ShardRouter implements CrossShardRouter {
 
   #maybeLeave(): void {
     const { io, replica, hasBalancer, onEnded } = this.#options
+    const { term, log, leaderId } = replica.raft
+    const { configIndex = 0, members = [] } = this.#table.reportedOwnView ?? {}
     const situation = {
       hasEnded: this.#hasEnded,
       hasPlace: this.place.index < this.place.count,
       isNamed: this.#isNamed,
-      isEmpty: replica.raft.log.lastIndex === 0 && replica.raft.leaderId === null,
+      isEmpty: log.lastIndex === 0 && leaderId === null,
+      // In term 0 it has acknowledged nothing, so no quorum can depend on it.
+      isUnadmitted:
+        term === 0 && !log.needsRepair && configIndex > 0 && members.length < MEMBERS_MAX,
       hasBalancer: hasBalancer(),
     }
     if (this.#retirement.isDue(situation, io.clock.monotonicMs())) onEnded()
@@ -163,25 +169,15 @@ export class ShardRouter implements CrossShardRouter {
 
   #poll(): void {
     if (this.#hasOlder) return
-    this.#migrator.poll()
+    // First, because a busy migration would take every chance to change the configuration.
     this.#rebalancer.poll()
+    this.#migrator.poll()
   }
 
   /** Whether some members of this shard may still run the earlier version that bootstrapped it. */
   get #hasOlder(): boolean {
     const { config } = this.#options.replica.raft
     return config.shard !== undefined && configProtocol(config) < SINCE.shards
-  }
-
-  /** The last known member count of each shard. */
-  get #sizes(): number[] {
-    const { index, count } = this.place
-    const sizes: number[] = []
-    for (let shard = 0; shard < count; shard++) {
-      const known = shard === index ? this.#options.replica.raft.config : this.#table.view(shard)
-      sizes.push(known?.members.length ?? 0)
-    }
-    return sizes
   }
 
   /** Each shard's own report of its hash ranges; null if unknown. */
@@ -202,6 +198,7 @@ export class ShardRouter implements CrossShardRouter {
     const { states } = this
     const plan = newestPlan(states)
     if (plan) {
+      this.#plan = plan
       const beyond = states.slice(plan.groups.length)
       this.#ended = beyond.find((state) => state?.moves?.plan === plan) ?? this.#ended
       this.#table.setPlan(plan)
@@ -300,7 +297,11 @@ export class ShardRouter implements CrossShardRouter {
     const { send, self } = this.#options
     if (FOR_CLIENTS.has(message.type)) this.#migrator.throttle.requestArrived()
     switch (message.type) {
+      case 'beacon':
+        this.gossip.receiveBeacon(message)
+        return true
       case 'shards':
+      case 'views':
         this.gossip.receive(message)
         if (!this.writes.flushes.isIdle) {
           this.writes.flushes.observe(message.views)

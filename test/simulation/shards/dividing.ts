@@ -25,6 +25,30 @@ export async function reshard(
   return why
 }
 
+/** How many running servers are members of each shard, and follow its leader. */
+export function sizesOf({ servers }: Pick<SmallCluster, 'servers'>, count: number): number[] {
+  const members = servers.filter(({ replica, id }) => {
+    return replica?.raft.leaderId && replica.raft.config.members.some((each) => each.id === id)
+  })
+  return Array.from(
+    { length: count },
+    (_, at) => members.filter(({ shard }) => shard === at).length,
+  )
+}
+
+/** Waits up to a minute until all running servers are members of shards of nearly equal size. */
+export async function untilFair(cluster: SmallCluster, count: number): Promise<void> {
+  for (let ms = 0; ; ms += 250) {
+    await cluster.pass(250)
+    const sizes = sizesOf(cluster, count)
+    const upCount = cluster.hosts.filter(({ isUp }) => isUp).length
+    const isAll = sizes.reduce((sum, size) => sum + size) === upCount
+    if (isAll && Math.max(...sizes) - Math.min(...sizes) <= 1) return
+    if (ms >= 60_000)
+      throw new Error(`after a minute, the shards have ${sizes} of ${upCount} servers`)
+  }
+}
+
 export class Keys {
   readonly #cluster: SmallCluster
   readonly #keys: readonly string[]

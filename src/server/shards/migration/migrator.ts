@@ -51,8 +51,6 @@ const PART_LOOKS = 256
 const ENTRY_BYTES = 16 * 1024
 /** How long a shard that declined a batch is offered no other. */
 const DECLINED_MS = 10_000
-/** Grace period for a shortage of servers: a reassigned server is briefly in no shard. */
-const SHORTAGE_MS = 3_000
 /** How long a shard outlives its last key if clients have sessions: the library's default timeout. */
 const SESSIONS_MS = 5_000
 
@@ -66,8 +64,8 @@ export interface MigratorOptions {
   /** Known groups whose index is beyond the shard count. */
   readonly surplus: () => readonly KnownShard[]
   readonly ended: () => ShardState | null
-  /** The number of servers in all shards. */
-  readonly serverCount: () => number
+  /** Whether a group has enough voters to receive keys. */
+  readonly isReadyForKeys: (group: string) => boolean
   readonly membersOf: (group: string) => readonly ServerId[]
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
@@ -99,8 +97,6 @@ export class Migrator {
   #loggedIndex = 0
   /** The newest `flush_all` that was logged here to catch up with another shard. */
   #flushed = 0
-  /** When there were last three servers per shard, or when this server became leader. */
-  #enoughMs = 0
   /** When this shard last owned keys, or when this server became leader. */
   #ownedMs = 0
   /** For each shard that declined a batch, when it may be offered the next one. */
@@ -125,7 +121,6 @@ export class Migrator {
       this.#flushed = 0
       this.#loggedIndex = 0
       this.#ownedMs = io.clock.monotonicMs()
-      this.#enoughMs = io.clock.monotonicMs()
     }
     const { log } = raft
     const isSettled = log.termAt(replica.machine.appliedIndex) === raft.term
@@ -176,9 +171,11 @@ export class Migrator {
       itemBytes: items.bytes,
       batchSize: this.throttle.size,
       fits: (range, size) => this.#fits(range, size),
-      votersMin: this.#votersMin(own, nowMs),
       hasRetries: replica.machine.sessions.clientCount > 0 && nowMs < this.#ownedMs + SESSIONS_MS,
-      mayMigrateTo: (to) => pauseMs <= 0 && nowMs >= (this.#declined.get(originOf(to)) ?? 0),
+      mayMigrateTo: (to) =>
+        pauseMs <= 0 &&
+        nowMs >= (this.#declined.get(originOf(to)) ?? 0) &&
+        this.#options.isReadyForKeys(to),
     })
   }
 
@@ -193,19 +190,6 @@ export class Migrator {
     const found = this.#options.replica.machine.items.itemsAfter(null, count + 1, range)
     const foundBytes = found.reduce((sum, [key, { value }]) => sum + key.length + value.length, 0)
     return found.length <= 1 || (found.length <= count && foundBytes <= bytes)
-  }
-
-  /**
-   * How many voters a target shard needs: three if there are enough servers, to survive a failure.
-   * A retiring shard does not wait for three, because the target may need this shard's servers.
-   */
-  #votersMin({ index, moves, count }: ShardState, nowMs: number): number {
-    const { replica, serverCount } = this.#options
-    if (replica.raft.config.floor === 1) return 1
-    const shards = moves?.plan?.firsts.length ?? count
-    if (serverCount() >= 3 * shards) this.#enoughMs = nowMs
-    const areFew = nowMs - this.#enoughMs > SHORTAGE_MS
-    return index >= shards || areFew ? 2 : 3
   }
 
   /** @param gone Ranges whose items must be deleted first. */

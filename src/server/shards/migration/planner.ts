@@ -78,8 +78,6 @@ export interface MigrationSituation {
   readonly batchSize: BatchSize
   /** Whether the items of a range are within `size`. */
   readonly fits: (range: HashRange, size: BatchSize) => boolean
-  /** A target with fewer voters receives no keys. */
-  readonly votersMin: number
   /** Whether clients may still retry writes whose outcomes only this shard's sessions record. */
   readonly hasRetries?: boolean
   /** Whether a shard may be offered another batch now. */
@@ -390,7 +388,7 @@ function nextBatch(situation: MigrationSituation): Pick<OutgoingMigration, 'rang
 
 /** Whether a shard may be offered a batch now. */
 function isReady(
-  { group, leader, members, state, protocol = 0 }: KnownShard,
+  { group, leader, state, protocol = 0 }: KnownShard,
   shard: number,
   plan: Plan,
   situation: MigrationSituation,
@@ -399,8 +397,7 @@ function isReady(
   if (!state?.moves || plan.groups[shard] !== originOf(group)) return false
   // An older leader would send the keys on to their contiguous ranges.
   if (protocol < PROTOCOL && !isContiguous(plan)) return false
-  const isAble = members.filter(({ voter }) => voter).length >= situation.votersMin
-  if (leader === null || !isAble || !situation.mayMigrateTo(group)) return false
+  if (leader === null || !situation.mayMigrateTo(group)) return false
   return state.moves.had.length > 0 || isKnownToAll(shard, plan, situation)
 }
 

@@ -1,55 +1,45 @@
 /**
- * Runs on a shard's leader and reassigns servers to shards that have too few. A server drains its
- * requests, is removed, and joins under a new ID the shard that load balancers pick for it.
+ * Moves servers between shards. The leader of shard 0 logs the moves that `placementOf` returns,
+ * one batch at a time. Each shard's leader carries out those of its members: the server drains its
+ * requests, is removed, and joins its new shard under a new ID. So a move happens at most once.
+ *
+ * A batch may be stale when it arrives, so the leader checks each move against its own members.
  */
 import type { Clock } from '../../../io/io.ts'
-import type { ShardState } from '../../../protocol/cluster/shard-map.ts'
+import { recoveryOf } from '../../../protocol/cluster/cluster-id.ts'
+import {
+  isImprovement,
+  placementOf,
+  type ShardServers,
+} from '../../../protocol/cluster/placement.ts'
+import { type Placement, type Plan, shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type { PeerMessage, Release } from '../../peers/peer-messages.ts'
 import { whyNotLeader } from '../../peers/refusals.ts'
-import { memberOf } from '../../raft/config.ts'
+import { configProtocol, memberOf, quorumSize, voterIds } from '../../raft/config.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
+import type { Gossip } from '../topology/gossip.ts'
 import { type ReshardResult, WHY_NO_BALANCER } from './reshard.ts'
 
-/** How long a shard may be short of servers before rebalancing: new ones may be about to join. */
-const GRACE_MS = { planned: 500, otherwise: 10_000 } as const
+/** How long shards may be uneven: a server may be restarting, or about to join. */
+const GRACE_MS = { urgent: 500, otherwise: 10_000 } as const
 /** A server that is not ready within this time stays in its shard. */
 const READY_MS = 5_000
 /** How often `prepare` is repeated. The server holds new requests only while that continues. */
 const PREPARE_MS = 250
-/** After this time, a released server has joined another shard or never will. */
+/** A batch ends if none of its servers has arrived for this long. */
 const TRANSIT_MS = 15_000
-
-/**
- * Whether shard `own` should release a server. Pure.
- * @param sizes The server count of each shard in the plan.
- * @param inTransitCount How many servers have left a shard and not yet joined another.
- * @param mins See `ShardState.serversMin`.
- */
-export function mayRelease(
-  own: number,
-  sizes: readonly number[],
-  inTransitCount: number,
-  mins: readonly (number | undefined)[] = [],
-): boolean {
-  const size = sizes[own]
-  if (size === undefined || sizes.length < 2) return false
-  const total = sizes.reduce((sum, each) => sum + each, inTransitCount)
-  const fair = Math.floor(total / sizes.length)
-  const lacking = sizes.reduce((sum, each, shard) => {
-    return sum + Math.max(0, Math.min(fair, mins[shard] ?? fair) - each)
-  }, 0)
-  return size > fair && lacking > inTransitCount
-}
 
 export interface RebalancerOptions {
   readonly clock: Clock
   readonly self: ServerId
   readonly own: number
   readonly replica: Replica
-  /** The last known member count of each shard. */
-  readonly sizes: () => readonly number[]
-  readonly states: () => readonly (ShardState | null)[]
+  readonly gossip: Pick<Gossip, 'views' | 'isLive'>
+  readonly plan: () => Plan | null
+  /** The zones that load balancers have reported. */
+  readonly zones: () => ReadonlyMap<ServerId, string | undefined>
   /** Whether a load balancer has responded since `sinceMs`. A server needs one to join a shard. */
   readonly hasBalancer: (sinceMs?: number) => boolean
   readonly send: (message: PeerMessage) => number | null
@@ -58,28 +48,21 @@ export interface RebalancerOptions {
 
 interface Leaving {
   readonly id: ServerId
+  readonly shard: number
   readonly untilMs: number
-  /** The shard that an operator chose; undefined if load balancers choose. */
-  readonly shard: number | undefined
   isReady: boolean
   sentMs: number
 }
 
 export class Rebalancer {
   readonly #options: RebalancerOptions
-  /** How many servers have left this shard and not yet joined another. */
-  get inTransitCount(): number {
-    return this.#leftMs.length
-  }
-
   #leaving: Leaving | null = null
-  /** When each server in transit left. */
-  #leftMs: number[] = []
-  #sinceMs: number | null = null
-  /** The server count of the other shards at the last poll. */
-  #elsewhereCount = 0
-  /** The same for this shard, which a released server may rejoin under a new ID. */
-  #ownCount = 0
+  /** Since when the shards have been uneven, without a batch in progress. */
+  #unevenMs: number | null = null
+  /** The lowest number of the batch's servers that had yet to arrive, and when it was reached. */
+  #progress: { left: number; atMs: number } | null = null
+  /** Since when members of this shard have been due to move. */
+  #dueMs: number | null = null
 
   constructor(options: RebalancerOptions) {
     this.#options = options
@@ -87,93 +70,164 @@ export class Rebalancer {
 
   /** Call periodically. */
   poll(): void {
-    const { replica, clock, sizes, own } = this.#options
+    const { replica, clock, own, self, hasBalancer } = this.#options
     if (replica.raft.role !== 'leader') {
-      this.#leaving = null
-      this.#sinceMs = null
+      this.#leaving = this.#unevenMs = this.#progress = this.#dueMs = null
       return
     }
     const nowMs = clock.monotonicMs()
-    this.#leftMs = this.#leftMs.filter((leftMs) => nowMs - leftMs < TRANSIT_MS)
-    const elsewhereCount = sizes().reduce(
-      (sum, size, shard) => (shard === own ? sum : sum + size),
-      0,
-    )
-    this.#leftMs.splice(0, elsewhereCount - this.#elsewhereCount) // these have arrived
-    this.#elsewhereCount = elsewhereCount
-    const ownCount = replica.raft.config.members.length
-    this.#leftMs.splice(0, ownCount - this.#ownCount)
-    this.#ownCount = ownCount
+    if (own === 0) this.#decide(nowMs)
     if (this.#leaving) return this.#advance(this.#leaving, nowMs)
-    if (!this.#isDue(nowMs)) return
-    const id = replica.members.spare
-    if (id !== null) this.#prepare(id)
+    const due = this.#pending(this.#logged).filter(([id, shard]) => {
+      return memberOf(replica.raft.config, id) && this.#whyNot(id, shard) === null
+    })
+    const move = due.find(([id]) => id !== self) ?? due[0]
+    this.#dueMs = move ? (this.#dueMs ?? nowMs) : null
+    if (move && hasBalancer(this.#dueMs ?? nowMs)) this.#start(...move)
   }
 
-  /** Takes one step in moving a member to `shard`. The caller repeats it until it is done. */
+  /** Whether a group has the voters to receive keys: three, unless it will have fewer servers. */
+  isReadyForKeys(group: string): boolean {
+    const { gossip, replica } = this.#options
+    const shard = shardOfGroup(group)
+    const members = gossip.views[shard]?.members ?? []
+    const coming = Object.values(this.#logged?.moves ?? {}).filter((to) => to === shard)
+    const expected = members.filter(({ id }) => gossip.isLive(id)).length + coming.length
+    const needed = replica.raft.config.floor === 1 ? 1 : expected >= 3 ? 3 : 2
+    return members.filter(({ voter }) => voter).length >= needed
+  }
+
+  /** The number of servers that a shard needs to accept writes. */
+  get #sizeMin(): number {
+    return Math.min(this.#options.replica.raft.config.floor, 2)
+  }
+
+  /** The committed batch, as far as this server knows. */
+  get #logged(): Placement | undefined {
+    return this.#options.gossip.views[0]?.state?.placement
+  }
+
+  get #shards(): ShardServers[] {
+    const { gossip, replica, own } = this.#options
+    const [plan, zones] = [this.#options.plan(), this.#options.zones()]
+    return gossip.views.map((view, shard) => {
+      const { members = [], leader = null, state = null } = view ?? {}
+      const live = members.filter(({ id }) => (shard === own ? replica.members : gossip).isLive(id))
+      const servers = live.map(({ id, sip, voter: isVoter }) => {
+        return { id, zone: zones.get(id) ?? sip, isVoter, isFixed: (leader ?? id) === id }
+      })
+      // A shard that is being retired needs only enough servers to migrate its keys.
+      if (plan && shard >= plan.firsts.length)
+        return { servers, sizeMax: leader ? this.#sizeMin : 0 }
+      return { servers, sizeMax: this.#canAdmit(shard) ? state?.serversMin : 0 }
+    })
+  }
+
+  /** Only a leader adds members, unless a load balancer has yet to bootstrap the shard. */
+  #canAdmit(shard: number): boolean {
+    const { gossip, plan } = this.#options
+    return Boolean(gossip.views[shard]?.leader) || plan()?.groups[shard] === null
+  }
+
+  /** The moves of a batch that have not begun, and would still make the shards more even. */
+  #pending(placement: Placement | undefined): [ServerId, number][] {
+    if (!placement) return []
+    const shards = this.#shards
+    return Object.entries(placement.moves).filter(([id, shard]) => {
+      const from = shards.find(({ servers }) => servers.some((server) => server.id === id))
+      return from && shards[shard] && isImprovement(from, shards[shard], this.#sizeMin)
+    })
+  }
+
+  // ---------------------------------------------------------------- as the leader of shard 0
+
+  #decide(nowMs: number): void {
+    const { replica, gossip, plan, hasBalancer } = this.#options
+    const { config } = replica.raft
+    if (!config.shard || configProtocol(config) < SINCE.placement) return
+    const { placement, ...state } = config.shard
+    const shards = this.#shards
+    const serverCount = shards.reduce((sum, { servers }) => sum + servers.length, 0)
+    if (placement) {
+      const left =
+        this.#pending(placement).length + Math.max(0, placement.serverCount - serverCount)
+      if (!this.#progress || left < this.#progress.left) this.#progress = { left, atMs: nowMs }
+      const isOver = left === 0 || nowMs - this.#progress.atMs > TRANSIT_MS
+      if (isOver) replica.admin.changeConfig({ ...config, shard: state })
+      this.#unevenMs = null
+      return
+    }
+    this.#progress = null
+    const moves = placementOf(shards, [], this.#sizeMin)
+    this.#unevenMs = moves.size > 0 ? (this.#unevenMs ?? nowMs) : null
+    if (this.#unevenMs === null || !hasBalancer()) return
+    // While a cluster is first bootstrapped, a shard is short only because servers are still joining.
+    const isUrgent = [...moves.values()].some((shard) => {
+      const isShort = (shards[shard]?.servers.length ?? 0) < this.#sizeMin
+      return isShort && (plan() !== null || recoveryOf(gossip.views[shard]?.group ?? '') !== '')
+    })
+    if (nowMs - this.#unevenMs < GRACE_MS[isUrgent ? 'urgent' : 'otherwise']) return
+    const next = { moves: Object.fromEntries(moves), serverCount }
+    replica.admin.changeConfig({ ...config, shard: { ...state, placement: next } })
+  }
+
+  // ---------------------------------------------------------------- as the leader of any shard
+
+  /** Takes one step in moving a member for an operator. The caller repeats it until it is done. */
   reassign(id: ServerId, shard: number): ReshardResult {
-    const { replica, self, own } = this.#options
+    const { replica, own } = this.#options
     const { role, leaderId, config } = replica.raft
     if (role !== 'leader') return { isDone: false, why: whyNotLeader(leaderId) }
     if (!memberOf(config, id)) return { isDone: true, why: `server ${id} has left` }
     const serversMin = config.members.length - 1
-    const needed = Math.min(config.floor, 2)
-    if (serversMin < needed) {
-      const servers = needed === 1 ? 'its server' : `${needed} servers`
-      return {
-        isDone: false,
-        isRefused: true,
-        why: `shard ${own} needs ${servers}: start another server first`,
-      }
+    if (serversMin < this.#sizeMin) {
+      const servers = this.#sizeMin === 1 ? 'its server' : `${this.#sizeMin} servers`
+      const why = `shard ${own} needs ${servers}: start another server first`
+      return { isDone: false, isRefused: true, why }
     }
-    if (!this.#options.hasBalancer()) return { isDone: false, why: WHY_NO_BALANCER }
-    // The server would hold its clients' requests, and its removal would then be refused.
-    if (replica.members.liveCount <= needed)
-      return { isDone: false, why: 'too few other servers are reachable' }
-    if (id === self) {
-      void replica.admin.transferLeadership()
-      return { isDone: false, why: 'the server is the leader: transferring leadership first' }
-    }
-    if (this.#leaving && this.#leaving.id !== id)
-      return { isDone: false, why: 'another server is leaving' }
+    const isBusy = this.#leaving && this.#leaving.id !== id
+    const why = isBusy ? 'another server is leaving' : this.#whyNot(id, shard)
+    if (why !== null) return { isDone: false, why }
     if (config.shard && config.shard.serversMin !== serversMin) {
       replica.admin.changeConfig({ ...config, shard: { ...config.shard, serversMin } })
       return { isDone: false, why: 'the new server count is being committed' }
     }
-    if (!this.#leaving) this.#prepare(id, shard)
-    return { isDone: false, why: 'the server is finishing its in-flight requests' }
+    return { isDone: false, why: this.#start(id, shard) }
   }
 
-  #prepare(id: ServerId, shard?: number): void {
-    const nowMs = this.#options.clock.monotonicMs()
-    this.#leaving = { id, untilMs: nowMs + READY_MS, shard, isReady: false, sentMs: nowMs }
-    this.#send(id, 'prepare')
+  /** Why a member must not leave for a shard now; null if it may. */
+  #whyNot(id: ServerId, shard: number): string | null {
+    const { replica, hasBalancer } = this.#options
+    if (!this.#canAdmit(shard)) return `shard ${shard} has no leader, so it cannot add a server`
+    if (!hasBalancer()) return WHY_NO_BALANCER
+    // The removal checks this too, but by then the server would be holding its clients' requests.
+    const voters = voterIds(replica.raft.config).filter((other) => other !== id)
+    const liveCount = voters.filter((other) => replica.members.isLive(other)).length
+    const isSafe = liveCount >= Math.max(this.#sizeMin, quorumSize(voters.length))
+    return isSafe ? null : 'too few other servers are reachable'
   }
 
-  #isDue(nowMs: number): boolean {
-    const { replica, own, sizes } = this.#options
-    const { plan } = replica.machine.config.shard?.moves ?? {}
-    const all = sizes()
-    const wanted = all.slice(0, plan?.firsts.length)
-    // A shard with one server cannot migrate keys in or out, so retiring shards help too.
-    const isOneAlone = replica.raft.config.floor > 1 && all.includes(1)
-    const helps = isOneAlone && (all[own] ?? 0) > 2 && this.inTransitCount === 0
-    const mins = this.#options.states().map((state) => state?.serversMin)
-    if (!helps && !mayRelease(own, wanted, this.inTransitCount, mins)) {
-      this.#sinceMs = null
-      return false
+  /** @returns what the move is waiting for. */
+  #start(id: ServerId, shard: number): string {
+    const { clock, replica, self } = this.#options
+    if (id === self) {
+      replica.admin.transferLeadershipFrom(id, `moving to shard ${shard}`)
+      return 'the server is the leader: transferring leadership first'
     }
-    this.#sinceMs ??= nowMs
-    if (!this.#options.hasBalancer(this.#sinceMs)) return false
-    return nowMs - this.#sinceMs >= (plan ? GRACE_MS.planned : GRACE_MS.otherwise)
+    if (!this.#leaving) {
+      const nowMs = clock.monotonicMs()
+      this.#leaving = { id, shard, untilMs: nowMs + READY_MS, isReady: false, sentMs: nowMs }
+      this.#send(id, 'prepare')
+    }
+    return 'the server is finishing its in-flight requests'
   }
 
   #advance(leaving: Leaving, nowMs: number): void {
     const { replica } = this.#options
     const { id, untilMs, isReady, shard } = leaving
-    if (isReady && replica.admin.removeForReassignment(id)) {
+    if (memberOf(replica.raft.config, id) && this.#whyNot(id, shard) !== null) this.#leaving = null
+    else if (isReady && replica.admin.removeForReassignment(id)) {
       this.#send(id, 'done', shard)
-      this.#leftMs.push(nowMs)
       this.#leaving = null
     } else if (nowMs > untilMs) this.#leaving = null
     else if (nowMs - leaving.sentMs >= PREPARE_MS) {

@@ -106,6 +106,9 @@ export function reshard(
     const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
   }
+  if (count > shard.count && configProtocol(raft.config) < SINCE.placement) {
+    return { isDone: false, why: whyWaitsForUpgrade(0) }
+  }
   const outdated = layout && !isContiguous(layout) ? whyOutdated(situation) : null
   if (outdated !== null) return { isDone: false, why: outdated }
   const next = planned(shard, layout, group, replica.machine.flushes.done)
@@ -125,7 +128,10 @@ function whyReplaced({ isHeld, firsts }: Plan): string {
 /** An older leader would ignore the layout's base, and send keys to the wrong shards. */
 function whyOutdated({ shards }: ReshardSituation): string | null {
   const shard = shards.findIndex((known) => known?.state && (known.protocol ?? 0) < PROTOCOL)
-  if (shard === -1) return null
+  return shard === -1 ? null : whyWaitsForUpgrade(shard)
+}
+
+function whyWaitsForUpgrade(shard: number): string {
   return `this plan waits until every server of shard ${shard} runs this version: upgrade or start them`
 }
 

@@ -1,6 +1,6 @@
 /**
- * Decides when a server leaves a group that is not in the plan. Pure. Until then it forwards its
- * clients' requests, so the delay costs them nothing.
+ * Decides when a server leaves a group that is not in the plan, or that does not add it. Pure. Until
+ * then it forwards its clients' requests, so the delay costs them nothing.
  */
 
 /**
@@ -10,6 +10,8 @@
 const ENDED_MS = 2_000
 /** How long a new member may know only a plan older than the one that it joined for. */
 const UNUSED_MS = 5_000
+/** How long a server waits to be added by a group, which may have lost its leader meanwhile. */
+const UNADMITTED_MS = 10_000
 
 export interface RetirementSituation {
   /** Whether the plan has retired the server's group. */
@@ -20,6 +22,8 @@ export interface RetirementSituation {
   readonly isNamed: boolean
   /** Whether the server has an empty log and knows no leader. */
   readonly isEmpty: boolean
+  /** Whether the group exists and is not full, but none of its leaders has reached the server. */
+  readonly isUnadmitted: boolean
   /** Only a load balancer can assign the server to another shard. */
   readonly hasBalancer: boolean
 }
@@ -39,9 +43,11 @@ export class Retirement {
 }
 
 /** @returns null if there is no reason to leave. */
-function staysMsIn({ hasEnded, hasPlace, isNamed, isEmpty }: RetirementSituation): number | null {
+function staysMsIn(situation: RetirementSituation): number | null {
+  const { hasEnded, hasPlace, isNamed, isEmpty, isUnadmitted } = situation
   // The group that replaces this one needs servers.
   if (hasEnded) return hasPlace ? 0 : ENDED_MS
   // The group never started, so no plan will retire it. An empty log has nothing to lose.
-  return isEmpty && !isNamed ? UNUSED_MS : null
+  if (isEmpty && !isNamed) return UNUSED_MS
+  return isEmpty && isUnadmitted ? UNADMITTED_MS : null
 }

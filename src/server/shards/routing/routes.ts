@@ -45,6 +45,9 @@ export class Routes {
         ...difference(claim.ranges, before.ranges),
       ]
     })
+    // A shard may be retired before its last report arrives.
+    for (const { shard, ranges } of this.#claims)
+      if (shard >= states.length) changed.push(...ranges)
     this.#claims = claims.sort((a, b) => b.epoch - a.epoch || a.shard - b.shard)
     if (changed.length === 0) return false
     this.#note(changed)

@@ -1,20 +1,36 @@
-/** Exchanges leaders, membership, shard state and liveness between servers of different shards. */
+/**
+ * Exchanges leaders, membership, shard state and liveness between servers of different shards.
+ *
+ * Each server sends a beacon to every server of the other shards, and a leader also to its
+ * followers, which may lack their shard's state. A receiver whose view is older than the beacon
+ * asks for the new one, which arrives on a stream. Older versions get whole views in datagrams.
+ */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
-import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
-import type { PeerMessage, ShardGossip, ShardView } from '../../peers/peer-messages.ts'
+import { type EvictionSettings, isNewer } from '../../../protocol/cluster/eviction-settings.ts'
+import {
+  SHARDS_MAX,
+  type ShardPosition,
+  shardOfGroup,
+} from '../../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../../protocol/cluster/versions.ts'
+import type { Beacon, PeerMessage, ShardGossip, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
-const GOSSIP_MS = 1_000
+/** The interval between beacons. It grows with the number of receivers, to limit the traffic. */
+const GOSSIP_MS = { least: 1_000, perReceiver: 20, most: 1_500 } as const
+const ALL_SHARDS = 2 ** SHARDS_MAX - 1
 /** A server that sends nothing for this long counts as unreachable. */
 const SILENT_MS = 3_500
 
 export interface GossipOptions {
   readonly io: Io
   readonly self: ServerId
+  /** This server's peer protocol version. */
+  readonly protocol: number
   /** The shard count may change. */
   readonly place: ShardPosition
   /** The replica of this server's own shard. */
@@ -35,9 +51,17 @@ export class Gossip {
   readonly #heard: { leader: ServerId | null; atMs: number }[] = []
   /** When each server of another shard was last heard from. */
   readonly #heardMs = new Map<ServerId, number>()
+  /** Whether each of those servers runs an older version; absent until it has sent gossip. */
+  readonly #isOlder = new Map<ServerId, boolean>()
+  /** The last view of each shard from one of its members. A relayed one may lack newer fields. */
+  readonly #direct: ShardView[] = []
+  /** The version of each shard's view that was requested since the last tick, and has not arrived. */
+  readonly #requested = new Map<number, string>()
+  /** The newest settings received, which this server logs if it is or becomes the leader. */
+  #eviction: EvictionSettings | undefined
   /** Whether this server was the leader at the last `changed`. */
   #isLeader = false
-  /** Rotates through the members that receive the full table. */
+  /** Rotates through the shards that are asked about others. */
   #turn = 0
   /** The migration's last `progressMark`, and when it was first seen. */
   #progress = { mark: '', atMs: 0 }
@@ -58,9 +82,13 @@ export class Gossip {
 
   /** The number of reachable members of other shards. */
   get liveCount(): number {
-    const sinceMs = this.#options.io.clock.monotonicMs() - SILENT_MS
     const members = this.#options.table.views.flatMap((view) => view.members)
-    return members.filter(({ id }) => (this.#heardMs.get(id) ?? 0) >= sinceMs).length
+    return members.filter(({ id }) => this.isLive(id)).length
+  }
+
+  /** Whether a server of another shard has been heard from within `ms`. */
+  isLive(id: ServerId, ms = SILENT_MS): boolean {
+    return this.#options.io.clock.monotonicMs() - (this.#heardMs.get(id) ?? -Infinity) <= ms
   }
 
   /** How long this server has known no leader of another shard; undefined if it knows one. */
@@ -103,18 +131,59 @@ export class Gossip {
 
   // ---------------------------------------------------------------- receiving
 
-  receive({ from, asks, views, eviction }: ShardGossip): void {
-    const { table, replica, onAddresses, onLeaders } = this.#options
-    this.markAlive(from)
-    if (replica.raft.role === 'leader') replica.admin.adoptEviction(eviction)
+  receive({ type, from, protocol = 0, asks, views, eviction }: ShardGossip): void {
+    const { io, table, onAddresses, onLeaders } = this.#options
+    this.#heardMs.set(from, io.clock.monotonicMs())
+    this.#isOlder.set(from, type === 'shards' && protocol < SINCE.smallDatagrams)
+    const [own] = views // the sender's own shard
+    if (own) this.markAlive(from)
+    else if (type === 'shards') return this.#send(from, true)
+    this.#adoptEviction(eviction)
+    const shard = own ? shardOfGroup(own.group) : SHARDS_MAX
+    if (own && shard < SHARDS_MAX) this.#direct[shard] = own
+    this.#requested.delete(shard)
     let hasChanged = false
-    // The first view is the sender's own shard.
     for (const [at, view] of views.entries()) {
       if (table.learn(view, at === 0 ? from : null)) hasChanged = true
     }
     if (hasChanged) onAddresses(table.views)
     onLeaders()
-    if (asks) this.#send(from, false)
+    if (asks) this.#sendViews(from, ALL_SHARDS)
+  }
+
+  receiveBeacon({ from, summary, asks, wants }: Beacon): void {
+    const { table, onLeaders } = this.#options
+    const { group, term, leader, configIndex, stateIndex, flush } = summary
+    const shard = shardOfGroup(group)
+    if (shard >= SHARDS_MAX) return
+    this.markAlive(from)
+    this.#isOlder.set(from, false)
+    const known = this.#knownView(shard)
+    if (known?.group === group) table.learn({ ...known, term, leader, flush }, from)
+    if (this.#knownView(shard) !== known) onLeaders()
+    const isCurrent = [known, this.#direct[shard]].every((view) => {
+      return (
+        view?.group === group && view.configIndex >= configIndex && view.stateIndex >= stateIndex
+      )
+    })
+    const version = `${group} ${configIndex} ${stateIndex}`
+    if (!isCurrent && this.#requested.get(shard) !== version) {
+      this.#requested.set(shard, version)
+      this.#send(from, false, 1 << shard)
+    } else if (asks) this.#send(from, false)
+    if (wants !== 0) this.#sendViews(from, wants)
+  }
+
+  /** What other servers have reported about a shard, even if it is this server's own. */
+  #knownView(shard: number): ShardView | null {
+    const { table, place } = this.#options
+    return shard === place.index ? table.reportedOwnView : table.view(shard)
+  }
+
+  #adoptEviction(eviction: EvictionSettings | undefined): void {
+    const { raft, admin } = this.#options.replica
+    if (isNewer(eviction, this.#eviction)) this.#eviction = eviction
+    if (raft.role === 'leader') admin.adoptEviction(this.#eviction)
   }
 
   /** Records that server `id` is alive. */
@@ -130,13 +199,17 @@ export class Gossip {
     const hasChanged = neighbours.map((neighbour) => table.hint(neighbour)).includes(true)
     if (!hasChanged) return
     onAddresses(table.views)
-    for (const shard of this.#others) this.sendToShard(shard, true)
+    for (const shard of this.#others) this.discoverLeader(shard)
   }
 
   #forgetSilentLeaders(): void {
     const { io, table, onLeaders } = this.#options
     const nowMs = io.clock.monotonicMs()
-    for (const [id, atMs] of this.#heardMs) if (nowMs - atMs > SILENT_MS) this.#heardMs.delete(id)
+    for (const id of this.#heardMs.keys()) {
+      if (this.isLive(id)) continue
+      this.#heardMs.delete(id)
+      this.#isOlder.delete(id)
+    }
     for (const shard of this.#others) {
       const leader = table.view(shard)?.leader ?? null
       const heard = this.#heard[shard]
@@ -154,47 +227,89 @@ export class Gossip {
   changed(): void {
     const wasLeader = this.#isLeader
     this.#isLeader = this.#options.replica.raft.role === 'leader'
-    if (!this.#isLeader && !wasLeader) return
-    for (const shard of this.#others) this.sendToShard(shard, false)
+    if (this.#isLeader || wasLeader) for (const id of this.#receivers) this.#send(id, false)
+  }
+
+  get #receivers(): ServerId[] {
+    const { table, replica, self } = this.#options
+    const own = replica.raft.role === 'leader' ? replica.raft.config.members : []
+    const others = this.#others.flatMap((shard) => table.view(shard)?.members ?? [])
+    return [...own, ...others].map(({ id }) => id).filter((id) => id !== self)
   }
 
   #tick(): void {
-    const { io, table } = this.#options
-    this.#timer = io.timers.after(GOSSIP_MS, () => this.#tick())
-    this.changed()
+    const { io, replica } = this.#options
+    const receivers = this.#receivers
+    const { least, perReceiver, most } = GOSSIP_MS
+    const intervalMs = Math.min(most, Math.max(least, perReceiver * receivers.length))
+    this.#timer = io.timers.after(intervalMs, () => this.#tick())
+    this.#isLeader = replica.raft.role === 'leader'
     this.#forgetSilentLeaders()
     this.stalledMs()
-    this.#turn++
-    for (const shard of this.#others) {
-      const members = table.view(shard)?.members ?? []
-      const one = members[this.#turn % Math.max(1, members.length)]
-      for (const member of members) {
-        // The other members get only a heartbeat. A leader has already sent them its table.
-        if (member === one) this.#send(member.id, true)
-        else if (!this.#isLeader) this.#send(member.id, false, [])
-      }
+    this.#adoptEviction(undefined)
+    // A server that does not know this one as a member sends beacons only on request.
+    for (const id of receivers) this.#send(id, !this.isLive(id, 1.25 * intervalMs))
+    this.#askThirdParty()
+    this.#requested.clear()
+  }
+
+  /** Another server may reach a shard that this one cannot, or know its new members. */
+  #askThirdParty(): void {
+    const { self } = this.#options
+    const { views } = this
+    const isMissing = (shard: number) => !views[shard]?.leader || this.#requested.has(shard)
+    const wants = views.reduce(
+      (bits, _, shard) => (isMissing(shard) ? bits | (1 << shard) : bits),
+      0,
+    )
+    if (wants === 0) return
+    const sources = views.flatMap((view, shard) => {
+      const id = view?.leader ?? view?.members.find((each) => this.isLive(each.id))?.id
+      return id === undefined || id === self || this.#requested.has(shard) ? [] : [id]
+    })
+    const source = sources[this.#turn++ % Math.max(1, sources.length)]
+    if (source !== undefined) this.#send(source, false, wants)
+  }
+
+  /** Requests the latest state of a shard: from its leader, or else from all its members. */
+  askState(shard: number): void {
+    const { place, replica, self } = this.#options
+    const leader = shard === place.index ? replica.raft.leaderId : this.#knownView(shard)?.leader
+    if (!leader) this.#askMembers(shard, 1 << shard)
+    else if (leader !== self) this.#send(leader, true, 1 << shard)
+  }
+
+  discoverLeader(shard: number): void {
+    this.#askMembers(shard, 0)
+  }
+
+  #askMembers(shard: number, wants: number): void {
+    for (const { id } of this.#knownView(shard)?.members ?? []) {
+      if (id !== this.#options.self) this.#send(id, true, wants)
     }
   }
 
-  /** Requests the latest state of a shard; for this server's own shard, from the leader. */
-  askState(shard: number): void {
-    const { place, replica, self } = this.#options
-    const { leaderId } = replica.raft
-    if (shard !== place.index || leaderId === null) this.sendToShard(shard, true)
-    else if (leaderId !== self) this.#send(leaderId, true)
+  #needsDatagrams(to: ServerId): boolean {
+    return this.#options.protocol < SINCE.smallDatagrams || this.#isOlder.get(to) === true
   }
 
-  /** @param asks Whether the recipients should reply with their own views. */
-  sendToShard(shard: number, asks: boolean): void {
-    const { table, place, self } = this.#options
-    const view = shard === place.index ? table.reportedOwnView : table.view(shard)
-    for (const { id } of view?.members ?? []) if (id !== self) this.#send(id, asks)
+  /** Sends a beacon, or what takes its place for an older or unknown version. */
+  #send(to: ServerId, asks: boolean, wants = 0): void {
+    const { self: from, protocol, send } = this.#options
+    if (this.#needsDatagrams(to)) {
+      send({ type: 'shards', from, to, protocol, asks: asks || wants !== 0, views: [this.ownView] })
+    } else if (this.#isOlder.has(to)) {
+      send({ type: 'beacon', from, to, summary: this.ownView, asks, wants })
+    } else send({ type: 'shards', from, to, protocol, asks: true, views: [] })
   }
 
-  /** @param others The views of other shards to include. */
-  #send(to: ServerId, asks: boolean, others = this.#options.table.views): void {
-    const { self, replica, send } = this.#options
-    const eviction = this.#isLeader ? replica.machine.config.eviction : undefined
-    send({ type: 'shards', from: self, to, asks, views: [this.ownView, ...others], eviction })
+  /** Sends this server's own view, and those of the shards in the bit mask `wants`. */
+  #sendViews(to: ServerId, wants: number): void {
+    const { self: from, protocol, table, replica, send } = this.#options
+    const others = table.views.filter(({ group }) => wants & (1 << shardOfGroup(group)))
+    const own = replica.machine.config.eviction
+    const eviction = isNewer(own, this.#eviction) ? own : this.#eviction
+    const type = this.#needsDatagrams(to) ? 'shards' : 'views'
+    send({ type, from, to, protocol, asks: false, views: [this.ownView, ...others], eviction })
   }
 }

@@ -66,7 +66,7 @@ class Shards {
         itemBytes: 0,
       },
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ votersMin: 2, mayMigrateTo: () => true },
+      ...{ mayMigrateTo: () => true },
     })
     if (!step) return false
     if (step.kind === 'change') this.states[index] = step.state

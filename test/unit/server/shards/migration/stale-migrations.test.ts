@@ -43,7 +43,7 @@ class Pair {
     const step = nextStep({
       ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ votersMin: 2, itemBytes: 0, mayMigrateTo: () => true },
+      ...{ itemBytes: 0, mayMigrateTo: () => true },
     })
     if (!step) return
     if (step.kind === 'change') this.states[index] = step.state
@@ -82,7 +82,7 @@ test('a migration older than the last one is not accepted again', () => {
     ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
     others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
     ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-    ...{ votersMin: 2, mayMigrateTo: () => true },
+    ...{ mayMigrateTo: () => true },
   })
   expect(step).toBe(null)
 })
@@ -110,7 +110,7 @@ test('a group bootstrapped for an earlier plan retires once it learns the curren
         { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
       ],
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ votersMin: 2, mayMigrateTo: () => true },
+      ...{ mayMigrateTo: () => true },
     })
     return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
   }

@@ -1,0 +1,124 @@
+/** Servers go to the shards that need them, and never at the cost of their own. */
+import { expect, test } from 'vitest'
+import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
+import { longTest } from '../../support/long.ts'
+import type { ServerProcess } from '../cluster.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { Keys, leaderOf, reshard, sizesOf, untilFair } from './dividing.ts'
+
+const KEY_OF_FIRST = [...'abcdefgh'].find((key) => shardOfKey(key, 2) === 0)
+
+async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await untilFair(cluster, shards)
+  await cluster.pass(2_000)
+  return cluster
+}
+
+function followersOf(cluster: SmallCluster, shard: number): [ServerProcess, ...ServerProcess[]] {
+  const leader = leaderOf(cluster, shard)
+  const followers = cluster.servers.filter((each) => each.shard === shard && each !== leader)
+  return followers as [ServerProcess, ...ServerProcess[]]
+}
+
+function move(cluster: SmallCluster, { id, shard }: ServerProcess, to: number): string {
+  return leaderOf(cluster, shard)?.server?.gateway.moveServer(id ?? '', to) ?? ''
+}
+
+longTest('a spare replaces a dead voter of another shard', async () => {
+  const cluster = await clusterOf(2, 7)
+  expect(sizesOf(cluster, 2)).toEqual([4, 3])
+  followersOf(cluster, 1)[0].retire()
+  await cluster.pass(35_000)
+  expect(sizesOf(cluster, 2)).toEqual([3, 3])
+  const { members = [] } = leaderOf(cluster, 1)?.replica?.raft.config ?? {}
+  expect(members.map(({ voter }) => voter)).toEqual([true, true, true])
+})
+
+longTest('a server that restarts causes no move', async () => {
+  const cluster = await clusterOf(2, 7)
+  const ids = cluster.servers.map(({ id }) => id)
+  followersOf(cluster, 1)[0].kill(8_000)
+  await cluster.pass(16_000)
+  expect(cluster.servers.map(({ id }) => id)).toEqual(ids)
+})
+
+test('eight servers become shards of 3, 3 and 2, and only five move', async () => {
+  const cluster = await clusterOf(1, 8)
+  const ids = cluster.servers.map(({ id }) => id)
+  expect(await reshard(cluster, 3)).toBe('done')
+  await cluster.pass(2_000)
+  expect(sizesOf(cluster, 3).sort()).toEqual([2, 3, 3])
+  expect(cluster.servers.filter(({ id }) => !ids.includes(id))).toHaveLength(5)
+  expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.placement).toBe(undefined)
+})
+
+test('no server is sent to a shard without a leader, not even a new one', async () => {
+  const cluster = await clusterOf(2, 7)
+  for (const server of followersOf(cluster, 1)) server.retire()
+  await cluster.pass(5_000)
+  const [spare, other] = followersOf(cluster, 0)
+  expect(move(cluster, spare, 1)).toMatch(/^waiting shard 1 has no leader/)
+  other?.swapDisk(0)
+  await cluster.pass(12_000)
+  expect(sizesOf(cluster, 2)[0]).toBe(4)
+})
+
+test('a server returns if its new shard loses its quorum during the move', async () => {
+  const cluster = await clusterOf(2, 6)
+  const [spare] = followersOf(cluster, 0)
+  for (let tries = 0; tries < 1_000 && spare.replica; tries++) {
+    move(cluster, spare, 1)
+    await cluster.pass(1)
+  }
+  expect(spare.replica).toBe(null)
+  for (const server of cluster.servers) if (server.shard === 1) server.retire()
+  const talk = cluster.connect(spare)
+  talk.send(`get ${KEY_OF_FIRST}\r\n`)
+  await cluster.pass(5_000)
+  expect(talk.replies).toBe('END\r\n')
+  await cluster.pass(8_000)
+  expect(sizesOf(cluster, 2)[0]).toBe(3)
+})
+
+test.each([
+  ['all servers', 8, 0],
+  ['a voter that the quorum needs', 10, 2],
+])('a logged move of %s leaves a shard able to write', async (_, serverCount, deadCount) => {
+  const cluster = await clusterOf(2, serverCount)
+  const keys = new Keys(cluster, 20)
+  await keys.store()
+  const source = cluster.servers.filter(({ shard }) => shard === 1)
+  for (const server of followersOf(cluster, 1).slice(0, deadCount)) server.retire()
+  // The target is small enough for a move to be an improvement.
+  for (const server of followersOf(cluster, 0).slice(1)) {
+    while (!leaderOf(cluster, 0)?.replica?.admin.removeForReassignment(server.id ?? '')) {
+      await cluster.pass(10)
+    }
+    server.retire()
+  }
+  const { raft, admin } = leaderOf(cluster, 0)?.replica ?? {}
+  if (!raft?.config.shard) throw new Error('shard 0 has no leader')
+  const placement = { moves: Object.fromEntries(source.map(({ id }) => [id, 0])), serverCount }
+  expect(admin?.changeConfig({ ...raft.config, shard: { ...raft.config.shard, placement } })).toBe(
+    true,
+  )
+  await cluster.pass(5_000)
+  expect(sizesOf(cluster, 2)[1]).toBe(3)
+  await keys.store(5)
+})
+
+test('shards of an older version and of this one work together, and are then upgraded', async () => {
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 10 }, 1, 2, 6)
+  await untilFair(cluster, 2)
+  const keys = new Keys(cluster, 20)
+  for (const server of cluster.servers) {
+    server.upgrade()
+    await cluster.pass(3_000)
+    await keys.store()
+    expect(await cluster.ask('flush_all\r\n', server)).toBe('OK\r\n')
+    expect(await keys.count()).toBe(0)
+  }
+  expect(await reshard(cluster, 3)).toBe('done')
+  expect(cluster.network.invalidMessage).toBe(null)
+})
