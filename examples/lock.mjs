@@ -15,8 +15,6 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { connect, StoreError } from 'raftcached'
 
-const PAUSE_MS = 20
-
 /**
  * Waits for the lock.
  * @param {import('raftcached').Client} client
@@ -44,7 +42,7 @@ async function acquire(client, name, expiresInS) {
       }
       return { token: item.casUnique, release }
     }
-    await delay(PAUSE_MS * (0.5 + Math.random()))
+    for await (const current of client.watch(key)) if (current === null) break
   }
 }
 
