@@ -24,7 +24,7 @@ import {
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
-import type { PeerMessage, Release, ShardView } from './peers/peer-messages.ts'
+import type { PeerMessage, Reads, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
@@ -40,6 +40,7 @@ import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
 import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
+import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead } from './standalone.ts'
@@ -139,6 +140,7 @@ export class Member {
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
       onMessage: (message) => {
         if (!this.#shards) this.#learnOfShards(message)
+        if (!this.#shards && message.type === 'reads') this.#readForFollower(message)
         if (!this.#shards?.receive(message)) this.#replica?.receive(message)
       },
       onBalancer: (message, from) => this.#link.receive(message, from),
@@ -400,6 +402,16 @@ export class Member {
     const { clusterId } = this.#identity
     if (this.#shards || !place || clusterId === null) return
     this.#setShards(this.#createShards(replica, clusterId, place, this.#known?.views ?? []))
+  }
+
+  /** Serves a follower that is behind. In a sharded cluster, the router does that. */
+  #readForFollower(message: Reads): void {
+    const { from: to, id } = message
+    if (!this.#replica || !memberOf(this.#replica.raft.config, to)) return
+    new ReadsForOthers(this.#replica).answer(message, (answer) => {
+      this.#peers.send({ type: 'readsResp', from: this.id, to, id, ...answer })
+      this.#peers.flush()
+    })
   }
 
   /** Learns of sharding from gossip: this server may lag, or be recovered from older data. */

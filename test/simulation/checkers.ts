@@ -179,11 +179,11 @@ export class Checkers {
     this.#items.set(replica, machine.items)
     this.#checkDigest(host, machine)
     const apply = machine.apply.bind(machine)
-    machine.apply = (entry, onReply) => {
+    machine.apply = (entry, onReply, beforeRun) => {
       const hasNumbered = entry.memory.subarray(entry.bodyStart, entry.end).includes('once ')
       let lastSequence = machine.appliedSequence
       let isAscending = true
-      const reply = apply(entry, (reply, place) => {
+      const checkReply: typeof onReply = (reply, place) => {
         // A duplicate command keeps its original sequence number.
         const isKept = machine.run?.isNew === false || (hasNumbered && place <= lastSequence)
         if (!isKept) {
@@ -191,7 +191,8 @@ export class Checkers {
           lastSequence = place
         }
         onReply?.(reply, place)
-      })
+      }
+      const reply = apply(entry, checkReply, beforeRun)
       // Defer a violation: the replica would treat an exception as its own failure.
       try {
         if (!isAscending || lastSequence > machine.appliedSequence) {

@@ -1,6 +1,7 @@
 import type { Io, Timer } from '../../io/io.ts'
 import { asError } from '../../io/io.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
+import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
@@ -14,6 +15,8 @@ import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft
 import { Batching } from '../requests/batching.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
+import { Lag } from '../requests/lag.ts'
+import { LeaderReads } from '../requests/leader-reads.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
@@ -68,6 +71,8 @@ export class Replica {
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
   readonly #reads: Reads
+  readonly #lag = new Lag()
+  readonly #leaderReads: LeaderReads
   #isPumping = false
   #isPumpDue = false
   #pumping: Promise<void> = Promise.resolve()
@@ -154,6 +159,19 @@ export class Replica {
         this.batching.clientAnswered(pace)
         options.onAnswered?.()
       },
+    })
+    this.#leaderReads = new LeaderReads({
+      self: raft.id,
+      firstId,
+      reads: this.#reads,
+      lag: this.#lag,
+      leader: () => {
+        const id = raft.role === 'leader' ? null : raft.leaderId
+        const protocol = id === null ? 0 : (options.protocolOf?.(id) ?? 0)
+        return Math.min(protocol, options.protocol ?? PROTOCOL) >= SINCE.stopping ? id : null
+      },
+      logTimeMs: () => this.machine.timeMs,
+      send,
     })
     this.#writtenIndex = this.raft.log.lastIndex
     this.#highestIndex = this.#writtenIndex
@@ -243,10 +261,25 @@ export class Replica {
     return this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
   }
 
+  /** Whether this server can be expected to apply a write soon after it is submitted. */
+  get isCurrent(): boolean {
+    const { role, leaderId } = this.raft
+    if (role === 'leader') return true
+    return leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs)
+  }
+
   // ---------------------------------------------------------------- peers, load balancer
 
   /** @param message Its bytes are valid only during the call. */
   receive(message: PeerMessage): void {
+    if (message.type === 'append') {
+      // New entries count too: a follower whose disk hangs is not told that they are committed.
+      const next = Math.min(
+        message.prev.index + message.entries.length,
+        this.machine.appliedIndex + 1,
+      )
+      this.#noteCommitted(Math.max(message.commitIndex, next))
+    }
     if (message.type === 'append' && this.isLoadingSnapshot) return // it is sent again
     // Without disk space, drop the append as if it were lost. Heartbeats are still answered.
     if (message.type === 'append' && !this.#parts.disk.accepts(message.entries)) {
@@ -260,7 +293,6 @@ export class Replica {
         break
       case 'hello':
       case 'reads':
-      case 'readsResp':
       case 'list':
       case 'listResp':
       case 'pull':
@@ -271,6 +303,9 @@ export class Replica {
         break
       case 'accessed':
         return this.#accessHints.receive(message.hashes)
+      case 'readsResp':
+        this.#leaderReads.receive(message, this.#nowMs)
+        break
       case 'leave':
         this.#options.onLeave()
         break
@@ -293,6 +328,7 @@ export class Replica {
         this.#forwarder.receiveOutcomes(message)
         break
       case 'snap':
+        this.#noteCommitted(this.machine.appliedIndex + 1) // at least
         this.#parts.tick()
         this.#parts.snapshots.receive(message)
         break
@@ -316,6 +352,10 @@ export class Replica {
         }
     }
     this.#wake()
+  }
+
+  #noteCommitted(index: number): void {
+    this.#lag.committed(index, this.machine.appliedIndex, this.#nowMs)
   }
 
   /** A long message from this peer is still arriving. */
@@ -424,7 +464,10 @@ export class Replica {
           this.#sendAll(ready.messages)
         }
         this.#apply(ready.committed)
-        for (const { id, index } of ready.readStates) this.#reads.indexKnown(id, index)
+        for (const { id, index } of ready.readStates) {
+          this.#reads.indexKnown(id, index)
+          if (this.raft.role !== 'leader') this.#noteCommitted(index)
+        }
         if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
         for (const read of ready.logReads) void this.#readLog(read)
         for (const to of ready.snapshots) this.#parts.snapshots.sendTo(to)
@@ -432,6 +475,7 @@ export class Replica {
       }
       if (!mayWait) this.#forwarder.sendForwards()
       this.#forwardServer.sendResults()
+      this.#leaderReads.send(nowMs)
       this.#options.flush?.()
       this.#releaseMemory()
       this.#announceChange()
@@ -491,6 +535,7 @@ export class Replica {
     if (entries.length === 0) return
     // Durability markers record this index. Unlike the core's, it covers only entries durable here.
     this.#parts.store.commitIndex = this.machine.appliedIndex
+    this.#lag.applied(this.machine.appliedIndex, this.#nowMs)
     this.#forwarder.addValues()
     this.keystore.beginIfDue()
   }
@@ -520,7 +565,8 @@ export class Replica {
   /** Sets the timer for the next deadline. */
   #arm(): void {
     if (this.#parts.isStopped) return
-    const sendAtMs = Math.min(this.#forwarder.retryAtMs, this.#forwarder.sendAtMs)
+    const fetchAtMs = this.#leaderReads.dueMs(this.#nowMs)
+    const sendAtMs = Math.min(this.#forwarder.retryAtMs, this.#forwarder.sendAtMs, fetchAtMs)
     this.#armFor(Math.min(this.raft.deadlineMs, this.#requestsDueMs, sendAtMs))
   }
 
@@ -622,6 +668,7 @@ export class Replica {
     this.keystore.replaced(last.index, received.bytes)
     this.#writtenIndex = last.index
     this.#parts.store.commitIndex = last.index
+    this.#lag.applied(last.index, this.#nowMs)
     this.#forwarder.snapshotInstalled(this.machine)
     this.#proposals.giveUpTo(last.index)
     this.#options.logger.info({}, `installed a snapshot as of entry ${last.index}`)

@@ -5,8 +5,9 @@
  */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { SentItem } from '../../peers/peer-messages.ts'
-import type { ClientPace } from '../../requests/batch-delay.ts'
-import { readerOf } from '../../requests/reads.ts'
+import { LeaderView } from '../../requests/leader-reads.ts'
+import type { ReadView } from '../../requests/read-view.ts'
+import { type Reader, readerOf } from '../../requests/reads.ts'
 import type { RouterOptions } from './destinations.ts'
 import type { FoundItems } from './remote-reads.ts'
 
@@ -23,11 +24,13 @@ export class AnyRead {
   readonly failures = new Map<string, string>()
   readonly #options: AnyReadsOptions
   readonly #keys: readonly string[]
-  readonly #pace: ClientPace
+  readonly #reader: Reader
   readonly #startedMs: number
   readonly #done: (failure: string | null) => void
   /** Whether this server has applied all that its own shard had committed when the read began. */
   isOwnRead = false
+  /** Whether `found` has items of this server's own shard, because the server is behind. */
+  isFromLeader = false
   /** Called when the read starts again. */
   onAgain = () => {}
   /** The version of the routes when the read last started. */
@@ -41,13 +44,13 @@ export class AnyRead {
   constructor(
     options: AnyReadsOptions,
     keys: readonly string[],
-    pace: ClientPace,
+    reader: Reader,
     startedMs: number,
     done: (failure: string | null) => void,
   ) {
     this.#options = options
     this.#keys = keys
-    this.#pace = pace
+    this.#reader = reader
     this.#startedMs = startedMs
     this.#done = done
   }
@@ -58,23 +61,29 @@ export class AnyRead {
     // Earlier results may now be older than what the client has read in the meantime.
     this.found.clear()
     this.failures.clear()
-    this.isOwnRead = false
+    this.isOwnRead = this.isFromLeader = false
     this.version = destinations.routes.version
-    const confirmOwn = (done: (failure: string | null) => void) => {
-      const confirmed = (failure: string | null) => {
-        this.isOwnRead = failure === null
-        done(failure)
+    const { pace, position } = this.#reader
+    const confirmOwn = (keys: readonly string[], done: Reader['done']) => {
+      const confirmed = (failure: string | null, view?: ReadView) => {
+        this.isFromLeader = view !== undefined
+        this.isOwnRead = failure === null && !this.isFromLeader
+        done(failure, view)
       }
-      replica.barrier(readerOf(confirmed, this.#pace))
+      replica.barrier(readerOf(confirmed, pace, () => keys, 0, position))
     }
-    if (this.#keys.length === 0) return confirmOwn(this.#done)
+    if (this.#keys.length === 0) return confirmOwn([], this.#done)
     const keysOf = this.#keysByShard()
     this.#leftCount = keysOf.size
     if (keysOf.size === 0) return this.#finish()
     for (const [shard, keys] of keysOf) {
       const remote = destinations.remoteOf(shard)
       if (remote) remote.read(keys, this.#startedMs, (items) => this.#answered(keys, items))
-      else confirmOwn((failure) => this.#answered(keys, failure ?? new Map()))
+      else {
+        confirmOwn(keys, (failure, view) => {
+          this.#answered(keys, failure ?? (view instanceof LeaderView ? view.sent : new Map()))
+        })
+      }
     }
   }
 

@@ -33,6 +33,10 @@ export class PrefetchedView implements ReadView, Items {
     this.#items.clear()
   }
 
+  get isFromLeader(): boolean {
+    return this.#read.isFromLeader
+  }
+
   itemsFor(key: string): Items | null {
     if (this.#items.has(key)) return this
     const { replica, destinations, isStopped } = this.#options

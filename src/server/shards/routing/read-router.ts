@@ -45,7 +45,7 @@ export class ReadRouter {
     const read = new AnyRead(
       this.#options,
       keys,
-      pace,
+      reader,
       replica.batching.requestArrived(pace),
       (why) => {
         failure = why

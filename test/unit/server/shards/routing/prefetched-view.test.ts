@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { SentItem } from '../../../../../src/server/peers/peer-messages.ts'
-import { ClientPace } from '../../../../../src/server/requests/batch-delay.ts'
+import { readerOf } from '../../../../../src/server/requests/reads.ts'
 import {
   AnyRead,
   type AnyReadsOptions,
@@ -13,7 +13,13 @@ function finishedRead(isOvertaken = false) {
   const replica = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
   const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
-  const read = new AnyRead(typed, [], new ClientPace(), 0, () => {})
+  const read = new AnyRead(
+    typed,
+    [],
+    readerOf(() => {}),
+    0,
+    () => {},
+  )
   read.version = options.destinations.routes.version
   read.found.set('remote', { leftMs: 50 } as SentItem).set('missing', null)
   return { options, read, view: new PrefetchedView(typed, read, isOvertaken) }
