@@ -5,7 +5,7 @@ import { FixedSystem } from './fixed-system.ts'
 import { ask, findProgram, Programs } from './programs.ts'
 import { type System, UnavailableError } from './system.ts'
 
-export async function startMemcached(): Promise<System> {
+export async function startMemcached(memoryMib = 1024): Promise<System> {
   const path = findProgram('memcached')
   if (path === null) throw new UnavailableError('memcached is not installed')
   const port = await freePorts(1)
@@ -13,7 +13,7 @@ export async function startMemcached(): Promise<System> {
   const user = process.getuid?.() === 0 ? ['-u', 'nobody'] : []
   const programs = new Programs()
   try {
-    const args = ['-l', endpoint.host, '-p', port, '-U', 0, '-t', 4, '-m', 1024, ...user]
+    const args = ['-l', endpoint.host, '-p', port, '-U', 0, '-t', 4, '-m', memoryMib, ...user]
     programs.start('memcached', path, () => args)
     await programs.ready('memcached answers', () =>
       ask(endpoint, 'version\r\n', /^VERSION .*\r\n$/),

@@ -14,7 +14,7 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   tls: (options) => startSecured('tls', options),
   etcd: startEtcd,
   redis: startRedis,
-  memcached: startMemcached,
+  memcached: () => startMemcached(),
   bare: startBare,
 }
 

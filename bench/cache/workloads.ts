@@ -1,0 +1,52 @@
+/** Key sequences for a read-through cache. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { basename } from 'node:path'
+
+const ZIPF_KEYS = 100_000
+const ZIPF_EXPONENT = 0.99
+const TRACE_BYTES_MAX = 2 ** 30
+
+export interface Workload {
+  readonly name: string
+  readonly keys: Int32Array
+}
+
+/** A repeatable sequence of numbers from 0 to 1 (Park and Miller's generator). */
+export function randomSequence(): () => number {
+  let state = 1
+  return () => {
+    state = (state * 48_271) % 2_147_483_647
+    return state / 2_147_483_647
+  }
+}
+
+export function zipf(count: number): Workload {
+  let total = 0
+  const sums = Float64Array.from({ length: ZIPF_KEYS }, (_, at) => {
+    total += (at + 1) ** -ZIPF_EXPONENT
+    return total
+  })
+  const random = randomSequence()
+  const keys = Int32Array.from({ length: count }, () => {
+    const wanted = random() * total
+    let [low, high] = [0, ZIPF_KEYS - 1]
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((sums[middle] as number) < wanted) low = middle + 1
+      else high = middle
+    }
+    return low
+  })
+  return { name: `Zipf ${ZIPF_EXPONENT}`, keys }
+}
+
+/** Reads up to `count` keys, which are big-endian 32-bit integers. The file may end in `.xz`. */
+export function readTrace(path: string, count: number): Workload {
+  const bytes = path.endsWith('.xz')
+    ? execFileSync('xz', ['-dc', path], { maxBuffer: TRACE_BYTES_MAX })
+    : readFileSync(path)
+  const length = Math.min(count, Math.floor(bytes.length / 4))
+  const keys = Int32Array.from({ length }, (_, at) => bytes.readInt32BE(4 * at))
+  return { name: basename(path).replace(/\..*/, ''), keys }
+}
