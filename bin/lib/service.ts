@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os'
 import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
@@ -32,9 +33,23 @@ const OWN_FILES_MAX = 250
 /** The fraction of connections reserved for HTTP when file descriptors are scarce. */
 const HTTP_PART = 1 / 8
 
-/** The servers share half of the memory. The rest is for recent log entries, clients and the OS. */
-export function defaultMemoryLimit(serverCount: number): number {
-  return Math.floor(machineMemoryBytes() / 2 / serverCount)
+/** What a server needs besides its items. */
+const BASE_BYTES = 128 * 2 ** 20
+/** A snapshot pins the old items while writes replace them, and each copy takes up to 1.5 times. */
+const PEAK_FACTOR = 3
+
+/**
+ * The servers share half of a machine's memory. A container is killed as soon as it exceeds its
+ * limit, so there the default leaves room for the peak.
+ */
+export function defaultMemoryLimit(
+  serverCount: number,
+  memoryBytes = machineMemoryBytes(),
+  isContainer = memoryBytes < totalmem(),
+): number {
+  const share = memoryBytes / serverCount
+  if (!isContainer) return Math.floor(share / 2)
+  return Math.floor(Math.max(share - BASE_BYTES, share / 4) / PEAK_FACTOR)
 }
 
 /**

@@ -84,7 +84,7 @@ export function register(program: Command): void {
     )
     .option(
       '--memory-limit <size>',
-      'memory limit for items, such as 512m or 2g; 0 for no limit (default: half of the memory)',
+      'memory limit for items, such as 512m or 2g; 0 for no limit (default: half of the memory; under a third in a container)',
       parseCapacity,
     )
     .option(

@@ -29,7 +29,7 @@ x-process: &process
 
 x-server: &server
   <<: *process
-  # Items may use half of this memory.
+  # Items may use under a third of this memory.
   mem_limit: 2g
 
 x-health: &health

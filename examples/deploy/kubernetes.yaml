@@ -128,7 +128,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 4
             failureThreshold: 2
-          # Items may use half of the memory, and need four times their size on disk.
+          # Items may use under a third of the memory, and need four times their size on disk.
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }

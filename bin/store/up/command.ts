@@ -64,7 +64,7 @@ export function register(program: Command): void {
     )
     .option(
       '--memory-limit <size>',
-      'memory limit for items, per server (default: an equal share of half of the memory)',
+      'memory limit for items, per server (default: an equal share of half of the memory; of under a third in a container)',
       parseCapacity,
     )
     .option(
