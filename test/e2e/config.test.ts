@@ -41,6 +41,13 @@ async function leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, Serv
   return [leader, one, two]
 }
 
+test('the eviction lists are printed only while they are set', { timeout: 60_000 }, async () => {
+  const print = async (...args: string[]) => (await config(...args, ...balancer())).stdout
+  expect(await print('keep', 'a,b', 'é:')).toBe('keep: a,b é:\n')
+  expect(await print()).toMatch(/^item-size: .*\nreads: .*\nkeep: a,b é:\n$/)
+  expect(await print('keep', 'none')).toBe('keep: none\n')
+})
+
 test('a raised size limit survives kill -9 of all servers, and lowering it keeps existing items', {
   timeout: 120_000,
 }, async () => {

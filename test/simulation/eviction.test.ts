@@ -1,7 +1,9 @@
 /** Eviction and expiry in a simulated cluster with little memory. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { Gossip } from '../../src/server/shards/topology/gossip.ts'
 import { digestOf } from './checkers.ts'
 import type { ServerProcess, Settings } from './cluster.ts'
+import { Operator } from './diagnosis.ts'
 import { leaderOf, reshard } from './shards/dividing.ts'
 import { SmallCluster } from './small-cluster.ts'
 
@@ -88,6 +90,8 @@ test('a full cache accepts writes at every server, and keeps the kept keys', asy
   for (const { items } of machines) {
     expect(items.removals.evicted + items.count).toBe(sessions.length + 6 * CAPACITY)
   }
+  const operator = new Operator(cluster.world, cluster.network, cluster.balancers)
+  expect(await operator.problems()).toEqual([])
 
   const refused = `${FULL}: the remaining items cannot be evicted`
   const [follower] = followers(cluster)
@@ -95,6 +99,9 @@ test('a full cache accepts writes at every server, and keeps the kept keys', asy
   expect(await store(cluster, follower, more, { depth: 5 })).toEqual(['STORED', refused])
   const { items } = cluster.leader?.replica?.machine ?? {}
   expect(items?.keptBytes).toBeGreaterThan(LIMIT - 2 * VALUE.length)
+  expect(await operator.problems()).toContainEqual(
+    expect.objectContaining({ code: 'memoryFull', text: expect.stringContaining('not evictable') }),
+  )
 })
 
 test('keys that are read at one follower outlast other writes, also under a new leader', async () => {
@@ -173,7 +180,16 @@ test('the settings reach a new shard, and a full cache can be resharded both way
   await configure(cluster, 'evict all')
   const sessions = keys('session:', 100)
   await store(cluster, cluster.leader, [...sessions, ...keys('page', 2 * CAPACITY)])
-  expect(await reshard(cluster, 2, 30)).toBe('done')
+  // Without the settings in gossip, the new shard has to get them with the items.
+  const { receive } = Gossip.prototype
+  const spy = vi.spyOn(Gossip.prototype, 'receive').mockImplementation(function (
+    this: Gossip,
+    message,
+  ) {
+    receive.call(this, { ...message, eviction: undefined })
+  })
+  expect(await reshard(cluster, 2, 30).finally(() => spy.mockRestore())).toBe('done')
+  expect(leaderOf(cluster, 1)?.replica?.machine.config.eviction?.keep).toEqual(['session:'])
   expect(await store(cluster, cluster.leader, keys('more', 3 * CAPACITY))).toEqual(['STORED'])
 
   expect(await configure(cluster, 'keep none', 1)).toMatch(/^refused only shard 0/)
