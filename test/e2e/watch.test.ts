@@ -1,13 +1,18 @@
 /** Watches over HTTP and from the command line, with real processes. */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../support/eventually.ts'
 import { HttpCluster } from '../support/http/cluster.ts'
 import { whyUndescribed } from '../support/http/described.ts'
 import { ask } from '../support/http/served.ts'
+import { longTest } from '../support/long.ts'
+import { freePorts } from '../support/ports.ts'
 import { commandPath } from '../support/processes.ts'
 
 let cluster: HttpCluster
@@ -95,3 +100,43 @@ test('server-sent events and client watch follow their keys through a failover',
     for (const child of children) child.kill()
   }
 })
+
+longTest(
+  'HTTP watches need permission, end when it is revoked, and end at a shutdown',
+  async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'raftcached-watch-'))
+    const users = join(directory, 'users')
+    const hport = await freePorts(1)
+    writeFileSync(users, 'ann:one\nbob:two\n', { mode: 0o600 })
+    const passwd = [commandPath('store'), 'passwd', 'eve', users, '--prefix', 'e/']
+    execFileSync(process.execPath, passwd, { input: 'three\n' })
+    const server = spawn(process.execPath, [
+      ...[commandPath('store'), 'serve', '-s', join(directory, 'socket'), '-Y', users],
+      ...['--data', join(directory, 'data'), '--hport', String(hport)],
+    ])
+    const open = async (auth: string, path: string) => {
+      const request = http.get({ host: '127.0.0.1', port: hport, path, auth, agent: false })
+      return ((await once(request, 'response')) as [http.IncomingMessage])[0]
+    }
+    try {
+      await eventually('HTTP', async () => (await ask(hport, 'GET', '/readyz')).status === 200)
+      expect((await open('eve:three', '/v1/watch?prefix=e')).resume().statusCode).toBe(403)
+      const revoked = collect(await open('ann:one', '/v1/watch'))
+      const revokedPoll = open('ann:one', '/v1/keys/k?wait=60')
+      const kept = await open('bob:two', '/v1/watch')
+      const keptPoll = open('bob:two', '/v1/keys/k?wait=60')
+      await Promise.all([revoked('synced'), collect(kept)('synced')])
+      writeFileSync(users, 'ann:changed\nbob:two\n')
+      expect(await revoked('event: error')).toMatch(/data: {"error":"(login|denied)"/)
+      expect([401, 403]).toContain((await revokedPoll).resume().statusCode)
+      expect(kept.complete).toBe(false)
+      server.kill()
+      await once(kept, 'end')
+      expect((await keptPoll).resume().statusCode).toBe(404)
+    } finally {
+      server.kill()
+      if (server.exitCode === null) await once(server, 'exit')
+      rmSync(directory, { recursive: true })
+    }
+  },
+)

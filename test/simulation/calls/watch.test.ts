@@ -175,6 +175,26 @@ test('permissions apply at the start of a watch, and when they change', async ()
   expect((await take()).at(-1)).toBe('throws denied')
 })
 
+test('an evicted item is reported as deleted', async () => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const prefix = read(client.watch({ prefix: 'k' }))
+  cluster.leader?.replica?.admin.changeEviction({ evict: ['k'] })
+  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(20_000)
+  await cluster.pass(500)
+  const keys = Array.from({ length: 40 }, (_, at) => `k${at}`)
+  for (const key of keys) await within(cluster, 5_000, client.set(key, 'v'.repeat(1_000)))
+  await cluster.pass(500)
+  const found = await within(cluster, 1_000, client.get(keys))
+  const deletes = keys.filter((key) => !found.has(key)).map((key) => `delete ${key}`)
+  expect(deletes.length).toBeGreaterThan(10)
+  expect(
+    prefix()
+      .filter((line) => line.startsWith('delete'))
+      .sort(),
+  ).toEqual(deletes.sort())
+})
+
 test('resharding is not a change', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 2)
   await cluster.settle()
