@@ -5,6 +5,7 @@
  * from the network is escaped, so that it can neither end a line nor control the terminal.
  */
 
+import { describeBackup } from '../../src/admin/backup-status.ts'
 import { byVersion } from '../../src/admin/differences.ts'
 import { countText, describeSpan, limitText, sizeText, uptimeText } from '../../src/admin/format.ts'
 import { isDiskLow } from '../../src/admin/gauges.ts'
@@ -111,6 +112,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ]),
     overview.isSingle ? 'each key is on one server: there is no failover' : null,
     reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
+    overview.backup ? describeBackup(overview.backup) : null,
     ...byVersion(members).map(([version, those]) => {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
     }),

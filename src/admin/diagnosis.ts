@@ -10,6 +10,7 @@ import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
 import { describeUnusedData, type MemberStatus } from '../protocol/cluster/status.ts'
+import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, listed, sizeText, uptimeText } from './format.ts'
 import {
@@ -60,6 +61,7 @@ export function diagnose(observation: Observation): Problem[] {
     ...stalledMigration(observation, shards),
     ...unusedData(observation, shards),
     ...certificateProblems(observation),
+    ...backupProblems(backupOf(observation, shards)),
     ...describeKeyMismatches(peerTransportsOf(observation)).map((text) =>
       problem('clusterKeyMismatch', text),
     ),

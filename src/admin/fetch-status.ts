@@ -2,6 +2,7 @@
 
 import { askBalancers, type ProcessKind } from '../client/balancer-client.ts'
 import { type Address, addressText, type Io, isWildcardAddress } from '../io/io.ts'
+import { isBackupStatus } from '../protocol/cluster/backup-record.ts'
 import { areConditions } from '../protocol/cluster/conditions.ts'
 import {
   type Check,
@@ -91,6 +92,7 @@ const STATUS_SHAPE = {
   access: optional(isClientAccess),
   shards: optional(listOf(isShard, SHARDS_MAX)),
   stalledMs: optional(isCount),
+  backup: optional(isBackupStatus),
   unusedDataPorts: optional(listOf(isPort, MEMBERS_MAX)),
 }
 

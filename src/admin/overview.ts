@@ -2,6 +2,7 @@
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ReadMode, ShardStatus } from '../protocol/cluster/status.ts'
+import { backupOf } from './backup-status.ts'
 import { diagnose } from './diagnosis.ts'
 import { type Difference, differencesOf } from './differences.ts'
 import { sum } from './member-stats.ts'
@@ -47,6 +48,7 @@ export function overviewOf(observation: Observation): Overview {
   const first = states[0]?.status ?? status
   const members = states.flatMap(shownMembers)
   const isSharded = states.some(({ shard }) => shard !== null)
+  const backup = backupOf(observation, states)
   return {
     cluster: first.cluster ?? status.cluster,
     leader: first.leader,
@@ -62,6 +64,7 @@ export function overviewOf(observation: Observation): Overview {
     gates: peerTransportsOf(observation),
     ...(isSharded ? { shards: states.map(shardOverview) } : {}),
     ...(states.some(({ status }) => status.isSingle) ? { isSingle: true } : {}),
+    ...(backup && { backup }),
   }
 }
 

@@ -188,6 +188,16 @@ const DEFINITIONS = {
     summary: 'A migration is making no progress',
     advice: 'store shards shows what it is waiting for.',
   },
+  backupFailed: {
+    ...WARNING,
+    summary: 'The last backup failed',
+    advice: 'Remove the cause; the next good backup clears this.',
+  },
+  backupOverdue: {
+    ...WARNING,
+    summary: 'A scheduled backup is overdue',
+    advice: 'Check that store backup --every is running, and read its log.',
+  },
   certificateExpiring: { ...WARNING, summary: 'A TLS certificate expires soon', advice: RENEW },
   balancerUnreachable: {
     ...WARNING,

@@ -120,6 +120,12 @@ function writeCluster(out: Exposition, replica: Replica): void {
   out.gauge('raftcached_members', 'Members of this shard.', members.length)
   const voters = members.filter(({ voter }) => voter)
   out.gauge('raftcached_voters', 'Voting members of this shard.', voters.length)
+  const backupAgeMs = replica.info.backup?.ageMs
+  out.gauge(
+    'raftcached_backup_age_seconds',
+    'Time since the last good backup began. Shard 0 only; absent before the first backup.',
+    backupAgeMs === undefined ? undefined : backupAgeMs / 1_000,
+  )
   if (raft.role !== 'leader') return
   const { lastIndex } = raft.log
   const behind = members.map(({ id: member, lastIndex: has }): Sample => {

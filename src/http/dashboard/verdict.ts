@@ -1,4 +1,5 @@
 /** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
+import { describeBackup } from '../../admin/backup-status.ts'
 import { listed } from '../../admin/format.ts'
 import { isDiskFull } from '../../admin/gauges.ts'
 import { isLoginRequired, migrationProgress, type Observation } from '../../admin/observation.ts'
@@ -14,7 +15,7 @@ import type { Problem } from '../../admin/problems.ts'
 import type { Verdict } from '../../page/snapshot.ts'
 
 export function verdictOf(observation: Observation): Verdict {
-  const { problems: all, differences } = overviewOf(observation)
+  const { problems: all, differences, backup } = overviewOf(observation)
   // The page asks for a login itself.
   const problems = all.filter(({ severity }) => severity !== 'info')
   const [worst] = problems
@@ -23,7 +24,10 @@ export function verdictOf(observation: Observation): Verdict {
     sentence: sentenceOf(problems, observation),
     margin: marginOf(observation),
     advice: worst?.advice ?? null,
-    details: [...problems, ...differences].map(({ text }) => text),
+    details: [
+      ...[...problems, ...differences].map(({ text }) => text),
+      ...(backup ? [describeBackup(backup)] : []),
+    ],
   }
 }
 

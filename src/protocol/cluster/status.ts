@@ -5,6 +5,7 @@
  * null for unknown values. Property names are part of the public JSON format.
  */
 
+import type { BackupStatus } from './backup-record.ts'
 import type { HealthCondition, Noted } from './conditions.ts'
 import type { HashRange } from './hash-ranges.ts'
 import { isBoolean, oneOf, optional, shaped } from './shape.ts'
@@ -33,6 +34,8 @@ export interface ClusterStatus {
   readonly stalledMs?: number
   /** Client ports for which `store up` found server data but started no server. */
   readonly unusedDataPorts?: readonly number[] | undefined
+  /** From the servers of shard 0, once a backup is recorded. */
+  readonly backup?: BackupStatus
   /** The responding server's ID; absent for load balancers and old versions. */
   readonly server?: string
   /** Conditions observed by the responding process; absent in old versions. */

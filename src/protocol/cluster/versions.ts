@@ -48,4 +48,6 @@ export const SINCE = {
   smallDatagrams: 11,
   /** Shard 0's log records which servers change shards. */
   placement: 11,
+  /** Shard 0's configuration records the results of backups. */
+  backupRecord: 11,
 } as const

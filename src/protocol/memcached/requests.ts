@@ -103,6 +103,8 @@ export type Request =
   /** Resharding: the target shard count, or `stop` to halt the migration in progress. */
   /** `plan` is the number from an earlier reply, or 0 to be told one. */
   | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
+  /** The result of a backup (backup-record.ts). */
+  | { readonly kind: 'recordBackup'; readonly words: readonly string[] }
   | { readonly kind: 'backup' }
   /** `config get cluster` (discovery.ts). */
   | { readonly kind: 'discovery'; readonly packet?: Packet }
@@ -192,6 +194,8 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'follow-ack':
     case 'unfollow':
       return parseFollow(words) ?? answer(FORMAT_ERROR)
+    case 'record-backup':
+      return { kind: 'recordBackup', words: words.slice(1) }
     case 'backup':
       return { kind: 'backup' }
     case 'quit':

@@ -15,6 +15,7 @@ type Kind =
   | 'itemSizeMax'
   | 'readMode'
   | 'eviction'
+  | 'recordBackup'
   | 'reshard'
   | 'moveServer'
 
@@ -58,6 +59,8 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
       return store.changeReadMode(request.mode)
     case 'eviction':
       return store.changeEviction(request.words)
+    case 'recordBackup':
+      return store.recordBackup(request.words)
     case 'moveServer':
       return store.moveServer(request.server, request.shard)
     case 'reshard':

@@ -56,6 +56,11 @@ export interface Config {
     readonly evict: readonly string[]
     readonly keep: readonly string[]
   }
+  /** The results of the latest backups (backup-record.ts); only in shard 0. */
+  readonly backup?: {
+    readonly good?: { readonly atMs: number; readonly everyMs: number }
+    readonly failed?: { readonly atMs: number; readonly why: string }
+  }
   /**
    * This group's shard index and hash ranges; absent if it owns all keys. Like the member list, it
    * takes effect when appended: the leader appends no later command for a key of another shard.

@@ -1,3 +1,4 @@
+import { type BackupResult, withResult } from '../../protocol/cluster/backup-record.ts'
 import {
   type EvictionLists,
   type EvictionSettings,
@@ -14,6 +15,9 @@ import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import type { Parts } from './parts.ts'
+
+/** How far a backup's time may be ahead of the leader's clock, as after a failover. */
+const BACKUP_AHEAD_MS_MAX = 60_000
 
 /** Whether a change is committed, and if not, why. */
 export interface Changed {
@@ -105,7 +109,7 @@ export class Admin {
     const version = Math.max(current.version + 1, Math.floor(clocks.unixMs))
     const eviction = { ...current, ...lists, version }
     const isCurrent = describeEviction(eviction) === describeEviction(current)
-    const tooOld = isCurrent ? null : this.#whyNoEviction()
+    const tooOld = isCurrent ? null : this.#whyUnsupported(SINCE.eviction)
     if (tooOld) return tooOld
     return this.#changeSetting({
       isCurrent,
@@ -121,7 +125,7 @@ export class Admin {
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     const applied = machine.config.eviction?.version ?? 0
     const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
-    return this.#whyNoEviction() ?? { isDone: applied >= version, why }
+    return this.#whyUnsupported(SINCE.eviction) ?? { isDone: applied >= version, why }
   }
 
   /**
@@ -134,12 +138,32 @@ export class Admin {
     return this.changeConfig({ ...config, eviction })
   }
 
-  #whyNoEviction(): Changed | null {
+  /** Records the result of a backup, unless a later one is recorded. Only shard 0 does that. */
+  recordBackup(result: BackupResult): Changed {
+    const { raft, clocks } = this.#parts
+    const { config } = raft
+    const latestMs = clocks.unixMs + BACKUP_AHEAD_MS_MAX
+    if (config.shard?.index) return { isDone: false, why: 'only shard 0 records backups' }
+    if (result.atMs > latestMs) return { isDone: false, why: "the backup's time is in the future" }
+    const backup = withResult(config.backup ?? {}, result, latestMs)
+    return (
+      this.#whyUnsupported(SINCE.backupRecord) ??
+      this.#changeSetting({
+        isCurrent: backup === null,
+        value: String(result.atMs),
+        next: backup ? { ...config, backup } : config,
+        logMessage: result.failure ? `a backup failed: ${result.failure}` : 'a backup succeeded',
+      })
+    )
+  }
+
+  /** @param protocol The version that added a feature. */
+  #whyUnsupported(protocol: number): Changed | null {
     const { raft, options } = this.#parts
-    if (configProtocol(raft.config) >= SINCE.eviction) return null
+    if (configProtocol(raft.config) >= protocol) return null
     // Otherwise a member has not reported its version yet, or the leader is about to record it.
     const isRefused = raft.config.members.some(
-      ({ id }) => (options.protocolOf?.(id) ?? PROTOCOL) < SINCE.eviction,
+      ({ id }) => (options.protocolOf?.(id) ?? PROTOCOL) < protocol,
     )
     return { isDone: false, isRefused, why: WHY_OLDER }
   }

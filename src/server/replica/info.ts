@@ -1,5 +1,6 @@
 /** A read-only view of a replica, for status reports and metrics. */
 import type { Durations } from '../../io/durations.ts'
+import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-map.ts'
@@ -32,6 +33,12 @@ export class ReplicaInfo {
 
   get readMode(): ReadMode {
     return this.#parts.raft.config.reads ?? 'quorum'
+  }
+
+  /** Undefined outside shard 0, and until a backup is recorded. */
+  get backup(): BackupStatus | undefined {
+    const { machine, clocks } = this.#parts
+    return machine.config.backup && backupStatusOf(machine.config.backup, clocks.unixMs)
   }
 
   get logSyncCount(): number {
@@ -84,6 +91,7 @@ export class ReplicaInfo {
     const { raft, members } = parts
     const cluster = parts.options.clusterId
     const { leaderId } = raft
+    const { backup } = this
     return {
       cluster,
       leader: leaderId,
@@ -97,6 +105,7 @@ export class ReplicaInfo {
           : { ...place, ...peerStatus(parts, id) }
       }),
       ...(raft.isSingleCopy ? { isSingle: true } : {}),
+      ...(backup && { backup }),
     }
   }
 }

@@ -8,6 +8,7 @@ import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
 import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { resultOfWords } from '../../protocol/cluster/backup-record.ts'
 import {
   isEvicting,
   listOfWords,
@@ -353,6 +354,15 @@ export class ClientGateway implements ClientStore {
     const { isDone, isRefused, why } = isList
       ? admin.changeEviction({ [name]: list })
       : admin.awaitEviction(Number(words[0]))
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
+  }
+
+  recordBackup(words: readonly string[]): string {
+    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
+    if (words.length === 0) return `done ${Math.floor(this.unixMs)}\r\nend\r\n`
+    const result = resultOfWords(words)
+    if (!result) return 'SERVER_ERROR expected TIME INTERVAL [FAILURE]\r\nend\r\n'
+    const { isDone, isRefused, why } = this.replica.admin.recordBackup(result)
     return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 

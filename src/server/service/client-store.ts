@@ -82,6 +82,8 @@ export interface ClientStore {
   changeReadMode(mode: string): string
   /** Replaces an eviction list, or reports whether a version of the settings has arrived. */
   changeEviction(words: readonly string[]): string
+  /** Records the result of a backup; without words, replies with the cluster's time. */
+  recordBackup(words: readonly string[]): string
   /** Reassigns a server of this shard to another shard. */
   moveServer(server: string, shard: number): string
   /** Reshards the cluster to the given number of shards. */

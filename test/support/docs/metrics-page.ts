@@ -50,11 +50,13 @@ ${metricTable(server, 'memcached_')}
 `
 }
 
-/** Scrapes a shard leader that holds an item, because only that exports every metric. */
+/** Scrapes a shard leader with an item and a backup, because only that exports every metric. */
 async function scrape(): Promise<{ server: string; balancer: string }> {
   const limits = { memoryBytes: 1_000_000, diskReserveBytes: DISK_RESERVE_BYTES }
   const cluster = new TwoShards({ limits })
   await cluster.settle()
+  const atMs = Math.floor(cluster.leaderOf(0)?.server?.gateway.unixMs ?? 0)
+  cluster.leaderOf(0)?.server?.gateway.recordBackup([String(atMs), '0'])
   await cluster.ask(`set ${keyOf(0, 'k')} 0 0 1\r\nv\r\n`)
   const gateway = cluster.leaderOf(0)?.server?.gateway
   if (!gateway) throw new Error('shard 0 has no leader')

@@ -226,6 +226,10 @@ export class ReplicaStore implements ClientStore {
     return `done ${words.join(' ')}\r\nend\r\n`
   }
 
+  recordBackup(words: readonly string[]): string {
+    return `done ${words.join(' ')}\r\nend\r\n`
+  }
+
   changeReadMode(mode: string): string {
     return `read mode ${mode}\r\nend\r\n`
   }
