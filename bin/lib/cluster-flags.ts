@@ -18,9 +18,11 @@ export interface ClusterFlags extends BalancersFlags, TlsFlags {
   readonly authFile?: string
 }
 
+/** @param onlyWith The attribute name of a flag without which the command contacts no cluster. */
 export function addClusterFlags(
   command: Command,
   serverHelp = 'query this server instead of a load balancer',
+  onlyWith?: string,
 ): Command {
   return addBalancersFlags(command, 5002, 'clients')
     .option('--server <host:port>', serverHelp, parseServer)
@@ -29,8 +31,11 @@ export function addClusterFlags(
     .option('--tls-ca <path>', "CA certificate that verifies the servers' certificates (PEM)")
     .option('--tls-cert <path>', 'client certificate, for servers that require one (PEM)')
     .option('--tls-key <path>', 'private key for --tls-cert')
-    .hook('preAction', () => warnAbout(command.opts().authFile))
-    .hook('preAction', () => defaultToStandalone(command))
+    .hook('preAction', async () => {
+      if (onlyWith !== undefined && !command.getOptionValue(onlyWith)) return
+      warnAbout(command.opts().authFile)
+      await defaultToStandalone(command)
+    })
 }
 
 /** A path names the Unix socket of `store serve -s`. */

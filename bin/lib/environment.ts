@@ -15,8 +15,11 @@ export const VERSION = MANIFEST.version
 
 const PREFIX = 'RAFTCACHED_'
 
-/** Flags without a variable: `--force` permits irreversible changes; the rest select actions. */
-const TYPED_ONLY = ['--force', '--version', '--put', '--val', '--get', '--role']
+/** Flags without a variable: the first two permit irreversible changes; the rest select actions. */
+const TYPED_ONLY = [
+  ...['--force', '--overwrite'],
+  ...['--version', '--put', '--val', '--get', '--role', '--live', '--key', '--dry-run'],
+]
 
 /** Groups of alternative flags, by attribute name. In a group, earlier ones override later ones. */
 const ALTERNATIVES = [

@@ -6,6 +6,7 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { isFile } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding, type Finding } from '../../src/server/inspect/finding.ts'
 import { checkItems, type FileReport, verify } from '../../src/server/inspect/verify.ts'
+import { INPUT_NAME, inputDisk, PIPE } from '../lib/backup-pipe.ts'
 import { io } from '../lib/io.ts'
 import { Progress, printing } from '../lib/output.ts'
 
@@ -25,8 +26,11 @@ This command is read-only. It works on a running server's directory, and on a co
 server may write a snapshot and compact its log meanwhile; if the files then do not match, run
 the command again or make a new copy.
 
-Example:
-  store verify ./data/srv-7001`,
+With - as the path, it verifies a backup on standard input.
+
+Examples:
+  store verify ./data/srv-7001
+  gunzip < backup.gz | store verify -`,
     )
     .action((path: string) => verifyPath(path))
 }
@@ -45,8 +49,17 @@ function verifyPath(path: string): Promise<void> {
       const text = 'kind' in line ? describeFinding(line) : `${line.path}: ${line.what}`
       out.line(printableMessage(text))
     }
-    const check = (await isFile(disk, path)) ? verifyItems : verifyServer
-    await check(disk, path, onLine)
+    const check = async (): Promise<string> => {
+      if (path !== PIPE) {
+        return ((await isFile(disk, path)) ? verifyItems : verifyServer)(disk, path, onLine)
+      }
+      return verifyItems(
+        inputDisk((byteCount) => progress.add(byteCount)),
+        INPUT_NAME,
+        onLine,
+      )
+    }
+    await check()
       .then((well) => out.line(`all is well${well}`))
       .finally(() => progress.clear())
   })
@@ -54,7 +67,11 @@ function verifyPath(path: string): Promise<void> {
 
 type OnLine = (line: FileReport | Finding) => void
 
-async function verifyItems(disk: Disk, path: string, onLine: OnLine): Promise<string> {
+async function verifyItems(
+  disk: Pick<Disk, 'list' | 'open'>,
+  path: string,
+  onLine: OnLine,
+): Promise<string> {
   if (!(await checkItems(disk, path, onLine))) throw new Error(`${path} is damaged`)
   return ''
 }

@@ -7,8 +7,6 @@
  *
  * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
@@ -22,9 +20,9 @@ import {
   readKeystoreHeader,
   wallTimeOf,
 } from '../../../src/server/keystore/keystore-file.ts'
-import { SIGNAL_EXIT, takeBackup } from '../../lib/backup.ts'
+import { takeBackup } from '../../lib/backup.ts'
 import { printing } from '../../lib/output.ts'
-import { onStopSignal } from '../../lib/signals.ts'
+import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { cantWrite, FileError, UsageError } from '../outcome.ts'
 import { itemLine } from './item-line.ts'
 
@@ -68,13 +66,8 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
 }
 
 /** Writes the lines to standard output, respecting backpressure. */
-export async function exportToOutput(cluster: Cluster): Promise<Exported> {
-  const directory = mkdtempSync(join(tmpdir(), 'raftcached-export-'))
-  const remove = () => rmSync(directory, { recursive: true, force: true })
-  // The process also exits when its output is closed.
-  process.once('exit', remove)
-  const signals = onStopSignal((signal) => process.exit(SIGNAL_EXIT[signal]))
-  try {
+export function exportToOutput(cluster: Cluster): Promise<Exported> {
+  return withTemporaryDirectory('export', async (directory) => {
     const backupPath = join(directory, 'backup')
     await takeBackup(cluster, backupPath)
     let exported: Exported | null = null
@@ -87,11 +80,7 @@ export async function exportToOutput(cluster: Cluster): Promise<Exported> {
     })
     if (!exported) throw new FileError('standard output was closed before all items were written')
     return exported
-  } finally {
-    signals.cancel()
-    process.off('exit', remove)
-    remove()
-  }
+  })
 }
 
 async function writeLines(io: Io, backupPath: string, path: string): Promise<Exported> {

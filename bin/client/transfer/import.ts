@@ -2,10 +2,7 @@
  * `client import`: stores the items of a file concurrently. The file has one item per line
  * (item-line.ts), or multi-line objects, or one array; "line" below then means an object.
  *
- * Lines with the same key take effect in file order. While the cluster has no leader, a `set` is
- * retried for RETRY_MS, which is safe because it is idempotent. But an attempt with an unknown
- * outcome may still take effect at any later time, so the same run stores no later line with that
- * key.
+ * Lines with the same key take effect in file order (sender.ts).
  *
  * A signal, error or kill may stop the import at any line. A checkpoint, written at the start,
  * every CHECKPOINT_MS and at the end, records the last line up to which everything is stored. The
@@ -14,8 +11,7 @@
 import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Client } from '../../../src/client/api.ts'
-import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import { asError, type DiskFile, type Io, sleep, type Timer } from '../../../src/io/io.ts'
+import type { DiskFile, Io } from '../../../src/io/io.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
 import { textOf } from '../reply.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
@@ -28,21 +24,12 @@ import {
   readLines,
   readObjects,
 } from './line-reader.ts'
+import { IN_FLIGHT_MAX, Sender } from './sender.ts'
 import { asUtf8 } from './utf16-file.ts'
 
 type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
 
-const IN_FLIGHT_MAX = 256
-const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 const CHECKPOINT_MS = 250
-const RETRY_MS = 30_000
-const RETRY_PAUSE_MS = 200
-/** How long an interrupted import waits for outstanding replies. */
-const DRAIN_MS = 1_000
-/** The maximum number of lines resent after an attempt with an unknown outcome. */
-const IN_DOUBT_MAX = 100_000
-/** Errors that a retry may resolve. */
-const TRANSIENT: readonly ErrorCode[] = ['unknown', 'timeout', 'notStored', 'unreachable']
 
 export interface ImportTask {
   readonly client: Client
@@ -121,46 +108,25 @@ class Import {
   #durable: Checkpoint
   /** Pending lines in file order. The first is never done: completed leading lines are removed. */
   readonly #pending: PendingLine[] = []
-  readonly #keysInFlight = new Set<string>()
-  /** Keys resent after an attempt with an unknown outcome, with the positions of their lines. */
-  readonly #inDoubt = new Map<string, string>()
-  #bytesInFlight = 0
+  readonly #sender: Sender
   #hasWarnedOfZone = false
-  #failure: Error | null = null
-  /** Aborted when the import stops waiting for replies. */
-  readonly #abandon = new AbortController()
   #savedMs: number
-  /** Resolves the promise of `#change` when a reply, a failure or a signal arrives. */
-  #wake: () => void = () => {}
 
   constructor(task: ImportTask, file: CheckpointFile, from: Checkpoint) {
     this.#task = task
     this.#file = file
     this.#durable = from
+    this.#sender = new Sender(task)
     this.#savedMs = task.io.clock.monotonicMs()
   }
 
   async run(file: ReadFile, layout: Layout): Promise<Imported> {
-    const { signal, io } = this.#task
-    const timers: Timer[] = []
-    const interrupt = () => {
-      timers.push(io.timers.after(DRAIN_MS, () => this.#abandon.abort()))
-      this.#wake()
-    }
-    signal.addEventListener('abort', interrupt)
-    try {
-      await this.#sendAll(file, layout)
-    } catch (error) {
-      if (!(error instanceof InterruptedError)) this.#fail(error)
-    }
     // Write the checkpoint only after all replies have arrived.
-    while (this.#keysInFlight.size > 0) await this.#change()
-    signal.removeEventListener('abort', interrupt)
-    for (const timer of timers) timer.cancel()
-    const isWhole = !this.#isEnding
+    const failure = await this.#sender.run(() => this.#sendAll(file, layout))
+    const isWhole = !this.#sender.isEnding
     if (isWhole) await this.#file.remove()
     else await this.#file.write(this.#durable)
-    if (this.#failure) throw this.#failure
+    if (failure) throw failure
     return { ...this.#durable, isWhole }
   }
 
@@ -177,8 +143,8 @@ class Import {
       crc = crc32(line.raw, crc)
       const where = `line ${line.number}${lineEnds === undefined ? '' : `, item ${number}`}`
       const pending = this.#read(line, where, crc)
-      while (!this.#hasRoomFor(pending) && !this.#isEnding) await this.#change()
-      if (this.#isEnding) return
+      while (!this.#hasRoomFor(pending) && !this.#sender.isEnding) await this.#sender.change()
+      if (this.#sender.isEnding) return
       this.#pending.push(pending)
       if (pending.item) void this.#send(pending.item, pending)
       else this.#finish(pending)
@@ -225,67 +191,15 @@ class Import {
   }
 
   #hasRoomFor({ item }: PendingLine): boolean {
-    if (this.#pending.length >= IN_FLIGHT_MAX) return false
-    if (!item) return true
-    if (this.#keysInFlight.has(item.key)) return false // the earlier line with this key comes first
-    const isAlone = this.#bytesInFlight === 0
-    return isAlone || this.#bytesInFlight + item.value.length <= IN_FLIGHT_BYTES_MAX
+    return this.#pending.length < IN_FLIGHT_MAX && (!item || this.#sender.hasRoomFor(item))
   }
 
-  /** Stores an item and marks its line as done. Also resolves if the item fails or is abandoned. */
-  async #send(item: TransferItem, pending: PendingLine): Promise<void> {
-    this.#keysInFlight.add(item.key)
-    this.#bytesInFlight += item.value.length
-    try {
-      this.#assertInOrder(item)
-      await this.#store(item, pending.where)
+  /** Stores an item and marks its line as done. */
+  #send(item: TransferItem, pending: PendingLine): Promise<void> {
+    return this.#sender.send(item, pending.where, async (options) => {
+      await this.#task.client.set(item.key, item.value, options)
       this.#finish(pending)
-    } catch (error) {
-      // An abandoned write is not a failure: the resumed import stores this line again.
-      if (!this.#abandon.signal.aborted) {
-        this.#fail(atLine(this.#task.path, pending.where, error))
-      }
-    }
-    this.#keysInFlight.delete(item.key)
-    this.#bytesInFlight -= item.value.length
-    this.#wake()
-  }
-
-  /** @throws StoreError if an earlier line with this key may still take effect after this one. */
-  #assertInOrder({ key }: TransferItem): void {
-    const where = this.#inDoubt.get(key)
-    const isFull = this.#inDoubt.size >= IN_DOUBT_MAX
-    if (where === undefined && !isFull) return
-    const what =
-      where === undefined
-        ? `${IN_DOUBT_MAX} lines were sent again`
-        : `${where} has the same key and was sent again`
-    const why = 'after an attempt with an unknown outcome, which may still take effect'
-    const advice = 'when store status shows no unresponsive server, run the same command to resume'
-    throw new StoreError('unknown', `not set: ${what} ${why}: ${advice}`)
-  }
-
-  async #store(item: TransferItem, where: string): Promise<void> {
-    const { client, io, timeoutMs } = this.#task
-    const { key, value, flags, expiresAtMs } = item
-    const untilMs = io.clock.monotonicMs() + RETRY_MS
-    for (;;) {
-      try {
-        await client.set(key, value, {
-          flags,
-          signal: this.#abandon.signal,
-          ...(expiresAtMs === 0 ? {} : { expiresAt: new Date(expiresAtMs) }),
-          ...(timeoutMs === undefined ? {} : { timeoutMs }),
-        })
-        return
-      } catch (error) {
-        const isTransient = error instanceof StoreError && TRANSIENT.includes(error.code)
-        const isOver = !isTransient || this.#isEnding || io.clock.monotonicMs() > untilMs
-        if (isOver) throw this.#inDoubt.has(key) ? asUnknown(error) : error
-        if (!error.definite) this.#inDoubt.set(key, where)
-        await sleep(io.timers, RETRY_PAUSE_MS)
-      }
-    }
+    })
   }
 
   #finish(pending: PendingLine): void {
@@ -305,38 +219,10 @@ class Import {
     }
   }
 
-  get #isEnding(): boolean {
-    return this.#failure !== null || this.#task.signal.aborted
-  }
-
-  #fail(error: unknown): void {
-    this.#failure ??= asError(error)
-    this.#wake()
-  }
-
-  /** Waits until something changes. */
-  #change(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve
-    })
-  }
-
   async #maybeSave(): Promise<void> {
     const nowMs = this.#task.io.clock.monotonicMs()
     if (nowMs - this.#savedMs < CHECKPOINT_MS) return
     this.#savedMs = nowMs
     await this.#file.write(this.#durable)
   }
-}
-
-/** Turns a definite error into `unknown`, because an earlier attempt may have taken effect. */
-function asUnknown(error: unknown): unknown {
-  if (!(error instanceof StoreError && error.definite)) return error
-  return new StoreError('unknown', `${error.message}; an earlier attempt may have taken effect`)
-}
-
-function atLine(path: string, where: string, error: unknown): Error {
-  const message = `${path}: ${where}: ${explain(error)}`
-  if (error instanceof StoreError) return new StoreError(error.code, message, error.definite)
-  return new Error(message)
 }

@@ -266,7 +266,7 @@ class Verifier {
  * @returns null if the file is missing or corrupt; corruption is reported to `onLine`.
  */
 export async function checkItems(
-  disk: Disk,
+  disk: Pick<Disk, 'list' | 'open'>,
   path: string,
   onLine: (line: FileReport | Finding) => void,
 ): Promise<KeystoreHeader | null> {

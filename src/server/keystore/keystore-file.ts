@@ -24,6 +24,7 @@ import { checkedLine, crcHex, readCheckedLine } from '../../protocol/checked-lin
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   GROUP_COMMANDS_MAX,
+  ITEM_SIZE_BOUNDS,
   KEY_BYTES_MAX,
   keyWord,
   needsBase64,
@@ -49,6 +50,10 @@ const LONG_VALUE_BYTES = 4 * 1024
 const FRAMING_BYTES = 80
 /** The longest first line of an item: a key and the numbers after it. */
 const LINE_BYTES_MAX = KEY_BYTES_MAX + FRAMING_BYTES
+/** A session is stored from one string, and V8 allows no longer one. */
+const SESSION_BYTES_MAX = 2 ** 29
+/** How the output of programs that backups are piped through begins, as latin1 text. */
+const WRAPPERS = { gzip: '\x1f\x8b\x08', zstd: '(\xb5/\xfd', xz: '\xfd7zXZ', age: 'age-encryption' }
 const LF = 10
 const CR = 13
 const BLANK = 32
@@ -280,6 +285,7 @@ async function withReader<T>(
 class Reader {
   readonly #file: DiskFile
   readonly #path: string
+  /** Infinity for a stream. */
   readonly #size: number
   /** File offset of the next read. */
   #offset = 0
@@ -300,6 +306,8 @@ class Reader {
   }
 
   async readHeader(): Promise<{ header: KeystoreHeader; count: number }> {
+    await this.#readMore()
+    this.#assertUnwrapped()
     const text = readCheckedLine((await this.#readLine()).toString('utf8'))
     const match = /^keystore ([123]) (\S+) (\d[\d ]*) (\{.*)$/.exec(text ?? '')
     if (!match) throw this.#corrupt('first line damaged')
@@ -329,15 +337,25 @@ class Reader {
     const end = lastLine(this.#crc) // further reads change the checksum
     if ((await this.#readLine()).toString('latin1') !== end)
       throw this.#corrupt('checksum mismatch')
-    this.#assertEnd()
+    await this.#assertEnd()
+  }
+
+  #assertUnwrapped(): void {
+    for (const [program, magic] of Object.entries(WRAPPERS)) {
+      if (this.#chunk.toString('latin1', 0, magic.length) !== magic) continue
+      const what = `it is the output of ${program}: pipe it through ${program} -d first`
+      throw new KeystoreCorruptError(`${this.#path}: ${what}`)
+    }
   }
 
   /** Rejects trailing bytes: the file is written as a whole, so they indicate corruption. */
-  #assertEnd(): void {
+  async #assertEnd(): Promise<void> {
     const end = this.#offset - this.#chunk.length + this.#at
     const more = this.#size - end
     if (more <= 0) return
-    const bytes = more === 1 ? '1 byte' : `${more} bytes`
+    const isStream = more === Number.POSITIVE_INFINITY
+    if (isStream && end === this.#offset && (await this.#file.read(end, 1)).length === 0) return
+    const bytes = isStream ? 'data' : more === 1 ? '1 byte' : `${more} bytes`
     throw new KeystoreCorruptError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 
@@ -363,7 +381,11 @@ class Reader {
     }
     const keyLength = keyEnd - start
     const end = valueStart + valueBytes + 2
-    const isWithinFile = this.#offset - chunk.length + end <= this.#size
+    // A corrupt length must not make the reader buffer the rest of a stream.
+    const isWithinFile =
+      this.#size === Number.POSITIVE_INFINITY
+        ? valueBytes <= (marks === SESSION ? SESSION_BYTES_MAX : ITEM_SIZE_BOUNDS.max)
+        : this.#offset - chunk.length + end <= this.#size
     const isKey = keyLength > 0 && keyLength <= KEY_BYTES_MAX
     if (!isKey || marks > MARKS_MAX || !isWithinFile) {
       throw this.#corrupt('damaged item')

@@ -52,7 +52,19 @@ test('every flag names its variable, except command-line-only flags', () => {
     commands.flatMap(({ options }) => options),
   )
   const without = flags.filter(({ envVar }) => envVar === undefined).map(({ long }) => long)
-  expect(new Set(without)).toEqual(new Set(['--force', '--role', '--put', '--val', '--get']))
+  expect(new Set(without)).toEqual(
+    new Set([
+      '--force',
+      '--role',
+      '--put',
+      '--val',
+      '--get',
+      '--overwrite',
+      '--live',
+      '--key',
+      '--dry-run',
+    ]),
+  )
   const status = store.commands.find((command) => command.name() === 'status')
   const text = status ? helpOf(status).replace(/\s+/g, ' ') : ''
   expect(text).toContain('(default: 5002, env: RAFTCACHED_LBPORT)')

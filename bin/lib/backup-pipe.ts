@@ -1,0 +1,95 @@
+/**
+ * Backups on standard input and output.
+ *
+ * A backup begins with its item count and ends with a checksum of all preceding bytes, so a reader
+ * detects a truncated stream just as it detects a truncated file.
+ */
+import { createReadStream, fstatSync, fsyncSync, writeFileSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { asError, type Disk, type DiskFile } from '../../src/io/io.ts'
+import { cantWrite } from '../client/outcome.ts'
+import { withTemporaryDirectory } from './temporary-directory.ts'
+
+/** The path that means standard input or output. */
+export const PIPE = '-'
+export const INPUT_NAME = 'standard input'
+
+const STDOUT_FD = 1
+const CHUNK_BYTES = 256 * 1024
+
+/** Resolves once standard output has accepted the whole file. */
+export async function copyToOutput(path: string): Promise<void> {
+  // For a regular file, process.stdout would ignore a partial write on a full disk.
+  const isFile = fstatSync(STDOUT_FD).isFile()
+  const write = async (chunk: Buffer): Promise<void> => {
+    if (isFile) return writeFileSync(STDOUT_FD, chunk)
+    await new Promise<void>((resolve, reject) => {
+      process.stdout.write(chunk, (error) => (error ? reject(error) : resolve()))
+    })
+  }
+  const sync = async (): Promise<void> => fsyncSync(STDOUT_FD)
+  for await (const chunk of createReadStream(path, { highWaterMark: CHUNK_BYTES })) {
+    await write(chunk).catch(cantWrite('standard output'))
+  }
+  if (isFile) await sync().catch(cantWrite('standard output'))
+}
+
+/** @throws Error if standard input is a terminal, or empty. */
+async function* inputChunks(): AsyncGenerator<Buffer> {
+  if (process.stdin.isTTY) {
+    throw new Error(`${INPUT_NAME} is a terminal: pipe a backup into this command, or name a file`)
+  }
+  let isEmpty = true
+  for await (const chunk of process.stdin) {
+    isEmpty = false
+    yield chunk
+  }
+  if (isEmpty) throw new Error(`${INPUT_NAME} is empty: check the command that writes the backup`)
+}
+
+/** A disk with one file, INPUT_NAME, which can be read once, from start to end. */
+export function inputDisk(
+  onRead: (byteCount: number) => void,
+  chunks: AsyncGenerator<Buffer> = inputChunks(),
+): Pick<Disk, 'list' | 'open'> {
+  let rest: Buffer = Buffer.alloc(0)
+  const refuse = (): Promise<never> => Promise.reject(new Error(`${INPUT_NAME} is read-only`))
+  const file: DiskFile = {
+    async read(_offset, length) {
+      const parts = [rest]
+      for (let have = rest.length; have < length; ) {
+        const next = await chunks.next()
+        if (next.done) break
+        parts.push(next.value)
+        have += next.value.length
+        onRead(next.value.length)
+      }
+      const bytes = Buffer.concat(parts)
+      rest = bytes.subarray(length)
+      return bytes.subarray(0, length)
+    },
+    size: async () => Number.POSITIVE_INFINITY,
+    close: async () => void (await chunks.return(undefined)),
+    write: refuse,
+    datasync: refuse,
+  }
+  return { list: async () => [INPUT_NAME], open: async () => file }
+}
+
+/** Calls `use` with a path that can be read repeatedly: for PIPE, a copy of standard input. */
+export function withBackupFile<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
+  if (path !== PIPE) return use(path)
+  return withTemporaryDirectory('restore', async (directory) => {
+    const copy = join(directory, 'backup')
+    await writeFile(copy, inputChunks()).catch((error) => {
+      if (error.syscall !== 'write') throw error
+      throw new Error(`${copy} can't be written (${error.code}): set TMPDIR to a larger disk`)
+    })
+    return use(copy).catch((thrown) => {
+      const error = asError(thrown)
+      error.message = error.message.replaceAll(copy, INPUT_NAME)
+      throw error
+    })
+  })
+}

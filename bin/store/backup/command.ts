@@ -1,0 +1,192 @@
+/** `store backup`: writes all items of a running cluster to a file, a pipe or a directory. */
+
+import { basename, dirname, join } from 'node:path'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import type { Cluster } from '../../../src/admin/cluster.ts'
+import { explain } from '../../../src/admin/explain.ts'
+import { describeSpan } from '../../../src/admin/format.ts'
+import { recordBackup } from '../../../src/admin/record-backup.ts'
+import { addressText } from '../../../src/io/io.ts'
+import { printableMessage } from '../../../src/protocol/printable.ts'
+import { cantWrite } from '../../client/outcome.ts'
+import { type Backup, takeBackup } from '../../lib/backup.ts'
+import { copyToOutput, PIPE } from '../../lib/backup-pipe.ts'
+import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
+import { parseCount } from '../../lib/flags.ts'
+import { io } from '../../lib/io.ts'
+import { printProgress } from '../../lib/output.ts'
+import { exit, onStopSignal } from '../../lib/signals.ts'
+import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
+import { BackupDirectory } from './directory.ts'
+import { runSchedule } from './schedule.ts'
+
+interface BackupFlags extends ClusterFlags {
+  readonly force?: boolean
+  readonly to?: string
+  readonly every?: number
+  readonly keep?: number
+}
+
+export function register(program: Command): void {
+  const option = (flags: string, help: string): Option =>
+    new Option(flags, help).env(`RAFTCACHED_BACKUP_${/\w+/.exec(flags)?.[0].toUpperCase()}`)
+  addClusterFlags(program.command('backup [file]'), 'take the backup from this server')
+    .description('write a snapshot of all items in a running cluster to a file')
+    .option('--force', 'overwrite an existing file')
+    .addOption(option('--to <dir>', 'write a file named after the cluster and the time here'))
+    .addOption(
+      option(
+        '--every <interval>',
+        'with --to: keep running, and repeat at this interval',
+      ).argParser(parseInterval),
+    )
+    .addOption(
+      option('--keep <count>', 'with --to: keep only this many backups (default: all)').argParser(
+        parseCount,
+      ),
+    )
+    .addHelpText(
+      'after',
+      `
+The backup contains every write acknowledged before it began, and the cluster stays available.
+It is read from a follower if possible, and verified before the file gets its final name.
+With - as the file, it is verified in $TMPDIR and then written to standard output.
+
+--keep deletes only this cluster's backups, and only after a new one is verified. store status
+shows the age of the last good backup, and whether one with --to has failed since.
+
+Examples:
+  store backup ./backup-$(date +%F)
+  store backup - | gzip > backup.gz
+  store backup --to /var/backups/raftcached --every 1h --keep 24`,
+    )
+    .action(async (path: string | undefined, flags: BackupFlags, command: Command) => {
+      const typed = ['to', 'every', 'keep'].find((name) => {
+        return command.getOptionValueSource(name) === 'cli'
+      })
+      if (path !== undefined && typed) {
+        throw new Error(`--${typed} does not work with a file: name only a directory, with --to`)
+      }
+      const cluster = await clusterOf(io, flags)
+      if (path === PIPE) return backUpToOutput(cluster)
+      if (path !== undefined) return backUpToFile(cluster, path, flags.force === true)
+      if (!flags.to) throw new Error('name a file, - for standard output, or --to DIR')
+      if (flags.every === undefined) return backUpToDirectory(cluster, flags.to, flags)
+      return backUpOnSchedule(flags.to, flags.every, flags)
+    })
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+}
+const INTERVAL_MS_MAX = 7 * 86_400_000
+
+function parseInterval(text: string): number {
+  const [, count, unit = ''] = /^(\d+(?:\.\d+)?) ?(s|m|min|h|d)$/.exec(text.trim()) ?? []
+  const ms = Math.round(Number(count) * (UNIT_MS[unit.charAt(0)] ?? 0))
+  if (ms >= 1_000 && ms <= INTERVAL_MS_MAX) return ms
+  throw new InvalidArgumentError('an interval is like 30m, 1h or 1d, from 1s to 7d.')
+}
+
+async function backUpToFile(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
+  const names = await io.disk.list(dirname(path)).catch(cantWrite(path))
+  const isThere = names.includes(basename(path))
+  if (isThere && !isForced) throw new Error(`${path} is there already: add --force to replace it`)
+  const startMs = io.clock.monotonicMs()
+  process.stdout.write(describe(await takeBackup(cluster, path)))
+  await record(cluster, startMs)
+}
+
+/** Writes nothing until the backup is complete and verified. */
+async function backUpToOutput(cluster: Cluster): Promise<void> {
+  if (process.stdout.isTTY) {
+    throw new Error('standard output is a terminal, and a backup is binary: pipe or redirect it')
+  }
+  const startMs = io.clock.monotonicMs()
+  await withTemporaryDirectory('backup', async (directory) => {
+    const path = join(directory, 'backup')
+    const backup = await takeBackup(cluster, path)
+    await copyToOutput(path)
+    process.stderr.write(describe(backup))
+  })
+  await record(cluster, startMs)
+}
+
+/** Nobody may be watching, so a failure is recorded in the cluster too. */
+async function backUpToDirectory(
+  cluster: Cluster,
+  to: string,
+  { every: everyMs = 0, keep = Number.POSITIVE_INFINITY }: BackupFlags,
+  take = takeBackup,
+): Promise<void> {
+  const startMs = io.clock.monotonicMs()
+  const directory = await BackupDirectory.open(cluster, to).catch(recordFailure)
+  const { path, backup, deleted } = await directory.add(keep, take).catch(recordFailure)
+  const lines = [`${path}: ${sizeOf(backup)}`, ...deleted.map((each) => `${each}: deleted`)]
+  for (const line of lines) process.stdout.write(`${printableMessage(line)}\n`)
+  await record(cluster, startMs, everyMs)
+
+  async function recordFailure(error: unknown): Promise<never> {
+    // If the cluster cannot be told, that is usually why the backup failed.
+    await recordBackup(cluster, startMs, { everyMs, failure: explain(error) }).catch(() => {})
+    throw error
+  }
+}
+
+function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Promise<never> {
+  // `takeBackup` handles signals itself, to remove its unfinished files.
+  let isTaking = false
+  onStopSignal(() => isTaking || exit(0))
+  const take: typeof takeBackup = (cluster, path) => {
+    isTaking = true
+    return takeBackup(cluster, path).finally(() => {
+      isTaking = false
+    })
+  }
+  // The password and certificates are read each time, because they may have been replaced.
+  const connect = (): Promise<Cluster> => clusterOf(io, flags)
+  return runSchedule(io, {
+    everyMs,
+    newestMs: () =>
+      connect()
+        .then(async (cluster) => (await BackupDirectory.open(cluster, to)).newestMs())
+        .catch(() => null),
+    async backUp() {
+      try {
+        await backUpToDirectory(await connect(), to, flags, take)
+        return true
+      } catch (error) {
+        printProgress(`store backup: ${explain(error)}`)
+        return false
+      }
+    },
+    onWait: (waitMs) => process.stdout.write(`next backup in ${describeSpan(waitMs)}\n`),
+  })
+}
+
+/** The backup is good even if this fails. */
+function record(cluster: Cluster, startMs: number, everyMs = 0): Promise<void> {
+  return recordBackup(cluster, startMs, { everyMs, failure: '' }).catch((error) => {
+    printProgress(
+      `store backup: the backup is good, but status will not show it: ${explain(error)}`,
+    )
+  })
+}
+
+function sizeOf({ itemCount, bytes }: Backup): string {
+  return `${itemCount} item${itemCount === 1 ? '' : 's'}, ${bytes} bytes`
+}
+
+function describe(backup: Backup): string {
+  const { parts } = backup
+  const sources = parts.map(({ from, header }, at) => {
+    const source = `server ${addressText(from)}, as of entry ${header.index}`
+    return parts.length === 1
+      ? `${source}, `
+      : `shard ${header.config.shard?.index ?? at}: ${source}\n`
+  })
+  return `${sources.join('')}${sizeOf(backup)}\n`
+}

@@ -1,0 +1,39 @@
+/** Decides when `store backup --every` runs. */
+import { type Io, sleep } from '../../../src/io/io.ts'
+
+/** The wait after a failure. It doubles with each further one, up to the interval. */
+const RETRY_MS = 10_000
+
+export interface Schedule {
+  readonly everyMs: number
+  /** When the newest existing backup began, as Unix milliseconds; null if that is not known. */
+  readonly newestMs: () => Promise<number | null>
+  /** Resolves with whether the backup succeeded. */
+  readonly backUp: () => Promise<boolean>
+  readonly onWait: (waitMs: number) => void
+}
+
+/** Runs until the process exits. Backups never overlap: a late one delays the next. */
+export async function runSchedule(
+  { clock, timers }: Pick<Io, 'clock' | 'timers'>,
+  { everyMs, newestMs, backUp, onWait }: Schedule,
+): Promise<never> {
+  const wait = async (waitMs: number): Promise<void> => {
+    if (waitMs <= 0) return
+    onWait(waitMs)
+    await sleep(timers, waitMs)
+  }
+  // Without this wait, a process that keeps restarting would soon replace all older backups.
+  const lastMs = await newestMs()
+  if (lastMs !== null) await wait(Math.min(everyMs, lastMs + everyMs - clock.wallMs()))
+  for (let retryMs = RETRY_MS; ; ) {
+    const startMs = clock.monotonicMs()
+    if (await backUp()) {
+      retryMs = RETRY_MS
+      await wait(startMs + everyMs - clock.monotonicMs())
+    } else {
+      await wait(Math.min(retryMs, everyMs))
+      retryMs = Math.min(2 * retryMs, everyMs)
+    }
+  }
+}

@@ -1,0 +1,158 @@
+/** `store restore`: creates data directories from a backup, or copies it into a running cluster. */
+
+import { resolve } from 'node:path'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-map.ts'
+import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
+import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
+import { withBackupFile } from '../../lib/backup-pipe.ts'
+import { addClusterFlags } from '../../lib/cluster-flags.ts'
+import { commandLineOf, quoted } from '../../lib/command-line.ts'
+import { explainData } from '../../lib/data-errors.ts'
+import { io } from '../../lib/io.ts'
+import { advertised } from '../../lib/service.ts'
+import { type AddressFlags, addAddressFlags } from '../../lib/service-flags.ts'
+import { type LiveFlags, runLiveRestore } from './live-command.ts'
+
+interface RestoreFlags extends AddressFlags, LiveFlags {
+  readonly data?: readonly string[]
+  readonly live?: boolean
+}
+
+/** The options that only one of the two modes uses, by attribute name. */
+const LIVE_ONLY = ['key', 'prefix', 'overwrite', 'dryRun', 'server', 'lb', 'lbip', 'lbport']
+const OFFLINE_ONLY = ['data', 'cip', 'cport', 'sip', 'sport', 'advertiseCip', 'advertiseSip']
+
+export function register(program: Command): void {
+  const command = program
+    .command('restore <file>')
+    .description('create a new cluster from a backup, or copy its items into a running one')
+    .option(
+      '--data <dir>',
+      'data directory to create, which must be empty or absent; repeat once per shard',
+      collect,
+    )
+  addAddressFlags(command)
+    .option('--live', 'copy items into a running cluster, leaving existing keys alone')
+    .option('--key <key>', 'with --live: restore only this key; can be repeated', collect)
+    .addOption(
+      new Option('--prefix <text>', 'with --live: restore only this key prefix; can be repeated')
+        .argParser(collect)
+        .env('RAFTCACHED_RESTORE_PREFIX'),
+    )
+    .option('--overwrite', 'with --live: also replace existing keys')
+    .option('--dry-run', 'with --live: list the changes without making them')
+  addClusterFlags(command, 'with --live: use this server, not a load balancer', 'live')
+    .addHelpText(
+      'after',
+      `
+The file may be - for standard input, which is copied to $TMPDIR. It is verified before anything
+is changed. Items keep their flags and expiry times.
+
+With --data, pass the addresses that store addsrv will use; if they differ, those of store addsrv
+apply. Then start a load balancer with an empty directory, this server, and more servers with
+empty directories. Writes are accepted once there are two servers.
+
+For a sharded cluster, pass --data once per shard. This creates the first server of each shard,
+on consecutive ports. The backup may come from any number of shards.
+
+Examples:
+  store restore ./backup-2026-01-31 --data ./restored/srv-7001
+  store restore ./backup-2026-01-31 --data ./restored/srv-7001 --data ./restored/srv-7002
+  store restore ./backup-2026-01-31 --live --key user:42
+  gunzip < backup.gz | store restore - --live --prefix user: --overwrite --dry-run`,
+    )
+    .action((path: string, flags: RestoreFlags) => {
+      assertOneMode(command, flags.live === true)
+      return flags.live ? runLiveRestore(path, flags) : restoreOffline(path, flags)
+    })
+}
+
+/** An empty prefix, as from an unset shell variable, would select every key. */
+function collect(text: string, before: readonly string[] = []): string[] {
+  if (text === '') throw new InvalidArgumentError('it must not be empty.')
+  return [...before, text]
+}
+
+/** Rejects typed flags of the other mode. Variables may be meant for another command. */
+function assertOneMode(command: Command, isLive: boolean): void {
+  const stray = command.options.find((option) => {
+    const name = option.attributeName()
+    const isOfOtherMode = (isLive ? OFFLINE_ONLY : LIVE_ONLY).includes(name)
+    return isOfOtherMode && command.getOptionValueSource(name) === 'cli'
+  })
+  if (!stray) return
+  throw new Error(
+    isLive
+      ? `${stray.long} is for a new cluster, and --live for a running one: choose one`
+      : `${stray.long} is for a restore into a running cluster: add --live`,
+  )
+}
+
+async function restoreOffline(named: string, flags: RestoreFlags): Promise<void> {
+  const { cip, cport, sip, sport, data } = flags
+  if (!data)
+    throw new Error('add --data DIR to create a new cluster, or --live to use a running one')
+  const address = {
+    cport,
+    sport,
+    cip: advertised('cip', cip, flags.advertiseCip),
+    sip: advertised('sip', sip, flags.advertiseSip),
+  }
+  await withBackupFile(named, (path) => restoreFrom(path, data, address)).catch((error) => {
+    throw data.reduce((known, directory) => explainData(directory, known), error)
+  })
+}
+
+/**
+ * @param directories One for each shard of the new cluster.
+ * @param address The first server's address; the others get consecutive ports.
+ */
+async function restoreFrom(
+  path: string,
+  directories: readonly string[],
+  address: Omit<ServerAddress, 'id'>,
+): Promise<void> {
+  if (new Set(directories.map((each) => resolve(each))).size < directories.length) {
+    throw new Error('--data names a directory twice: each shard needs one of its own')
+  }
+  if (directories.length > SHARDS_MAX) throw new Error(`a cluster has at most ${SHARDS_MAX} shards`)
+  const homes = directories.map((directory, at) => {
+    const { cport, sport } = address
+    return { directory, address: { ...address, cport: cport + at, sport: sport + at } }
+  })
+  const restored = await restoreBackup(io, path, homes)
+  const { clusterId, servers, from, part, index, timeMs } = restored
+  const asOf = `as of entry ${index} of cluster ${from}, ${new Date(timeMs).toISOString()}`
+  const starts = homes.map(({ directory, address: { cport, sport } }) => {
+    const data = quoted(resolve(directory))
+    return `  ${commandLineOf('store')} addsrv --data ${data} --cport ${cport} --sport ${sport}`
+  })
+  const [first] = servers
+  const lines =
+    servers.length === 1
+      ? [
+          `server ${first?.serverId} of the new cluster ${clusterId}: ${first?.itemCount} items, ${asOf}`,
+          '',
+          'Start a load balancer with fresh data, then this server with:',
+          ...starts,
+          'and others with empty directories: writes are accepted once there are two servers.',
+        ]
+      : [
+          `the new cluster ${clusterId} has ${servers.length} shards, ${asOf}`,
+          ...servers.map(({ serverId, itemCount }, shard) => {
+            return `shard ${shard}: server ${serverId}, ${itemCount} items`
+          }),
+          '',
+          'Start a load balancer with fresh data, then all of these servers:',
+          ...starts,
+          'and others with empty directories: writes are accepted once each shard has two servers.',
+        ]
+  if (part) {
+    const { index, count } = part
+    lines.unshift(
+      `The file contains only shard ${index} of ${count}; store backup includes all shards.`,
+    )
+  }
+  process.stdout.write(`${lines.join('\n')}\n`)
+}

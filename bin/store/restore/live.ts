@@ -1,0 +1,164 @@
+/**
+ * Copies items from a backup into a running cluster (`store restore --live`).
+ *
+ * The file is read twice: its checksum is at the end, and nothing may be stored before that is
+ * verified. An existing key is left alone by `add`, so a concurrent write always wins.
+ */
+import type { Client, WriteOptions } from '../../../src/client/api.ts'
+import { keyText } from '../../../src/client/requests.ts'
+import type { Io } from '../../../src/io/io.ts'
+import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
+import {
+  type OnItem,
+  readKeystore,
+  wallTimeOf,
+} from '../../../src/server/keystore/keystore-file.ts'
+import type { TransferItem } from '../../client/transfer/item-line.ts'
+import { Sender } from '../../client/transfer/sender.ts'
+import { printableKey } from '../../lib/inspect.ts'
+
+/** The latest time that a Date can have. */
+const TIME_MS_MAX = 8.64e15
+
+export type Pass = 'verifying' | 'restoring'
+
+export interface LiveRestore {
+  readonly io: Io
+  readonly client: Pick<Client, 'add' | 'set' | 'get'>
+  readonly path: string
+  /** The items to restore: these keys, and those with these prefixes. Without either, all. */
+  readonly keys: readonly string[]
+  readonly prefixes: readonly string[]
+  readonly overwrites: boolean
+  readonly isDryRun: boolean
+  /** Called after each read. The next read waits for it. */
+  readonly onRead: (pass: Pass, byteCount: number) => Promise<void> | void
+  /** Called with a printable key: in a dry run for each change, and for each unsupported key. */
+  readonly onKey: (what: 'create' | 'overwrite' | 'unsupported', key: string) => void
+}
+
+/** Numbers of selected items. In a dry run, what they would be. */
+export interface LiveCounts {
+  restored: number
+  /** Left alone because the key has a value. */
+  existing: number
+  expired: number
+  /** Skipped because the client library cannot send the key. */
+  unsupported: number
+}
+
+/** @throws Error if the file is corrupt or lacks a selected key; nothing is changed then. */
+export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
+  const { io, path, onKey } = task
+  const selection = new Selection(task)
+  await read(task, 'verifying', (key) => selection.has(key))
+  selection.assertAllFound(path)
+  const counts: LiveCounts = { restored: 0, existing: 0, expired: 0, unsupported: 0 }
+  const sender = new Sender({ io, path })
+  const batch: TransferItem[] = []
+  const onItem: OnItem = (bytes, { value, flags, expiresAtMs: logMs }, header) => {
+    if (!selection.has(bytes)) return
+    const key = textOf(bytes)
+    const expiresAtMs = logMs === 0 ? 0 : Math.min(wallTimeOf(header, logMs), TIME_MS_MAX)
+    if (logMs !== 0 && expiresAtMs <= io.clock.wallMs()) counts.expired++
+    else if (key !== null) batch.push({ key, value, flags, expiresAtMs })
+    else {
+      counts.unsupported++
+      onKey('unsupported', printableKey(bytes))
+    }
+  }
+  const sendBatch = async (): Promise<void> => {
+    for (const item of batch.splice(0)) {
+      while (!sender.hasRoomFor(item) && !sender.isEnding) await sender.change()
+      if (sender.isEnding) throw new Error('the restore has failed') // `run` returns the cause
+      void sender.send(item, `key ${item.key}`, async (options) => {
+        counts[(await restoreItem(task, item, options)) ? 'restored' : 'existing']++
+      })
+    }
+  }
+  const failure = await sender.run(() => read(task, 'restoring', onItem, sendBatch).then(sendBatch))
+  if (failure && !task.isDryRun) {
+    failure.message += `; items restored so far: ${counts.restored}; run the same command to finish`
+  }
+  if (failure) throw failure
+  return counts
+}
+
+async function read(
+  { io, path, onRead }: LiveRestore,
+  pass: Pass,
+  onItem: OnItem,
+  afterRead?: () => Promise<void>,
+): Promise<void> {
+  const disk = readOnlyDisk(io.disk, async (byteCount) => {
+    await afterRead?.()
+    await onRead(pass, byteCount)
+  })
+  if (!(await readKeystore(disk, path, onItem))) throw new Error(`${path}: there is no such file`)
+}
+
+/** @returns whether the item was stored, or would be. */
+async function restoreItem(
+  { client, overwrites, isDryRun, onKey }: LiveRestore,
+  { key, value }: TransferItem,
+  options: WriteOptions,
+): Promise<boolean> {
+  if (isDryRun) {
+    const exists = (await client.get(key)) !== null
+    if (exists && !overwrites) return false
+    onKey(exists ? 'overwrite' : 'create', printableKey(bytesOf(key)))
+    return true
+  }
+  if (!overwrites) return client.add(key, value, options)
+  await client.set(key, value, options)
+  return true
+}
+
+/** Matches keys as they are in a file: latin1 text with one character for each byte. */
+class Selection {
+  readonly #keys: ReadonlySet<string>
+  readonly #prefixes: readonly string[]
+  readonly #missingKeys: Set<string>
+  readonly #missingPrefixes: Set<string>
+
+  constructor({ keys, prefixes }: LiveRestore) {
+    this.#keys = new Set(keys.map(bytesOf))
+    this.#prefixes = prefixes.map(bytesOf)
+    this.#missingKeys = new Set(this.#keys)
+    this.#missingPrefixes = new Set(this.#prefixes)
+  }
+
+  has(key: string): boolean {
+    if (this.#keys.size + this.#prefixes.length === 0) return true
+    const matching = this.#prefixes.filter((prefix) => key.startsWith(prefix))
+    for (const prefix of matching) this.#missingPrefixes.delete(prefix)
+    this.#missingKeys.delete(key)
+    return matching.length > 0 || this.#keys.has(key)
+  }
+
+  /** @throws Error if a key or prefix has matched nothing, which suggests a typo. */
+  assertAllFound(path: string): void {
+    const missing = [
+      ...[...this.#missingKeys].map((key) => `no key ${printableKey(key)}`),
+      ...[...this.#missingPrefixes].map((prefix) => `no key with prefix ${printableKey(prefix)}`),
+    ]
+    if (missing.length === 0) return
+    throw new Error(
+      `${path} has ${missing.join(' and ')}, so nothing was restored: store keystore lists its keys`,
+    )
+  }
+}
+
+function bytesOf(text: string): string {
+  return Buffer.from(text).toString('latin1')
+}
+
+/** @returns the key as the client library takes it; null if it cannot. */
+function textOf(bytes: string): string | null {
+  const text = Buffer.from(bytes, 'latin1').toString()
+  try {
+    return keyText('set', text) === bytes ? text : null
+  } catch {
+    return null
+  }
+}
