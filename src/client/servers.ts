@@ -1,8 +1,8 @@
 /**
  * Tracks the known servers and the connections to them, and chooses a connection for each call.
  *
- * Reads and writes use separate connections, opened on demand. A server does not overlap reads with
- * writes on one connection, so alternating calls would otherwise run one at a time.
+ * Reads and writes use separate connections, opened on demand. Replies keep their order, so a read
+ * would otherwise wait for the sync of every write before it.
  *
  * An unreachable server is retried with backoff; an unresponsive one gets no calls until it
  * replies. Servers of other shards get calls only while all of this shard's servers are

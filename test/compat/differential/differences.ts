@@ -148,6 +148,12 @@ const DIFFERENCES: readonly Difference[] = [
   },
 ]
 
+/** Each server has its own access records, and another one may come to serve the key. */
+const OF_DISTURBED: Difference = {
+  name: 'access records, while leaders change and keys migrate',
+  isShownBy: (words) => words[0] === 'me' || (words[0] === 'mg' && hasFlag(words, 'h')),
+}
+
 /** A follower may reply to a forwarded write before it has applied that write itself. */
 const OF_FOLLOWER: Difference = {
   name: '18: at a follower, if an item was hit that may have been touched, or made by an mg',
@@ -208,10 +214,19 @@ function dependsOnTime(words: readonly string[]): boolean {
 }
 
 /** @param version The version of the reference memcached. */
-export function differencesFrom(version: string, isFollower = false): Differences {
+export function differencesFrom(
+  version: string,
+  isFollower = false,
+  isDisturbed = false,
+): Differences {
   const isOlder = version.localeCompare(MEASURED_VERSION, 'en', { numeric: true }) < 0
   return {
-    text: [...(isOlder ? [OF_OLDER] : []), ...(isFollower ? [OF_FOLLOWER] : []), ...DIFFERENCES],
+    text: [
+      ...(isOlder ? [OF_OLDER] : []),
+      ...(isFollower ? [OF_FOLLOWER] : []),
+      ...(isDisturbed ? [OF_DISTURBED] : []),
+      ...DIFFERENCES,
+    ],
     binary: [...(isOlder ? [PACKETS_OF_OLDER] : []), ...PACKET_DIFFERENCES],
   }
 }

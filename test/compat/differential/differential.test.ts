@@ -30,6 +30,7 @@ async function differencesOf(
   subject: Endpoint,
   count: number,
   protocol: Protocol = 'text',
+  isFollower = false,
 ): Promise<string[]> {
   const { endpoint, version } = await start()
   const found: string[] = []
@@ -38,7 +39,7 @@ async function differencesOf(
     count,
     parallel: 8,
     protocol,
-    isExcused: new Excuses(differencesFrom(version)).isExcused,
+    isExcused: new Excuses(differencesFrom(version, isFollower)).isExcused,
     onFinding: (finding) => found.push(describeFinding(finding)),
   })
   return found
@@ -48,13 +49,17 @@ describe.skipIf(memcached === null)(
   `against memcached${skipped}`,
   { timeout: process.env.LONG ? 3_600_000 : 300_000 },
   () => {
-    test('a leader replies as memcached does, in the text and binary protocols', async () => {
+    test('a leader and a follower reply as memcached does, in the text and binary protocols', async () => {
       const cluster = await TestCluster.start(3)
       ends.push(() => cluster.stop())
       const { place, cport } = await cluster.leader()
       const leader = { host: place.cip, port: cport, isMemcached: false }
       expect(await differencesOf(leader, LONG_COUNT || 150)).toEqual([])
       expect(await differencesOf(leader, LONG_COUNT || 75, 'binary')).toEqual([])
+      const other = cluster.servers.find((server) => server.cport !== cport)
+      const follower = { ...leader, port: other?.cport ?? 0 }
+      expect(await differencesOf(follower, LONG_COUNT || 30, 'text', true)).toEqual([])
+      expect(await differencesOf(follower, LONG_COUNT || 20, 'binary', true)).toEqual([])
     })
 
     test('a memcached without CAS uniques is detected, with the requests that show it', async () => {

@@ -10,6 +10,7 @@ import { TestCluster } from '../../support/cluster.ts'
 import { Comparison, describeFinding } from './comparison.ts'
 import type { Endpoint } from './conversation.ts'
 import { differencesFrom, Excuses } from './differences.ts'
+import { disturb } from './disturb.ts'
 import { startReference } from './reference.ts'
 
 interface Flags {
@@ -19,6 +20,7 @@ interface Flags {
   readonly parallel: number
   readonly binary?: boolean
   readonly follower?: boolean
+  readonly disturb?: boolean
   readonly against?: string
 }
 
@@ -30,6 +32,7 @@ const flags = new Command('differential')
   .option('--parallel <count>', 'concurrent sequences', parseCount, 32)
   .option('--binary', 'use the binary protocol, mixed with text in half of the sequences')
   .option('--follower', 'compare with a follower')
+  .option('--disturb', 'meanwhile kill servers, transfer leadership and reshard')
   .option('--against <path|host:port>', 'compare with another memcached instead of this store')
   .parse()
   .opts<Flags>()
@@ -64,16 +67,19 @@ async function startSubject(): Promise<Endpoint> {
     ends.push(other.stop)
     return other.endpoint
   }
-  const cluster = await TestCluster.start(3)
+  const cluster = await (flags.disturb
+    ? TestCluster.start(4, '--segment-bytes', '65536', '--request-timeout', '8000')
+    : TestCluster.start(3))
   ends.push(() => cluster.stop())
   const leader = await cluster.leader()
   const follower = cluster.servers.find((server) => server !== leader)
   const { place, cport } = (flags.follower ? follower : leader) ?? leader
+  if (flags.disturb) ends.push(disturb(cluster, cport, print))
   return { host: place.cip, port: cport, isMemcached: false }
 }
 
 async function compare(reference: Endpoint, subject: Endpoint, version: string): Promise<boolean> {
-  const excuses = new Excuses(differencesFrom(version, flags.follower))
+  const excuses = new Excuses(differencesFrom(version, flags.follower, flags.disturb))
   const startMs = performance.now()
   let requests = 0
   const differing = await new Comparison(reference, subject).run({

@@ -15,6 +15,10 @@ import { randomPacket } from './packets.ts'
 const REQUESTS_MIN = 5
 const REQUESTS_MAX = 30
 const BATCH_MAX = 10
+/** Every nth sequence is a deep pipeline of well-formed requests. */
+const DEEP_EVERY = 10
+const DEEP_REQUESTS = { min: 60, max: 200 } as const
+const DEEP_BATCH_MAX = 100
 /** Probability of switching protocols before a request. */
 const SWITCH_CHANCE = 0.3
 
@@ -44,17 +48,23 @@ export function randomSequence(
   protocol: Protocol = 'text',
 ): Sequence {
   const dice = new Dice(seed)
-  const taste = randomTaste(dice)
+  const isDeep = seed % DEEP_EVERY === 0
+  // Arithmetic may not follow a read in one batch, and a flush would make the sequence run alone.
+  const deep = { arithmetic: false, big: false, flush: false, malformedPercent: 0 }
+  const taste = { ...randomTaste(dice), ...(isDeep && deep) }
   const requests: Message[] = []
-  const count = dice.integer(REQUESTS_MIN, REQUESTS_MAX)
-  const isMixed = protocol === 'binary' && dice.chance(0.5)
+  const count = isDeep
+    ? dice.integer(DEEP_REQUESTS.min, DEEP_REQUESTS.max)
+    : dice.integer(REQUESTS_MIN, REQUESTS_MAX)
+  const isMixed = protocol === 'binary' && !isDeep && dice.chance(0.5)
   let speaks = protocol
   while (requests.length < count) {
     if (isMixed && dice.chance(SWITCH_CHANCE)) speaks = speaks === 'text' ? 'binary' : 'text'
     const request = speaks === 'text' ? randomRequest(dice, taste) : randomPacket(dice, taste)
+    if (isDeep && !isOverlapping(request, dice)) continue
     if (!isExcused(request, requests) && !isAmbiguousFlush(request)) requests.push(request)
   }
-  return { batches: inBatches(requests, dice), isAlone: taste.flush }
+  return { batches: inBatches(requests, dice, isDeep), isAlone: taste.flush }
 }
 
 /**
@@ -72,14 +82,14 @@ function randomTaste(dice: Dice): Features {
   }
 }
 
-function inBatches(requests: readonly Message[], dice: Dice): Batch[] {
+function inBatches(requests: readonly Message[], dice: Dice, isDeep: boolean): Batch[] {
   const batches: Batch[] = []
   let batch: Message[] = []
   let wanted = 0
   const finish = () => {
     if (batch.length > 0) batches.push(toBatch(batch, dice))
     batch = []
-    wanted = dice.integer(1, dice.pick([1, 3, BATCH_MAX]))
+    wanted = dice.integer(1, isDeep ? DEEP_BATCH_MAX : dice.pick([1, 3, BATCH_MAX]))
   }
   for (const request of requests) {
     if (batch.length >= wanted || !mayFollow(batch, request)) finish()
@@ -88,6 +98,15 @@ function inBatches(requests: readonly Message[], dice: Dice): Batch[] {
   }
   finish()
   return batches
+}
+
+/** Prefers the requests that a server overlaps: writes, and reads that change nothing. */
+function isOverlapping(request: Message, dice: Dice): boolean {
+  if (request.framing !== 'tight') return false
+  const isUsual = isPacket(request)
+    ? is(request, 'get', 'getk', 'getq', 'getkq', 'set', 'setq', 'add', 'append', 'delete')
+    : /^(?:gets?|set|add|cas|append|delete|ms|md|mg(?!.* [TNR])) /s.test(request.line)
+  return isUsual || dice.chance(0.1)
 }
 
 /** It must be clear whether a flush_all is executed; see `REMOVE_ALL_KEYS`. */
