@@ -88,7 +88,7 @@ const readKeptOrNot: ReplyReader = (line, items, statistics) =>
 /** Reads the seconds until an item expires from the line `ME <key> exp=<seconds, or -1> …`. */
 const readTimeLeft: ReplyReader = (line) => {
   if (line === 'EN') return null
-  const seconds = /^ME \S+ exp=(-1|\d+) /.exec(line)?.[1]
+  const seconds = /^ME [^ ]+ exp=(-1|\d+) /.exec(line)?.[1]
   if (seconds === undefined) return UNEXPECTED
   return seconds === '-1' ? 0 : Math.min(Math.max(1, Number(seconds)), SECONDS_MAX)
 }

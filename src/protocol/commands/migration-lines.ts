@@ -52,7 +52,8 @@ export function loadLine(item: LoadedItem): Buffer {
   return keyCommand('load', key, [flags, leftMs, value.length, casUnique, marks, flush], value)
 }
 
-const LINE = /^(?:wipe \d+ \d+|load \S+ \d+ \d+ \d+ \d+ \d+ \d+(?: base64)?)\r\n/
+/** A key may contain bytes that count as white space, such as a tab or the 0xa0 in UTF-8 text. */
+const LINE = /^(?:wipe \d+ \d+|load [^ ]+ \d+ \d+ \d+ \d+ \d+ \d+(?: base64)?)\r\n/
 
 /** Whether this version knows the line. */
 export function isKnownMigrationLine(command: Buffer): boolean {
