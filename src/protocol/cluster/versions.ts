@@ -36,6 +36,8 @@ export const SINCE = {
   replaced: 10,
   /** Client sessions that belong to one user. */
   owners: 10,
+  /** Plans with a `base`, whose shards have several ranges. */
+  layouts: 11,
   /** A `leave` names the term of its sender. */
   leaveTerm: 10,
   /** `stopping` and `stoppingResp`: a voter that stops passes its vote to a standby. */

@@ -300,7 +300,7 @@ export function diskFaults(condition: Condition): HealthCondition[] {
   return faults
 }
 
-function sizeText(bytes: number): string {
+export function sizeText(bytes: number): string {
   if (bytes >= 10 * 2 ** 30) return `${Math.floor(bytes / 2 ** 30)} GiB`
   if (bytes >= 10 * 2 ** 20) return `${Math.floor(bytes / 2 ** 20)} MiB`
   return `${Math.floor(bytes / 2 ** 10)} KiB`

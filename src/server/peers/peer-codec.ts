@@ -87,6 +87,7 @@ const GOSSIP: Shape = {
   protocol: optional(isCount),
   asks: isBoolean,
   eviction: areEvictionSettings,
+  memory: optional(shaped({ keptBytes: isCount, limitBytes: optional(isCount) })),
   views: listOf(
     shaped({
       ...SUMMARY,

@@ -262,6 +262,13 @@ export interface ShardView {
   readonly protocol?: number | undefined
 }
 
+export interface MemoryUse {
+  /** The size of the items that cannot be evicted. */
+  readonly keptBytes: number
+  /** Absent if there is no limit. */
+  readonly limitBytes?: number | undefined
+}
+
 export interface ShardMember extends ServerAddress {
   readonly voter: boolean
 }
@@ -296,6 +303,8 @@ export interface ShardGossip {
   /** Whether the receiver should reply with its own views. */
   readonly asks: boolean
   readonly views: readonly ShardView[]
+  /** The sender's memory use; absent before version 11. */
+  readonly memory?: MemoryUse | undefined
   /** The newest committed eviction settings that the sender knows of. */
   readonly eviction?: EvictionSettings | undefined
 }

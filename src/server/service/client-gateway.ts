@@ -398,7 +398,9 @@ export class ClientGateway implements ClientStore {
     const group = this.#options.clusterId() ?? ''
     const balancers = this.#options.balancersNow()
     const views = shards?.gossip.views ?? []
-    return reshard({ replica, group, liveCount, ...balancers, shards: views }, wanted, submitted)
+    const memoryOf = (shard: number) => shards?.gossip.memoryOf(shard) ?? { isRecent: true }
+    const situation = { replica, group, liveCount, ...balancers, shards: views, memoryOf }
+    return reshard(situation, wanted, submitted)
   }
 
   /** The number of running servers in all shards. */

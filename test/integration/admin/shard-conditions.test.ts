@@ -40,7 +40,11 @@ test('a migration to a shard that is full', async () => {
     const request = `set ${keyOf(at % 2, `key${at}`)} 0 0 10000\r\n${'x'.repeat(10_000)}\r\n`
     expect(await cluster.ask(request)).toBe('STORED\r\n')
   }
-  cluster.shard(0)[0]?.server?.gateway.reshard(1)
+  // The plan fits when it is made.
+  const first = cluster.shard(0)[0]?.server?.gateway
+  first?.setMemoryLimit(Number.POSITIVE_INFINITY)
+  first?.reshard(1)
+  first?.setMemoryLimit(200_000)
   await cluster.pass(50_000)
   expect(await problemsOf(cluster)).not.toContain('migrationStalled')
   await cluster.pass(25_000)

@@ -79,3 +79,18 @@ test('a write whose reply is lost while its shard ends learns its outcome', asyn
   expect(await reshard(cluster, 1)).toBe('done')
   expect(await within(cluster, 5_000, increment)).toBe(1n)
 })
+
+test('a shrink that cannot fit is refused with the numbers, unless the items are evictable', async () => {
+  const cluster = await clusterOf(2, 4)
+  const keys = new Keys(cluster, 300)
+  await keys.store(1_000)
+  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(250 * 1_024)
+  await cluster.pass(3_500)
+  expect(await reshard(cluster, 1, 0.3)).toMatch(
+    /^shard 0 would hold about 3\d\d KiB that cannot be evicted \(1\d\d KiB now\), and its memory limit is 250 KiB/,
+  )
+  expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.moves?.plan).toBeFalsy()
+  leaderOf(cluster, 0)?.replica?.admin.changeEviction({ evict: ['key'] })
+  expect(await reshard(cluster, 1, 10)).toBe('done')
+  expect(await keys.count()).toBeGreaterThan(150)
+})

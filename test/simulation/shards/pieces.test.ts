@@ -147,6 +147,7 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
   const keys = new Keys(cluster, 1_000)
   await keys.store(100)
   const gateway = leaderOf(cluster, 0)?.server?.gateway
+  gateway?.reshard(1) // the plan still fits
   gateway?.setMemoryLimit(110_000)
   expect(await reshard(cluster, 1, 3)).toContain('shard 0 has declined the last batch')
   expect(await keys.count()).toBe(1_000)

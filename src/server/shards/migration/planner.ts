@@ -36,7 +36,7 @@ import {
   type ShardState,
   shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
-import { PROTOCOL } from '../../../protocol/cluster/versions.ts'
+import { SINCE } from '../../../protocol/cluster/versions.ts'
 import {
   isAnyRecovering,
   recoveredOwnership,
@@ -396,7 +396,7 @@ function isReady(
   // A shard that has logged no plan may have members of an older version, which cannot import.
   if (!state?.moves || plan.groups[shard] !== originOf(group)) return false
   // An older leader would send the keys on to their contiguous ranges.
-  if (protocol < PROTOCOL && !isContiguous(plan)) return false
+  if (protocol < SINCE.layouts && !isContiguous(plan)) return false
   if (leader === null || !situation.mayMigrateTo(group)) return false
   return state.moves.had.length > 0 || isKnownToAll(shard, plan, situation)
 }

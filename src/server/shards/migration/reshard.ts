@@ -23,11 +23,12 @@ import {
   rangesOf,
   SHARDS_MAX,
 } from '../../../protocol/cluster/shard-map.ts'
-import { PROTOCOL, SINCE } from '../../../protocol/cluster/versions.ts'
+import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
+import { checkMemory, type MemoryReport } from './memory-check.ts'
 import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
 
 /** A shard with fewer servers rejects writes. */
@@ -57,6 +58,7 @@ export interface ReshardSituation extends BalancersNow {
   readonly liveCount: number
   /** By index; null if unknown. */
   readonly shards: readonly (KnownShard | null)[]
+  readonly memoryOf: (shard: number) => MemoryReport
 }
 
 /**
@@ -111,6 +113,9 @@ export function reshard(
   }
   const outdated = layout && !isContiguous(layout) ? whyOutdated(situation) : null
   if (outdated !== null) return { isDone: false, why: outdated }
+  const states = shards.map((known) => known?.state ?? null)
+  const unfit = layout && checkMemory(layout, states, situation.memoryOf)
+  if (unfit) return unfit
   const next = planned(shard, layout, group, replica.machine.flushes.done)
   if (!replica.admin.changeConfig({ ...raft.config, shard: next })) {
     return { isDone: false, why: 'another configuration change is in progress' }
@@ -127,7 +132,7 @@ function whyReplaced({ isHeld, firsts }: Plan): string {
 
 /** An older leader would ignore the layout's base, and send keys to the wrong shards. */
 function whyOutdated({ shards }: ReshardSituation): string | null {
-  const shard = shards.findIndex((known) => known?.state && (known.protocol ?? 0) < PROTOCOL)
+  const shard = shards.findIndex((known) => known?.state && (known.protocol ?? 0) < SINCE.layouts)
   return shard === -1 ? null : whyWaitsForUpgrade(shard)
 }
 

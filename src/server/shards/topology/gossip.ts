@@ -14,9 +14,16 @@ import {
   shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
-import type { Beacon, PeerMessage, ShardGossip, ShardView } from '../../peers/peer-messages.ts'
+import type {
+  Beacon,
+  MemoryUse,
+  PeerMessage,
+  ShardGossip,
+  ShardView,
+} from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
+import type { MemoryReport } from '../migration/memory-check.ts'
 import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
@@ -55,6 +62,8 @@ export class Gossip {
   readonly #isOlder = new Map<ServerId, boolean>()
   /** The last view of each shard from one of its members. A relayed one may lack newer fields. */
   readonly #direct: ShardView[] = []
+  /** What each shard's leader last reported, and when. */
+  readonly #memory: { use: MemoryUse | undefined; atMs: number }[] = []
   /** The version of each shard's view that was requested since the last tick, and has not arrived. */
   readonly #requested = new Map<number, string>()
   /** The newest settings received, which this server logs if it is or becomes the leader. */
@@ -129,9 +138,27 @@ export class Gossip {
     return { ...view, protocol: applied.protocol }
   }
 
+  get #ownMemory(): MemoryUse {
+    const { machine, proposer } = this.#options.replica
+    const { memoryLimitBytes: limit } = proposer
+    const limitBytes = Number.isSafeInteger(limit) ? limit : undefined
+    return { keptBytes: machine.items.keptBytes, limitBytes }
+  }
+
+  /** A shard's memory use. Unless the report is recent, this requests another. */
+  memoryOf(shard: number): MemoryReport {
+    const { io, place } = this.#options
+    if (shard === place.index) return { ...this.#ownMemory, isRecent: true }
+    const known = this.#memory[shard]
+    const isRecent = known !== undefined && io.clock.monotonicMs() - known.atMs < SILENT_MS
+    if (!isRecent) this.askState(shard)
+    // Until a shard reports, assume that it has a limit if this server has one.
+    return { ...(known ? known.use : this.#ownMemory), isRecent }
+  }
+
   // ---------------------------------------------------------------- receiving
 
-  receive({ type, from, protocol = 0, asks, views, eviction }: ShardGossip): void {
+  receive({ type, from, protocol = 0, asks, views, eviction, memory }: ShardGossip): void {
     const { io, table, onAddresses, onLeaders } = this.#options
     this.#heardMs.set(from, io.clock.monotonicMs())
     this.#isOlder.set(from, type === 'shards' && protocol < SINCE.smallDatagrams)
@@ -141,6 +168,9 @@ export class Gossip {
     this.#adoptEviction(eviction)
     const shard = own ? shardOfGroup(own.group) : SHARDS_MAX
     if (own && shard < SHARDS_MAX) this.#direct[shard] = own
+    if (own?.leader === from && shard < SHARDS_MAX) {
+      this.#memory[shard] = { use: memory, atMs: this.#options.io.clock.monotonicMs() }
+    }
     this.#requested.delete(shard)
     let hasChanged = false
     for (const [at, view] of views.entries()) {
@@ -310,6 +340,7 @@ export class Gossip {
     const own = replica.machine.config.eviction
     const eviction = isNewer(own, this.#eviction) ? own : this.#eviction
     const type = this.#needsDatagrams(to) ? 'shards' : 'views'
-    send({ type, from, to, protocol, asks: false, views: [this.ownView, ...others], eviction })
+    const [views, memory] = [[this.ownView, ...others], this.#ownMemory]
+    send({ type, from, to, protocol, asks: false, views, eviction, memory })
   }
 }
