@@ -42,6 +42,8 @@ export const SINCE = {
   leaveTerm: 10,
   /** `stopping` and `stoppingResp`: a voter that stops passes its vote to a standby. */
   stopping: 11,
+  /** The leader answers `reads` from a follower that is behind, in unsharded clusters too. */
+  leaderReads: 11,
   /** Eviction settings, the log lines `evict` and `sweep`, and faster sweeps by log time. */
   eviction: 11,
   /** A `once` with `after`, or before a `get`. */

@@ -168,7 +168,7 @@ export class Replica {
       leader: () => {
         const id = raft.role === 'leader' ? null : raft.leaderId
         const protocol = id === null ? 0 : (options.protocolOf?.(id) ?? 0)
-        return Math.min(protocol, options.protocol ?? PROTOCOL) >= SINCE.stopping ? id : null
+        return Math.min(protocol, options.protocol ?? PROTOCOL) >= SINCE.leaderReads ? id : null
       },
       logTimeMs: () => this.machine.timeMs,
       send,

@@ -220,7 +220,7 @@ export class ClientGateway implements ClientStore {
 
   overlapView(client: ClientState): OverlapView | null {
     const { replica, shards } = this
-    if (replica?.raft.role !== 'leader' || this.#mustWait) return null
+    if (!replica?.isCurrent || this.#mustWait) return null
     if (shards && !shards.writes.areAllHere(client)) return null
     if (!this.#overlapView?.isUpToDate) this.#overlapView = new ReplicaView(this, replica)
     return this.#overlapView.isUsable ? this.#overlapView : null
