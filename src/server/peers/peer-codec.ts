@@ -84,6 +84,7 @@ const SUMMARY: Shape = {
 }
 
 const GOSSIP: Shape = {
+  address: optional(shaped({ sip: isName, sport: isPort })),
   protocol: optional(isCount),
   asks: isBoolean,
   eviction: areEvictionSettings,

@@ -296,6 +296,8 @@ export interface Beacon {
  */
 export interface ShardGossip {
   readonly type: 'shards' | 'views'
+  /** Only without views: the sender's address, in case the receiver's replies go to an old one. */
+  readonly address?: Pick<ServerAddress, 'sip' | 'sport'> | undefined
   /** The sender's version; absent before version 11. */
   readonly protocol?: number | undefined
   readonly from: ServerId

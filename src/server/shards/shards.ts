@@ -84,6 +84,7 @@ export class ShardRouter implements CrossShardRouter {
       ...{ io, self: self.id, place, replica, send, table: this.#table },
       group: options.group,
       protocol: options.protocol,
+      address: { sip: self.sip, sport: self.sport },
       onAddresses: options.onAddresses,
       onLeaders: () => {
         for (const remote of this.#destinations.remotes) remote?.viewChanged()

@@ -48,13 +48,20 @@ async function idleTraffic(cluster: SmallCluster): Promise<{ sent: number; recei
 }
 
 async function expectQuiet(cluster: SmallCluster): Promise<void> {
+  // Until a member that lost its data is evicted, the others keep probing it.
+  const ids = new Set(cluster.servers.map(({ id }) => id))
+  const isTidy = () =>
+    cluster.servers.every(({ replica }) =>
+      replica?.raft.config.members.every(({ id }) => ids.has(id)),
+    )
+  for (let seconds = 0; seconds < 60 && !isTidy(); seconds++) await cluster.pass(1_000)
   await cluster.pass(3_000)
   const traffic = await idleTraffic(cluster)
   console.log(`${cluster.servers.length} idle servers, most bytes per second:`, traffic)
   expect(Math.max(traffic.sent, traffic.received)).toBeLessThanOrEqual(IDLE_BYTES_PER_S_MAX)
 }
 
-async function loseZoneAndReshard(count: number, counts: readonly number[]): Promise<void> {
+async function loseZoneAndReshard(count: number, counts: readonly number[]): Promise<SmallCluster> {
   const cluster = clusterOf(count, 5 * count, 60)
   await untilFair(cluster, count)
   const keys = new Keys(cluster, 200)
@@ -80,17 +87,17 @@ async function loseZoneAndReshard(count: number, counts: readonly number[]): Pro
     await untilFair(cluster, next)
     expect(await keys.count(undefined, 5)).toBe(200)
   }
-  await expectQuiet(cluster)
+  return cluster
 }
 
-test('2 shards of five servers form, lose a zone, heal and reshard', { timeout: 60_000 }, () =>
-  loseZoneAndReshard(2, [3]),
-)
+test('2 shards of five servers form, lose a zone, heal and reshard', async () => {
+  await loseZoneAndReshard(2, [3])
+})
 
 longTest(
   '16 shards of five servers form, lose a zone, heal and reshard',
   { timeout: 900_000 },
-  () => loseZoneAndReshard(16, [15, 16]),
+  async () => expectQuiet(await loseZoneAndReshard(16, [15, 16])),
 )
 
 // The simulated network rejects a datagram above 1,200 bytes.

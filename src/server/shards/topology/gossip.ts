@@ -36,6 +36,7 @@ const SILENT_MS = 3_500
 export interface GossipOptions {
   readonly io: Io
   readonly self: ServerId
+  readonly address: ShardGossip['address']
   /** This server's peer protocol version. */
   readonly protocol: number
   /** The shard count may change. */
@@ -158,10 +159,11 @@ export class Gossip {
 
   // ---------------------------------------------------------------- receiving
 
-  receive({ type, from, protocol = 0, asks, views, eviction, memory }: ShardGossip): void {
+  receive({ type, from, address, protocol = 0, asks, views, eviction, memory }: ShardGossip): void {
     const { io, table, onAddresses, onLeaders } = this.#options
     this.#heardMs.set(from, io.clock.monotonicMs())
     this.#isOlder.set(from, type === 'shards' && protocol < SINCE.smallDatagrams)
+    if (address && table.setAddress(from, address.sip, address.sport)) onAddresses(table.views)
     const [own] = views // the sender's own shard
     if (own) this.markAlive(from)
     else if (type === 'shards') return this.#send(from, true)
@@ -325,12 +327,12 @@ export class Gossip {
 
   /** Sends a beacon, or what takes its place for an older or unknown version. */
   #send(to: ServerId, asks: boolean, wants = 0): void {
-    const { self: from, protocol, send } = this.#options
+    const { self: from, address, protocol, send } = this.#options
     if (this.#needsDatagrams(to)) {
       send({ type: 'shards', from, to, protocol, asks: asks || wants !== 0, views: [this.ownView] })
     } else if (this.#isOlder.has(to)) {
       send({ type: 'beacon', from, to, summary: this.ownView, asks, wants })
-    } else send({ type: 'shards', from, to, protocol, asks: true, views: [] })
+    } else send({ type: 'shards', from, to, address, protocol, asks: true, views: [] })
   }
 
   /** Sends this server's own view, and those of the shards in the bit mask `wants`. */

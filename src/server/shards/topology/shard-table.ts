@@ -143,7 +143,7 @@ export class ShardTable {
   }
 
   /** Adds a server reported by a load balancer, until the shard's own configuration is known. */
-  hint({ cluster: group, hport: _, ...address }: Neighbour): boolean {
+  hint({ cluster: group, hport: _, zone: __, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
     const before = this.view(shard)
     const known = before && isSuccessor(group, before.group) ? null : before
@@ -153,6 +153,18 @@ export class ShardTable {
     const nothing = { term: 0, leader: null, configIndex: 0, state: null, stateIndex: 0, flush: 0 }
     if (!known) return this.learn({ group, members, ...nothing })
     this.#views[shard] = { ...known, members }
+    return true
+  }
+
+  /** Corrects a server's address until its shard logs the change. Returns whether it differed. */
+  setAddress(id: ServerId, sip: string, sport: number): boolean {
+    const shard = this.shardOf(id)
+    const view = shard === null ? null : this.view(shard)
+    const member = view?.members.find((each) => each.id === id)
+    if (shard === null || !view || !member || (member.sip === sip && member.sport === sport))
+      return false
+    const members = view.members.map((each) => (each === member ? { ...each, sip, sport } : each))
+    this.#views[shard] = { ...view, members }
     return true
   }
 

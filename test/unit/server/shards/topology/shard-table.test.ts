@@ -19,6 +19,16 @@ function tableWith(...told: readonly ShardView[]): ShardTable {
   return table
 }
 
+test("a server's own word corrects its address until its shard logs another", () => {
+  const table = tableWith(view())
+  expect([table.setAddress('a', 'new', 1), table.setAddress('a', 'new', 1)]).toEqual([true, false])
+  expect(table.setAddress('unknown', 'new', 1)).toBe(false)
+  table.learn(view())
+  expect([...table.addresses()]).toEqual([['a', { host: 'new', port: 1 }]])
+  table.learn(view({ configIndex: 6, members: [member('a', 2)] }))
+  expect(table.addresses().get('a')).toEqual({ host: 'a', port: 2 })
+})
+
 describe('the leader of a shard', () => {
   test('is determined by the newest term', () => {
     const table = tableWith(view({ term: 3, leader: 'b' }), view({ term: 2, leader: 'a' }))
