@@ -4,12 +4,7 @@
  */
 import { askBalancers } from '../../src/client/balancer-client.ts'
 import type { Address, Stream } from '../../src/io/io.ts'
-import {
-  BALANCER_CLIENT_PORT,
-  CLIENT_PORT,
-  REQUEST_TIMEOUT_MS,
-  type ServerProcess,
-} from './cluster.ts'
+import { BALANCER_CLIENT_PORT, CLIENT_PORT, type Process, REQUEST_TIMEOUT_MS } from './cluster.ts'
 import { Host } from './host.ts'
 import type { HistoryEntry } from './linearizability.ts'
 import type { SimNetwork } from './network.ts'
@@ -49,7 +44,7 @@ type Request = readonly HistoryEntry[]
 export class SimClient {
   readonly host: Host
   readonly #world: World
-  readonly #servers: readonly ServerProcess[]
+  readonly #servers: readonly Process[]
   readonly #balancers: readonly Address[]
   readonly #keys: readonly string[]
   readonly #history: HistoryEntry[]
@@ -70,7 +65,7 @@ export class SimClient {
     world: World,
     network: SimNetwork,
     name: string,
-    servers: readonly ServerProcess[],
+    servers: readonly Process[],
     balancerNames: readonly string[],
     keys: readonly string[],
     history: HistoryEntry[],

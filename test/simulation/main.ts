@@ -1,6 +1,7 @@
 /**
  * npm run sim -- --seeds 1-500      runs those seeds
  * npm run sim -- --shards           runs only the sharded seeds
+ * npm run sim -- --proxy            runs only the seeds that focus on the proxy
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
  * npm run sim -- --seed 17 --trace  replays one seed and prints every event
  * npm run sim -- --bug NAME         plants a bug and counts the seeds until it is found
@@ -15,6 +16,7 @@ import { pathToFileURL } from 'node:url'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
 import { CANARIES, type Canary, plant } from './canaries.ts'
+import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { SHARDS_EVERY, type SimulationResult, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
@@ -27,6 +29,7 @@ const COMPILED = join(import.meta.dirname, '..', '..')
 interface Flags {
   readonly seeds?: string
   readonly shards?: boolean
+  readonly proxy?: boolean
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
@@ -54,6 +57,7 @@ async function main(): Promise<number> {
     .description('Runs the cluster under simulated time and faults, from seeds.')
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
     .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
+    .option('--proxy', 'only seeds with a proxy (every sixteenth)')
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
@@ -66,12 +70,17 @@ async function main(): Promise<number> {
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
   const [from = 1, last = from] = seeds.split('-').map(Number)
-  const step = flags.shards ? SHARDS_EVERY : 1
-  const first = Math.ceil(from / step) * step
+  const { first: offset, step } = seedsFor(flags)
+  const first = offset + Math.ceil((from - offset) / step) * step
   const count = Math.floor((last - first) / step) + 1
   if (!(count > 0)) program.error(`--seeds ${seeds} names no such seed`)
   if (minutes !== undefined && !(minutes > 0)) program.error('--minutes takes a number above 0')
   return checkSeeds({ first, count, step }, minutes)
+}
+
+function seedsFor({ shards, proxy }: Flags): Omit<Seeds, 'count'> {
+  const step = shards ? SHARDS_EVERY : 1
+  return proxy ? PROXY_SEEDS : { first: step, step }
 }
 
 function needsShards({ name }: Canary): boolean {
@@ -116,8 +125,8 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
   let missedCount = 0
   process.stdout.write('| bug | what | found after seeds | in | by |\n|---|---|---|---|---|\n')
   for (const canary of canaries) {
-    const step = needsShards(canary) ? SHARDS_EVERY : 1
-    const seeds = { first: step, count: BUG_SEEDS_MAX, step }
+    const kind = { shards: needsShards(canary), proxy: canary.name.startsWith('proxy-') }
+    const seeds = { ...seedsFor(kind), count: BUG_SEEDS_MAX }
     const { results, failed, seconds } = await runSeeds(seeds, plant(canary, COMPILED))
     const checker = failed?.violation?.split(':')[0] ?? ''
     if (failed === null) missedCount++

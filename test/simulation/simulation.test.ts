@@ -10,13 +10,15 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { CANARIES, withBug } from './canaries.ts'
 import { cleanResults } from './clean-results.ts'
+import { isProxyRun } from './proxy/proxy-run.ts'
 import { isMovingRun, simulate } from './simulation.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', {
   timeout: 600_000,
 }, async () => {
   const results = await cleanResults(1, process.env.LONG ? 48 : 8)
-  for (const { faults, stats, simulatedMs } of results.filter(({ seed }) => !isMovingRun(seed))) {
+  const general = results.filter(({ seed }) => !isMovingRun(seed) && !isProxyRun(seed))
+  for (const { faults, stats, simulatedMs } of general) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)
     expect([...faults.values()].reduce((a, b) => a + b, 0)).toBeGreaterThanOrEqual(10)

@@ -40,6 +40,7 @@ import { SimNetwork } from './network.ts'
 import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
+import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
 import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
 import type { Mix } from './workload.ts'
@@ -104,6 +105,7 @@ export async function simulate(
   seed: number,
   onTrace: ((line: string) => void) | null = null,
 ): Promise<SimulationResult> {
+  if (isProxyRun(seed)) return new ProxyRun(seed, onTrace).run()
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }
 

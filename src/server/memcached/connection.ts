@@ -595,8 +595,12 @@ export class Connection implements StreamHandler, Context {
     const { stats, localView } = this.store
     const line = replyLine(outcome)
     if (outcome.kind === 'applied') stats.wrote(kind, line)
+    // A numbered `gat` has no meta flags. A proxy's `mg` was counted when it was previewed.
+    const isGat = kind.verb === 'get' && slot.meta?.flags.length === 0
+    if (isGat && outcome.kind === 'applied') stats.touched(kind.key, line === 'VALUE')
     // A touch counts as an access.
-    if (line === 'TOUCHED') localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
+    if (line === 'TOUCHED' || line === 'VALUE')
+      localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
     slot.reply = encoderOf(slot).written(slot, outcome, line)
     this.#endWrite(slot, outcome)

@@ -92,7 +92,10 @@ export class Stats {
   kindOf(command: Buffer): WriteKind {
     const verb = verbAt(command)
     if (verb === 'set' && !this.isDetailed) return PLAIN_SET
-    return { verb, key: verb === 'touch' || this.isDetailed ? keyOf(command) : '' }
+    return {
+      verb,
+      key: verb === 'touch' || verb === 'get' || this.isDetailed ? keyOf(command) : '',
+    }
   }
 
   /** Counts an applied write. @param line Its reply. */

@@ -1,0 +1,232 @@
+/**
+ * A seed that focuses on the proxy. Its clients use all three protocols on shared keys, next to
+ * clients that talk to the servers directly, while the cluster reshards.
+ *
+ * In a calm run, one server at a time is killed, stopped or paused, and in the end the load balancer
+ * dies for good: the streaming clients must see no error at all. In the other runs anything may
+ * fail. In both, histories must be linearizable and ordered.
+ */
+import * as faults from '../calls/faults.ts'
+import { heal } from '../calls/world-of-calls.ts'
+import { fail } from '../checkers.ts'
+import { type ClientStats, SimClient } from '../clients.ts'
+import { Violation } from '../cluster.ts'
+import { reshardRandomly } from '../faults/move-keys.ts'
+import type { FaultKind } from '../faults.ts'
+import { byKey, findViolation, type HistoryEntry, UndecidedError } from '../linearizability.ts'
+import { describe, describeReply } from '../operation.ts'
+import type { SimulationResult } from '../simulation.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { ProxyProcess } from './process.ts'
+import { Streamer } from './streamer.ts'
+
+/** Every nth seed is such a run. */
+export const PROXY_SEEDS = { first: 14, step: 16 } as const
+
+const ROUNDS = 6
+const HEAL_MS = 60_000
+/** Simulated elections take twice as long as real ones. */
+const CALM_TIMEOUT_MS = 15_000
+const KEYS = ['n1', 'k2', 'k3', 'k4', 'k5', 'k6']
+
+const HARSH_FAULTS = [
+  ['kill', faults.kill],
+  ['kill leader', faults.killLeader],
+  ['kill all', faults.killAll],
+  ['power loss', faults.losePower],
+  ['clean stop', faults.stopCleanly],
+  ['pause', faults.pause],
+  ['slow disk', faults.slowDisk],
+  ['loss', faults.badWeather],
+  ['one-way cut', faults.cutLink],
+  ['stream break', faults.breakClientStreams],
+  ['upgrade', faults.upgrade],
+] as const
+
+export function isProxyRun(seed: number): boolean {
+  return seed % PROXY_SEEDS.step === PROXY_SEEDS.first
+}
+
+export class ProxyRun {
+  readonly #seed: number
+  readonly #cluster: SmallCluster
+  readonly #isCalm: boolean
+  readonly #isOneShard: boolean
+  readonly #counts = new Map<FaultKind, number>()
+  readonly #history: HistoryEntry[] = []
+  readonly #batches = new Set<string>()
+  readonly #stats: ClientStats = {
+    ...{ operationCount: 0, storedCount: 0, refusedCount: 0, unknownCount: 0 },
+    surprises: [],
+  }
+  #faultMs = 0
+  #wrong: readonly [checker: string, what: string] | null = null
+
+  constructor(seed: number, onTrace: ((line: string) => void) | null) {
+    const nth = Math.floor(seed / PROXY_SEEDS.step)
+    this.#seed = seed
+    this.#isCalm = nth % 2 === 0
+    this.#isOneShard = nth % 3 === 2
+    // Before all servers are upgraded, a write may lack a number, and then fail with its server.
+    const isOld = this.#isOneShard && !this.#isCalm && nth % 4 === 3
+    const settings = { oldRatio: isOld ? 0.5 : 0, oldProtocol: nth % 8 === 3 ? 10 : 6 }
+    const prepare = ({ world }: SmallCluster) => Object.assign(world, { onTrace })
+    this.#cluster = new SmallCluster(prepare, settings, seed, this.#isOneShard ? 1 : 2)
+    this.#cluster.world.onEvent = () => {
+      const [surprise] = this.#stats.surprises
+      if (surprise) fail('every reply is one of memcached to its request', surprise)
+      if (this.#wrong) fail(...this.#wrong)
+      for (const { replica, group } of this.#cluster.servers) {
+        const batch = replica?.machine.config.shard?.moves?.gift
+        if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
+      }
+    }
+  }
+
+  async run(): Promise<SimulationResult> {
+    let violation: string | null = null
+    let isUndecided = false
+    try {
+      await this.#run()
+    } catch (error) {
+      if (error instanceof UndecidedError) isUndecided = true
+      else if (error instanceof Violation) violation = error.message
+      else throw error
+    }
+    const { world, servers } = this.#cluster
+    const state = servers.map(({ host, group, replica }) => {
+      return `${host.name} ${group} ${replica?.raft.role ?? 'down'}`
+    })
+    return {
+      ...{ seed: this.#seed, violation, isUndecided, state: state.join('\n'), leaseCount: 0 },
+      ...{ faults: this.#counts, stats: this.#stats, serverCount: servers.length },
+      ...{ batchCount: this.#batches.size, eventCount: world.eventCount, simulatedMs: world.nowMs },
+    }
+  }
+
+  async #run(): Promise<void> {
+    const cluster = this.#cluster
+    const { world, network, servers } = cluster
+    const proxy = new ProxyProcess(
+      cluster,
+      this.#isCalm ? { requestTimeoutMs: CALM_TIMEOUT_MS } : {},
+    )
+    await cluster.settle()
+    await cluster.pass(3_000)
+    const mix = world.pick(['plain', 'all', 'all'] as const)
+    const clients = [[proxy], [proxy], [proxy], servers].map((targets, at) => {
+      return new SimClient(
+        ...([world, network, `c${at + 1}`, targets, [], KEYS, this.#history, this.#stats] as const),
+        ...([1_500, mix, at === 0, () => this.#faultMs] as const),
+      )
+    })
+    const streamers = ['w1', 'w2', 'w3'].map((name) => {
+      return new Streamer(cluster, name, {
+        ...{ mayVanish: mix === 'all', isOneShard: this.#isOneShard },
+        onWrong: (...wrong) => {
+          this.#wrong ??= wrong
+        },
+      })
+    })
+    for (let round = 1; round <= ROUNDS; round++) {
+      await (this.#isCalm ? this.#calmRound(round) : this.#harshRound())
+    }
+    heal(cluster)
+    for (const client of [...clients, ...streamers]) client.isStopped = true
+    const areIdle = () => streamers.every(({ isIdle }) => isIdle)
+    await this.#until('replies', areIdle)
+    const [error] = streamers.flatMap(({ errors }) => errors)
+    if (this.#isCalm && error) fail("the proxy's clients notice only a pause", error)
+    // Every key is read once more, which must succeed in the end.
+    let hasRead = false
+    await this.#until('a read of all keys', () => {
+      if (!areIdle()) return false
+      const failed = streamers.filter(({ errors }) => errors.splice(0).length > 0)
+      for (const streamer of hasRead ? failed : streamers) streamer.readAll()
+      hasRead = true
+      return areIdle()
+    })
+    for (const { replyCount } of streamers) this.#stats.operationCount += replyCount
+    this.#checkHistory()
+  }
+
+  async #calmRound(round: number): Promise<void> {
+    const cluster = this.#cluster
+    const { world, servers, balancer } = cluster
+    if (round === ROUNDS) {
+      this.#count('balancer absent')
+      balancer.retire()
+    } else if (round < ROUNDS - 1) this.#reshard(2, 2)
+    await cluster.pass(world.between(0, 1_000))
+    const leaders = servers.filter(({ replica }) => replica?.raft.role === 'leader')
+    const server = world.pick(leaders.length > 0 && world.chance(0.8) ? leaders : servers)
+    const kind = world.pick(['kill', 'kill', 'power loss', 'clean stop', 'pause'] as const)
+    const downMs = world.between(500, 4_000)
+    this.#count(kind)
+    if (kind === 'kill') server.kill(downMs)
+    else if (kind === 'power loss') server.losePower({ contents: 'lose', names: 'lose' }, downMs)
+    else if (kind === 'clean stop') server.stopCleanly(downMs)
+    else {
+      server.host.pause()
+      world.after(downMs, () => server.host.resume())
+    }
+    await cluster.pass(downMs + 1_000)
+    await this.#until('every server', () => servers.every(({ replica }) => replica?.raft.leaderId))
+  }
+
+  async #harshRound(): Promise<void> {
+    const cluster = this.#cluster
+    const { world, servers } = cluster
+    for (let count = 0; count < 2; count++) {
+      this.#reshard(1, 3)
+      await cluster.pass(world.between(200, 3_500))
+      if (world.chance(0.25)) {
+        // The leader, if it survives, refuses writes for a while and then accepts later ones.
+        const { shard } = world.pick(servers)
+        const downMs = world.between(1_000, 3_500)
+        this.#count('partition')
+        for (const server of servers.filter((each) => each.shard === shard).slice(1)) {
+          server.kill(downMs)
+        }
+        continue
+      }
+      const [kind, inject] = world.pick(HARSH_FAULTS)
+      this.#count(kind)
+      inject(cluster, ['proxy'])
+    }
+  }
+
+  /** Moves keys, and may change the number of shards within these bounds. */
+  #reshard(least: number, most: number): void {
+    const { world, servers } = this.#cluster
+    // It allows a shard for every two servers.
+    const counted = [...servers].sort((a, b) => a.shard - b.shard).slice(0, 2 * most)
+    if (!this.#isOneShard && reshardRandomly(world, counted, least)) this.#count('moved keys')
+  }
+
+  #count(kind: FaultKind): void {
+    const { world } = this.#cluster
+    world.trace('!', () => kind)
+    this.#faultMs = world.nowMs
+    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
+  }
+
+  async #until(what: string, isDone: () => unknown): Promise<void> {
+    const endMs = this.#cluster.world.nowMs + HEAL_MS
+    while (!isDone()) {
+      if (this.#cluster.world.nowMs > endMs) fail('progress once faults are over', `no ${what}`)
+      await this.#cluster.pass(100)
+    }
+  }
+
+  #checkHistory(): void {
+    for (const [key, entries] of byKey(this.#history)) {
+      const lines = findViolation(entries)?.map((entry) => {
+        const { client, reply, startMs, endMs } = entry
+        const span = `[${startMs.toFixed(1)}, ${endMs.toFixed(1)}]`
+        return `  ${client} ${describe(entry)} -> ${describeReply(reply)} ${span}`
+      })
+      if (lines) fail('linearizable', `${key}, from here on:\n${lines.slice(0, 12).join('\n')}`)
+    }
+  }
+}

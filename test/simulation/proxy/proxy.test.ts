@@ -1,0 +1,215 @@
+/** The proxy in front of a simulated cluster. `npm run sim -- --proxy` runs more random seeds. */
+import { expect, test } from 'vitest'
+import type { Stream } from '../../../src/io/io.ts'
+import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
+import type { ProxyOptions } from '../../../src/proxy/proxy.ts'
+import { accountsOf, usersOf } from '../../support/auth/users.ts'
+import { longWord, replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
+import { chosenSeeds, within } from '../calls/in-sim.ts'
+import { CLIENT_PORT, type Process, type ServerProcess } from '../cluster.ts'
+import { Host } from '../host.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { ProxyProcess } from './process.ts'
+import { PROXY_SEEDS, ProxyRun } from './proxy-run.ts'
+
+class Client {
+  text = ''
+  isClosed = false
+  readonly stream: Stream
+  readonly #cluster: SmallCluster
+  static #count = 0
+
+  constructor(cluster: SmallCluster, { host }: Process) {
+    const { network } = new Host(cluster.world, cluster.network, `app${++Client.#count}`).boot()
+    const onClose = () => {
+      this.isClosed = true
+    }
+    const onData = (chunk: Buffer) => {
+      this.text += chunk.toString('latin1')
+    }
+    const address = { host: host.name, port: CLIENT_PORT }
+    this.#cluster = cluster
+    this.stream = network.connect(address, { onData, onEnd: onClose, onClose })
+  }
+
+  /** @returns what arrives until the text ends with `end`, or the connection closes. */
+  async ask(request: string, end: string | null = '\r\n'): Promise<string> {
+    const { world } = this.#cluster
+    this.stream.write(request)
+    const isDone = () => this.isClosed || (end !== null && this.text.endsWith(end))
+    await world.runUntil(world.nowMs + 20_000, isDone)
+    const { text } = this
+    this.text = ''
+    return text
+  }
+}
+
+async function start(
+  shards: number,
+  options: Partial<ProxyOptions> = {},
+  prepare?: (cluster: SmallCluster) => void,
+) {
+  const cluster = new SmallCluster(prepare, {}, 1, shards)
+  const process = new ProxyProcess(cluster, options)
+  await cluster.settle()
+  await cluster.pass(2_000)
+  return { cluster, process, connect: (to: Process = process) => new Client(cluster, to) }
+}
+
+const set = (key: string, value: string) => `set ${key} 0 0 ${value.length}\r\n${value}\r\n`
+const MANY_KEYS = Array.from({ length: 3_000 }, (_, at) => `key-${at % 40}`)
+const LONG_VALUE = 'VALUE a 0 1\r\nEND\r\n'.repeat(5_000)
+
+const TEXT = [
+  'flush_all\r\n',
+  ...MANY_KEYS.slice(0, 30).map((key) => set(key, key)),
+  `${set('long', LONG_VALUE)}get long\r\nmg long v\r\nget ${MANY_KEYS.join(' ')}\r\n`,
+  `${set('huge', 'x'.repeat(1_100_000))}get-local none\r\nget huge\r\n`,
+  `${set('noreply', '1')}delete noreply\r\nget noreply\r\n`,
+  'set n 5 0 1 noreply\r\n7\r\nincr n 3\r\ndecr n 1 noreply\r\nincr long 1\r\ntouch n 100\r\n',
+  'gat 200 n\r\ngat 200 key-1 none key-2 n\r\ngat -1 key-3\r\nget key-3\r\n',
+  'ms m 2 q T100 Pproxy\r\nhi\r\nms m 2 ME k O1\r\nho\r\nmg m v f s\r\nmg none v q\r\nmg none k\r\n',
+  'md m I q\r\nmg m v\r\nmg m v\r\nmg new N30 v\r\nmg new N30 v\r\nmg m T0 t\r\nmd none q\r\n',
+  'ma count N0 J5 v\r\nma count q v\r\nma count MD D2 v\r\nms YSBi 1 b k\r\nx\r\nmg YSBi b k v\r\n',
+  'me none\r\nbogus\r\nget\r\nset a\r\nversion\r\nverbosity 1 noreply\r\nverbosity 1\r\nmn\r\n',
+  'stats sizes\r\nstats bogus\r\nlru_crawler mgdump all\r\nshutdown\r\nquit\r\n',
+].join('')
+
+const packet = (opcode: number, key = '', extras = '', value = '') =>
+  requestPacket(opcode, { key, extras, value, opaque: opcode })
+const NO_FLAGS = word(0) + word(0)
+const BINARY = [
+  packet(OPCODE.flush),
+  ...['b', 'with space'].flatMap((key) => [
+    packet(OPCODE.getKey, key),
+    packet(OPCODE.replace, key, NO_FLAGS, 'no'),
+    packet(OPCODE.add, key, word(7) + word(0xffff_ffff), 'yes'),
+    packet(OPCODE.add, key, NO_FLAGS, 'no'),
+    packet(OPCODE.append, key, '', LONG_VALUE),
+    packet(OPCODE.getKey, key),
+    packet(OPCODE.touch, key, word(100)),
+    packet(OPCODE.getAndTouch, key, word(200)),
+    requestPacket(OPCODE.set, { key, extras: NO_FLAGS, value: 'no', cas: 1 }),
+    packet(OPCODE.increment, key, longWord(1) + longWord(0) + word(0)),
+    packet(OPCODE.delete, key),
+    packet(OPCODE.delete, key),
+    packet(OPCODE.decrement, key, longWord(1) + longWord(9) + word(0xffff_ffff)),
+    packet(OPCODE.decrement, key, longWord(1) + longWord(9) + word(0)),
+    packet(OPCODE.increment, key, longWord(2n ** 63n) + longWord(0) + word(0)),
+    packet(0x11, key, NO_FLAGS, ''),
+    packet(0x09, key),
+  ]),
+  packet(0x09, 'none'),
+  packet(OPCODE.get, ' '.repeat(200)),
+  packet(OPCODE.set, 'huge', NO_FLAGS, 'x'.repeat(1_100_000)),
+  packet(OPCODE.stat, 'sizes'),
+  packet(OPCODE.stat, 'a\nflush_all'),
+  packet(OPCODE.quit),
+].join('')
+
+test('replies in all three protocols are those of a server', async () => {
+  const { cluster, process, connect } = await start(2)
+  const server = cluster.servers[0] as ServerProcess
+  const text = await connect(server).ask(TEXT, null)
+  expect(text).toMatch(/shutdown not enabled\r\n$/)
+  expect((await connect().ask(TEXT, null)).split('\r\n')).toEqual(text.split('\r\n'))
+  const packetsFrom = async (to: Process) =>
+    replyPackets(await connect(to).ask(BINARY, null)).map(({ cas, ...rest }) => {
+      return { ...rest, hasCas: Number(cas) > 0 }
+    })
+  const packets = await packetsFrom(server)
+  expect(packets).toHaveLength(39)
+  expect(await packetsFrom(process)).toEqual(packets)
+  const config = 'CONFIG cluster 0 19\r\n1\nproxy|proxy|7001\n\r\nEND\r\n'
+  expect(await connect().ask('config get cluster\n', 'END\r\n')).toBe(config)
+  // Each request went straight to its shard's leader: two links each, for all clients.
+  expect(process.proxy?.upstreamCount).toBeLessThanOrEqual(6)
+  expect(process.proxy?.metrics.unknownCount).toBe(0)
+})
+
+test('clients log in with their own credentials, also once the load balancer is gone', async () => {
+  const accounts = ['users 2', 'viewer read * two', 'app write app/* one']
+  const users = usersOf(...accounts)
+  const { cluster, connect } = await start(1, {}, ({ servers }) => {
+    for (const server of servers) server.overrides = { users }
+  })
+  const [app, viewer] = [connect(), connect()]
+  expect(await app.ask('get app/a\r\n')).toBe('CLIENT_ERROR unauthenticated\r\n')
+  expect(await app.ask(set('auth', 'app one'))).toBe('STORED\r\n')
+  expect(await viewer.ask(set('auth', 'app two'))).toBe('CLIENT_ERROR authentication failure\r\n')
+  cluster.balancer.retire()
+  cluster.leader?.kill(60_000)
+  expect(await viewer.ask(set('auth', 'viewer two'))).toBe('STORED\r\n')
+  expect(await app.ask(set('app/a', '1'))).toBe('STORED\r\n')
+  expect(await app.ask(set('other', '1'))).toMatch(/^CLIENT_ERROR access denied/)
+  expect(await viewer.ask(set('app/a', '2'))).toMatch(/^CLIENT_ERROR access denied/)
+  expect(await viewer.ask('mg app/a v\r\n')).toBe('VA 1\r\n1\r\n')
+  const login = packet(OPCODE.authenticate, 'PLAIN', '', '\0viewer\0two')
+  const requests = [login, packet(OPCODE.delete, 'app/a'), packet(OPCODE.quit)]
+  const replies = replyPackets(await connect().ask(requests.join(''), null))
+  expect(replies.map(({ status }) => status)).toEqual([0, 0x24, 0])
+
+  users.replace(accountsOf(...accounts.slice(0, 2)))
+  await cluster.pass(2_000)
+  expect([await app.ask('get app/a\r\n'), app.isClosed]).toEqual(['', true])
+  expect(await connect().ask(set('auth', 'app one'))).toMatch(/authentication failure/)
+  expect(await viewer.ask('mg app/a v\r\n')).toBe('VA 1\r\n1\r\n')
+})
+
+test('without a quorum requests fail in time, and the connection stays usable', async () => {
+  const { cluster, process, connect } = await start(1)
+  const client = connect()
+  expect(await client.ask(set('n', '1'))).toBe('STORED\r\n')
+  for (const server of cluster.servers.slice(1)) server.kill(12_000)
+  await cluster.pass(4_000)
+  const startMs = cluster.world.nowMs
+  const replies = await client.ask('incr n 1\r\nincr n 1\r\nget n\r\nmn\r\n', 'MN\r\n')
+  expect(replies).toMatch(/^(SERVER_ERROR not stored.*\r\n){2}SERVER_ERROR no leader confirmed/)
+  expect(cluster.world.nowMs - startMs).toBeLessThan(5_100)
+  expect(process.proxy?.whyNotReady).not.toBeNull()
+  await cluster.pass(8_000)
+  expect(await client.ask('incr n 1\r\n')).toBe('2\r\n')
+  expect(process.proxy?.whyNotReady).toBeNull()
+})
+
+test('a client that does not read holds bounded memory and delays no other client', async () => {
+  const { cluster, process, connect } = await start(1, { memoryBytes: 2 * 1024 * 1024 })
+  const [slow, other] = [connect(), connect()]
+  const value = 'x'.repeat(200_000)
+  expect(await other.ask(set('a', value))).toBe('STORED\r\n')
+  slow.stream.pause()
+  slow.stream.write(`get ${'a '.repeat(30)}\r\n${'get a\r\n'.repeat(30)}mn\r\n`)
+  await cluster.pass(7_000)
+  expect(process.proxy?.metrics.stats.bytesWritten).toBeLessThan(3_000_000)
+  expect(await other.ask('mg a s\r\n')).toBe('HD s200000\r\n')
+  slow.stream.resume()
+  const item = `VALUE a 0 ${value.length}\r\n${value}\r\n`
+  const expected = `${item.repeat(30)}END\r\n${`${item}END\r\n`.repeat(30)}MN\r\n`
+  expect((await slow.ask('', 'MN\r\n')) === expected).toBe(true)
+})
+
+test('a stopping proxy answers the requests in flight, even across a failover', async () => {
+  const { cluster, process, connect } = await start(1)
+  const client = connect()
+  expect(await client.ask(set('n', '0'))).toBe('STORED\r\n')
+  cluster.leader?.kill(60_000)
+  client.stream.write('incr n 1\r\nincr n 1\r\nget n\r\n')
+  await cluster.pass(10)
+  const stopped = process.proxy?.stop()
+  expect(await client.ask('', null)).toBe('1\r\n2\r\nVALUE n 0 1\r\n2\r\nEND\r\n')
+  client.stream.destroy()
+  await within(cluster, 1_000, Promise.resolve(stopped))
+  await cluster.pass(10)
+  expect(process.proxy?.upstreamCount).toBe(0)
+})
+
+test.each(chosenSeeds(1))(
+  'histories through the proxy are linearizable and ordered under faults: run %d',
+  { timeout: 120_000 },
+  async (nth) => {
+    const run = new ProxyRun(PROXY_SEEDS.first + (nth - 1) * PROXY_SEEDS.step, null)
+    const { violation, stats } = await run.run()
+    expect(violation).toBeNull()
+    expect(stats.operationCount).toBeGreaterThan(500)
+  },
+)
