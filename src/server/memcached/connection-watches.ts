@@ -19,6 +19,8 @@ export class ConnectionWatches implements Subscriber {
   readonly #blocked = new Set<Subscription>()
   /** The user whose permissions the subscriptions were last checked against. */
   #user: User | null = null
+  /** Whether anything was sent since the last heartbeat. */
+  #hasSent = false
 
   constructor(context: Context, access: Access | null) {
     this.#context = context
@@ -117,6 +119,7 @@ export class ConnectionWatches implements Subscriber {
   }
 
   send(message: string): void {
+    this.#hasSent = true
     this.#context.replies.add(message)
   }
 
@@ -124,8 +127,11 @@ export class ConnectionWatches implements Subscriber {
     this.#fail(id, 'busy', why)
   }
 
+  /** A connection whose changes are stuck gets no heartbeat, so its client will try elsewhere. */
   heartbeat(): void {
-    if (this.#checkPermissions() && this.#context.replies.hasRoom()) this.send('ALIVE\r\n')
+    const isStuck = this.#blocked.size > 0 || !this.#context.replies.hasRoom()
+    if (this.#checkPermissions() && (this.#hasSent || !isStuck)) this.send('ALIVE\r\n')
+    this.#hasSent = false
   }
 
   interrupt(why: string): void {

@@ -1,13 +1,14 @@
 /** The messages and limits of watches, on connections to a store that the test steps. */
 import { expect, test } from 'vitest'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
+import { Shared } from '../../../../src/server/memcached/shared.ts'
 import { WATCH_LIMITS, Watches } from '../../../../src/server/watch/watches.ts'
 import { ManualTimers } from '../../../support/io/manual-timers.ts'
 import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const ALL = '0-4294967295'
 
-function setUp(limits: Partial<typeof WATCH_LIMITS> = {}) {
+function setUp(limits: Partial<typeof WATCH_LIMITS> = {}, memoryBytes?: number) {
   const store = new ReplicaStore()
   const timers = new ManualTimers()
   let nowMs = 0
@@ -16,13 +17,16 @@ function setUp(limits: Partial<typeof WATCH_LIMITS> = {}) {
     ...{ machine: store.machine, isLoadingSnapshot: false, clocks: { logTimeAheadMs: 0 } },
     barrier: store.barrier.bind(store),
   }
+  const io = { timers, clock: { monotonicMs: time, passedMs: time, wallMs: time } }
+  const shared = new Shared(io, memoryBytes)
   store.watches = new Watches({
-    io: { timers, clock: { monotonicMs: time, passedMs: time, wallMs: time } },
+    io,
     replica: () => replica,
     limits: { ...WATCH_LIMITS, ...limits },
   })
-  const client = new ConnectionHarness(store)
-  /** Sends a line, lets time pass, and returns the messages other than `ALIVE`. */
+  const client = new ConnectionHarness(store, shared)
+  const heartbeats = { count: 0 }
+  /** Sends a line, lets time pass, and returns the messages other than `ALIVE`, which it counts. */
   const exchange = (line = '', ms = 0, isConfirmed = true): string[] => {
     if (line !== '') client.receive(`${line}\r\n`)
     nowMs += ms
@@ -32,11 +36,12 @@ function setUp(limits: Partial<typeof WATCH_LIMITS> = {}) {
       timers.advance(0)
       text += isConfirmed ? client.settle() : client.replies()
     }
+    heartbeats.count += text.split('ALIVE').length - 1
     return text.split('\r\n').filter((each) => each !== '' && each !== 'ALIVE')
   }
   const set = (key: string, value = 'v', exptime = 0) =>
     store.apply(`set ${key} 0 ${exptime} ${value.length}\r\n${value}\r\n`)
-  return { store, replica, client, exchange, set }
+  return { store, replica, client, shared, heartbeats, exchange, set }
 }
 
 test('nothing is sent before the read barrier, and an unconfirmed server ends its watches', () => {
@@ -94,6 +99,18 @@ test('a client that does not read gets a bounded amount, and the rest once it re
   expect(client.bufferedBytes).toBeLessThan(1_300_000)
   client.drain()
   expect(sentCount + exchange().length / 3).toBe(ids.length)
+})
+
+test('a watch that waits for memory is not reported as current', () => {
+  const { shared, heartbeats, exchange, set } = setUp({}, 2_000_000)
+  exchange('follow 1 key=k')
+  exchange('', 1_000)
+  shared.replies.add(1_000_000)
+  set('k', 'v'.repeat(100_000))
+  const { count } = heartbeats
+  expect([exchange(), exchange('', 1_000), heartbeats.count]).toEqual([[], [], count])
+  shared.replies.add(-1_000_000)
+  expect([exchange('', 1_000).length, heartbeats.count]).toEqual([3, count + 1])
 })
 
 test('the numbers of watches and of expiring keys are limited', () => {
