@@ -17,7 +17,7 @@ Run it:
   status, shards          show problems, members and leaders; reshard
   config, keygen, passwd  change a setting; create a cluster key or a user
   transfer-leadership     make another voter the leader (alias: hand-over)
-  backup, restore         save all items to a file; create a cluster from it
+  backup, restore         save all items; restore a cluster or some keys
   remove, recover, moved  remove a server; recover a quorum; confirm moved data
   log, keystore, verify   print or check a server's files
   completion              print a shell completion script

@@ -27,6 +27,7 @@ packages="
   python3-flask-session
   python3-pylibmc
   python3-pymemcache
+  rclone
   redis-server
   ruby
   ruby-actionpack

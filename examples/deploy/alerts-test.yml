@@ -214,3 +214,19 @@ tests:
             exp_annotations:
               summary: 'Load balancer m does not answer'
               description: 'Reads and writes continue, but clients need it to discover servers.'
+
+  - name: backups that stop, and a follower that missed the latest
+    interval: 1m
+    input_series:
+      - { series: 'raftcached_backup_age_seconds{cluster="main", instance="a"}', values: '93000+60x30' }
+      - { series: 'raftcached_backup_age_seconds{cluster="small", instance="d"}', values: '0+60x30' }
+      - { series: 'raftcached_backup_age_seconds{cluster="small", instance="e"}', values: '99000+60x30' }
+    alert_rule_test:
+      - { alertname: RaftcachedBackupOld, eval_time: 10m }
+      - alertname: RaftcachedBackupOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main }
+            exp_annotations:
+              summary: 'The last good backup of cluster main is 1d 2h 10m 0s old'
+              description: 'Check the job that runs `store backup`, and read its log.'

@@ -126,6 +126,15 @@ groups:
           summary: 'Server {{ $labels.instance }} has {{ $value | humanizePercentage }} of its maximum connections'
           description: 'Connections over the limit are rejected. Raise --max-connections, or look for clients that leak them.'
 
+      # Allows for daily backups. RaftcachedProblem reports a failed or stopped schedule sooner.
+      - alert: RaftcachedBackupOld
+        expr: min by (cluster) (raftcached_backup_age_seconds) > 26 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old'
+          description: 'Check the job that runs `store backup`, and read its log.'
+
       - alert: RaftcachedVersions
         expr: count by (cluster) (count by (cluster, version) (raftcached_build_info{job="raftcached"})) > 1
         for: 1h

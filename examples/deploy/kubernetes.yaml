@@ -1,4 +1,4 @@
-# Three servers and a load balancer, in one namespace (see docs/guides/deploy-containers.md). Adjust
+# Three servers, a load balancer and hourly backups (see docs/guides/deploy-containers.md). Adjust
 # `image` and the sizes. Memcached clients connect to the service raftcached, at
 # port 7001, which routes to any ready server. The client library finds the leader through
 # raftcached-lb:5002.
@@ -248,6 +248,60 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 100Mi }
+---
+# ---------------------------------------------------------------- backups
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: raftcached-backup
+  labels: { app.kubernetes.io/name: raftcached-backup }
+spec:
+  accessModes: [ReadWriteOnce]
+  # Room for two more backups than --keep. Copy them off this cluster, too.
+  resources:
+    requests: { storage: 30Gi }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: raftcached-backup
+  labels: { app.kubernetes.io/name: raftcached-backup }
+spec:
+  replicas: 1
+  # Only one node can mount the volume.
+  strategy: { type: Recreate }
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftcached-backup }
+  template:
+    metadata:
+      # Another name than the servers', so that the network policy keeps it from the peer ports.
+      labels: { app.kubernetes.io/name: raftcached-backup }
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: backup
+          image: raftcached:0.2.0
+          args: [backup, --lb=raftcached-lb:5002, --to=/backups, --every=1h, --keep=24]
+          resources:
+            requests: { cpu: 50m, memory: 128Mi }
+            limits: { memory: 512Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: backups, mountPath: /backups }
+      volumes:
+        - name: backups
+          persistentVolumeClaim: { claimName: raftcached-backup }
 ---
 # ---------------------------------------------------------------- network policy
 # In addition to the cluster key: only servers and load balancers may reach the peer ports.

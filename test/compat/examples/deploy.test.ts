@@ -12,6 +12,7 @@ import { TestCluster } from '../../support/cluster.ts'
 import { freePorts } from '../../support/ports.ts'
 import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
+import { runCli } from '../../support/run-cli.ts'
 
 const DEPLOY = join(ROOT, 'examples', 'deploy')
 const SYSTEMD = join(DEPLOY, 'systemd')
@@ -214,14 +215,16 @@ test('each flag and variable exists', async () => {
     ...objects.flatMap(({ spec }) =>
       (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
     ),
-    ...['server', 'lb'].map((name) => {
-      const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
-      return [name === 'lb' ? 'addlb' : 'addsrv', ...variables].join(' ')
-    }),
+    ...Object.entries({ server: 'addsrv', lb: 'addlb', backup: 'backup' }).map(
+      ([name, command]) => {
+        const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
+        return [command, ...variables].join(' ')
+      },
+    ),
   ]
-  expect(commands).toHaveLength(8)
+  expect(commands).toHaveLength(10)
   const help = new Map<string, string>()
-  for (const name of ['addsrv', 'addlb']) {
+  for (const name of ['addsrv', 'addlb', 'backup']) {
     help.set(name, await outputOf(process.execPath, commandPath('store'), name, '--help'))
   }
   for (const command of commands) {
@@ -235,10 +238,10 @@ test('each flag and variable exists', async () => {
 
 test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warnings', async () => {
   const units = readdirSync(SYSTEMD).filter((name) => name.endsWith('.service'))
-  expect(units).toHaveLength(2)
+  expect(units).toHaveLength(3)
   const paths = units.map((name) => {
     // It looks whether the program is there.
-    const text = read('systemd', name).replace('=raftcached add', `=${process.execPath} add`)
+    const text = read('systemd', name).replace('Start=raftcached ', `Start=${process.execPath} `)
     writeFileSync(join(directory, name), text)
     return join(directory, name)
   })
@@ -279,6 +282,7 @@ test('servers export every metric that the alerts and the dashboard use', async 
       cluster.startServer(server, '--hport', String(port + at))
     }
     await cluster.ready()
+    await runCli('store', ['backup', join(directory, 'backup'), '--lbport', cluster.lbcport])
     const replies = await Promise.all(
       cluster.servers.map((_, at) => fetch(`http://127.0.0.1:${port + at}/metrics`)),
     )

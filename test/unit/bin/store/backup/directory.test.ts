@@ -1,0 +1,101 @@
+/** Which files `store backup --to` deletes, and when `--every` runs. */
+import { expect, test } from 'vitest'
+import { BackupDirectory } from '../../../../../bin/store/backup/directory.ts'
+import { runSchedule } from '../../../../../bin/store/backup/schedule.ts'
+import type { Cluster } from '../../../../../src/admin/cluster.ts'
+import { recordBackup } from '../../../../../src/admin/record-backup.ts'
+import { backupFile } from '../../../../support/bin/backup-file.ts'
+import { member, status } from '../../../../support/bin/sightings.ts'
+import { FakeCluster } from '../../../../support/client/fake-cluster.ts'
+import { MemoryDisk } from '../../../../support/io/memory-disk.ts'
+
+const FILE = backupFile([['k', 'v']])
+const nameAt = (time: string, id = 'c1'): string => `raftcached-${id}-${time}Z.keystore`
+const [OLDEST, OLDER] = [nameAt('2020-01-01T000000'), nameAt('2021-01-01T000000')]
+/** The fake clock's time. */
+const NOW = nameAt('2023-11-14T221320')
+
+async function play(files: Readonly<Record<string, Buffer>>, sent = FILE) {
+  const fake = new FakeCluster()
+  const disk = new MemoryDisk()
+  await disk.makeDirectory('to')
+  for (const [name, bytes] of Object.entries(files)) disk.put(`to/${name}`, bytes)
+  fake.node(5002, () => `${JSON.stringify(status({ members: [member(1)] }))}\r\nend\r\n`)
+  const server = fake.node(7001, (request) => {
+    if (request === 'get-servers') return '10.0.0.1:7001\r\nend\r\n'
+    if (request !== 'backup') return 'ERROR\r\n'
+    return `BACKUP ${sent.length}\r\n${sent.toString('latin1')}\r\nEND\r\n`
+  })
+  const io = { ...fake.io, disk }
+  const asked = [{ host: '10.0.0.9', port: 5002 }]
+  const cluster: Cluster = { io, servers: io, whom: 'load balancer', asked }
+  const directory = await fake.run(BackupDirectory.open(cluster, 'to'))
+  const names = async () => (await disk.list('to')).filter((name) => !name.endsWith('.lock'))
+  const add = (keep: number) => fake.run(directory.add(keep))
+  return { fake, disk, server, cluster, directory, names, add }
+}
+
+test('only the oldest own backups and own unfinished files are deleted', async () => {
+  const foreign = {
+    'notes.txt': FILE,
+    [`${OLDEST}.gz`]: FILE,
+    [`${OLDEST}.mine.tmp`]: FILE,
+    [`keep-${OLDEST}`]: FILE,
+    [nameAt('2019-01-01T000000')]: Buffer.from('not a backup'),
+    [nameAt('2019-01-02T000000')]: backupFile([], { clusterId: 'c2' }),
+    [nameAt('2019-01-03T000000', 'c2')]: backupFile([], { clusterId: 'c2' }),
+    [`${nameAt('2019-01-04T000000', 'c2')}.tmp`]: FILE,
+  }
+  const unfinished = ['', '.joined', '.shard-1.0'].map((part) => [`${OLDER}${part}.tmp`, FILE])
+  const own = { [OLDEST]: FILE, [OLDER]: FILE, ...Object.fromEntries(unfinished) }
+  const { add, names, directory } = await play({ ...foreign, ...own })
+  expect(await directory.newestMs()).toBe(Date.UTC(2021, 0, 1))
+  expect(await add(2)).toMatchObject({ path: `to/${NOW}`, deleted: [`to/${OLDEST}`] })
+  expect(await names()).toEqual([...Object.keys(foreign), OLDER, NOW].sort())
+})
+
+test('nothing is deleted if the new backup is corrupt or does not fit', async () => {
+  const corrupt = await play({ [OLDEST]: FILE }, FILE.subarray(0, -1))
+  await expect(corrupt.add(1)).rejects.toThrow('corrupt')
+  expect(await corrupt.names()).toEqual([OLDEST])
+  const full = await play({ [OLDEST]: FILE })
+  full.disk.fail('datasync', 1, 'ENOSPC')
+  await expect(full.add(1)).rejects.toThrow("can't be written (ENOSPC)")
+  expect(await full.names()).toEqual([OLDEST])
+  await full.add(1)
+  expect(await full.names()).toEqual([NOW])
+})
+
+test('the new backup stays if the clock went back, and replaces none of the same second', async () => {
+  const { add, names } = await play({ [nameAt('2030-01-01T000000')]: FILE })
+  await add(1)
+  await add(2)
+  expect(await names()).toEqual([NOW, nameAt('2023-11-14T221321')])
+})
+
+test('a second backup leaves the files of a running one alone', async () => {
+  const { add, names, disk } = await play({ [`${OLDEST}.tmp`]: FILE })
+  await disk.lock('to/.raftcached-c1.lock')
+  await expect(add(1)).rejects.toThrow('another backup of this cluster is being written to to')
+  expect(await names()).toEqual([`${OLDEST}.tmp`])
+})
+
+test('a server that is too old to record a backup is asked once, and is no failure', async () => {
+  const { fake, cluster, server } = await play({})
+  await fake.run(recordBackup(cluster, fake.nowMs, { everyMs: 0, failure: '' }))
+  expect(server.requests).toEqual(['record-backup', 'get-servers'])
+})
+
+test('a schedule resumes after a restart, and retries with a growing delay', async () => {
+  const fake = new FakeCluster()
+  const results = [true, false, false, false, false, true, false, true]
+  const waitsS: number[] = []
+  void runSchedule(fake.io, {
+    everyMs: 60_000,
+    newestMs: async () => fake.wallMs - 45_000,
+    backUp: async () => results.shift() ?? new Promise(() => {}),
+    onWait: (waitMs) => waitsS.push(waitMs / 1_000),
+  })
+  await fake.advance(600_000)
+  expect(waitsS).toEqual([15, 60, 10, 20, 40, 60, 60, 10, 60])
+})

@@ -1,0 +1,105 @@
+/** What `store restore --live` stores. */
+import { expect, test } from 'vitest'
+import { type LiveRestore, restoreLive } from '../../../../../bin/store/restore/live.ts'
+import { StoreError } from '../../../../../src/client/errors.ts'
+import { backupFile } from '../../../../support/bin/backup-file.ts'
+import { FakeClient } from '../../../../support/bin/client/fake-client.ts'
+import { FakeCluster } from '../../../../support/client/fake-cluster.ts'
+import { MemoryDisk } from '../../../../support/io/memory-disk.ts'
+
+const NOW_MS = new FakeCluster().wallMs
+/** Its log time is 1,000, and it was taken a minute ago. */
+const FILE = backupFile(
+  [
+    ['user:1', 'old', 7, 1_000 + 90_000],
+    ['user:2', 'old'],
+    ['user:3', 'old', 0, 1_000 + 30_000],
+    ['caf\xc3\xa9', 'old'],
+  ],
+  { wallMs: NOW_MS - 60_000 },
+)
+
+async function play(file = FILE) {
+  const fake = new FakeCluster()
+  const disk = new MemoryDisk()
+  await disk.makeDirectory('in')
+  disk.put('in/b', file)
+  const client = new FakeClient()
+  await client.set('user:2', 'new')
+  const told: string[] = []
+  const restore = async (more: Partial<LiveRestore> = {}) => {
+    const restoring = restoreLive({
+      ...{ io: { ...fake.io, disk }, client, path: 'in/b', keys: [], prefixes: [] },
+      ...{ overwrites: false, isDryRun: false, onRead: () => {} },
+      onKey: (what, key) => told.push(`${what} ${key}`),
+      ...more,
+    })
+    await Promise.allSettled([restoring, fake.advance(1_000)])
+    return restoring
+  }
+  const values = () =>
+    Object.fromEntries([...client.items].map(([key, { value }]) => [key, `${value}`]))
+  return { client, told, restore, values }
+}
+
+test('missing keys get their flags and expiry, and existing keys are left alone', async () => {
+  const { client, restore, values } = await play()
+  expect(await restore()).toEqual({ restored: 2, existing: 1, expired: 1, unsupported: 0 })
+  expect(values()).toEqual({ 'user:1': 'old', 'user:2': 'new', café: 'old' })
+  expect(client.items.get('user:1')).toMatchObject({
+    flags: 7,
+    expiresAt: new Date(NOW_MS + 30_000),
+  })
+  expect(client.items.get('café')).toMatchObject({ flags: 0, expiresAt: undefined })
+})
+
+test('keys and prefixes select items, which may overwrite', async () => {
+  const { restore, values } = await play()
+  await restore({ keys: ['café'] })
+  expect(values()).toEqual({ 'user:2': 'new', café: 'old' })
+  await restore({ prefixes: ['user:2'], overwrites: true })
+  expect(values()).toEqual({ 'user:2': 'old', café: 'old' })
+})
+
+test('a dry run lists the changes and makes none', async () => {
+  const { restore, values, told } = await play()
+  const dryRun = { prefixes: ['user:'], isDryRun: true }
+  expect(await restore(dryRun)).toMatchObject({ restored: 1, existing: 1 })
+  expect(await restore({ ...dryRun, overwrites: true })).toMatchObject({ restored: 2, existing: 0 })
+  expect(told).toEqual(['create user:1', 'create user:1', 'overwrite user:2'])
+  expect(values()).toEqual({ 'user:2': 'new' })
+})
+
+test('nothing is stored from a corrupt file, or if a key is not in it', async () => {
+  const long = backupFile(['a', 'b', 'c'].map((key) => [key, 'x'.repeat(100_000)]))
+  const corrupt = await play(long.subarray(0, -1))
+  await expect(corrupt.restore()).rejects.toThrow('cut short')
+  expect(corrupt.values()).toEqual({ 'user:2': 'new' })
+  const { restore, values } = await play()
+  await expect(restore({ keys: ['user:1', 'user:'], prefixes: ['x'] })).rejects.toThrow(
+    'in/b has no key user: and no key with prefix x, so nothing was restored',
+  )
+  expect(values()).toEqual({ 'user:2': 'new' })
+})
+
+test('keys that the library cannot send are reported, and the rest is restored', async () => {
+  const { restore, told } = await play(backupFile(['a b', '\xff', 'c'].map((key) => [key, 'v'])))
+  expect(await restore()).toMatchObject({ restored: 1, unsupported: 2 })
+  expect(told).toEqual(['unsupported a b', 'unsupported \\xff'])
+})
+
+test('a failover is waited out, and a full cluster ends the restore', async () => {
+  const { client, restore } = await play(
+    backupFile(Array.from({ length: 600 }, (_, at) => [`k${at}`, 'v'])),
+  )
+  const failures = [new StoreError('notStored', 'no leader'), new StoreError('noRoom', 'full')]
+  client.onWrite = () => {
+    const failure = failures.pop()
+    if (failure) throw failure
+  }
+  await expect(restore()).rejects.toThrow(/^in\/b: key k0: full; items restored so far: \d+; run/)
+  expect(client.items.size).toBeLessThan(600)
+  failures.push(new StoreError('notStored', 'no leader'))
+  await restore()
+  expect(client.items.size).toBe(601)
+})
