@@ -15,10 +15,16 @@ import { STALE } from '../keystore/arena.ts'
 import type { OverlapView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 import { PART_KEYS } from './get-reply.ts'
-import type { Read } from './read-queue.ts'
+import type { Keys } from './keys.ts'
 
 /** `meta`: a plain `mg`, which changes an item only if it is stale. null: the read must wait. */
 export type Pinning = 'plain' | 'meta' | null
+
+interface Read {
+  readonly key: string
+  readonly keys: Keys | undefined
+  readonly pinning: Pinning
+}
 
 /** A value may always grow to this size: its request is charged as much. */
 const FREE_BYTES = 1_024

@@ -14,7 +14,6 @@ import type { Forward, WriteOutcome } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Waiter } from './writes.ts'
 
 /** Limits that make a batch fit one log entry. A longer command is a batch of its own. */
 export const RUN_COMMANDS_MAX = 256
@@ -42,7 +41,8 @@ export interface Outgoing {
   /** The version of the group's hash ranges when the write arrived. */
   readonly epoch: number
   readonly isGet: boolean
-  readonly waiter: Pick<Waiter, 'hasPinnedReads' | 'beforeApply'>
+  /** See `Waiter`. */
+  readonly waiter: { readonly hasPinnedReads?: boolean; beforeApply?(): void }
   /** The leader's answer, while a write with pinned reads waits to be applied here. */
   answer: WriteOutcome | null
   /** Whether its client has an answer. */
