@@ -226,6 +226,22 @@ export const CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'move-evict-kept',
+    what: 'items are evicted although their keys are kept',
+    edits: [['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true']],
+  },
+  {
+    name: 'evict-by-local-reads',
+    what: 'a server that applies an eviction spares the items that its own clients have read',
+    edits: [
+      [
+        'server/keystore/item-store.js',
+        'if (found.casUnique !== casUnique ||',
+        'if (this.#arena.stored(location).isFetched || found.casUnique !== casUnique ||',
+      ],
+    ],
+  },
+  {
     name: 'move-unique-again',
     what: 'a shard reuses the CAS uniques of imported items',
     edits: [['server/keystore/state-machine.js', 'this.#firstPlace = firstPlace;', '']],

@@ -29,6 +29,13 @@ interface Key {
   isBusy: boolean
 }
 
+export interface KeysOptions {
+  readonly prefix?: string
+  readonly valueBytesMax?: number
+  /** Whether a key may be evicted. Once it was seen missing, only a new write brings it back. */
+  readonly mayVanish?: ((key: string) => boolean) | undefined
+}
+
 export class KnownKeys {
   readonly stats: ClientStats = {
     operationCount: 0,
@@ -45,15 +52,22 @@ export class KnownKeys {
   readonly #io: ReturnType<Host['boot']>
   readonly #keys: readonly Key[]
   readonly #valueBytesMax: number
+  readonly #mayVanish: KeysOptions['mayVanish']
 
-  constructor(world: World, network: SimNetwork, servers: readonly ServerProcess[]) {
+  constructor(
+    world: World,
+    network: SimNetwork,
+    servers: readonly ServerProcess[],
+    { prefix = 'k', valueBytesMax, mayVanish }: KeysOptions = {},
+  ) {
+    this.#mayVanish = mayVanish
     this.#world = world
     this.#servers = servers
     const host = new Host(world, network, 'client')
     this.#io = host.boot()
-    this.#valueBytesMax = world.pick([10, 10, 40_000])
+    this.#valueBytesMax = valueBytesMax ?? world.pick([10, 10, 40_000])
     this.#keys = Array.from({ length: world.pick([20, 60, 200]) }, (_, at) => ({
-      ...{ name: `k${at}`, count: 0, upsets: 0, isBusy: false },
+      ...{ name: `${prefix}${at}`, count: 0, upsets: 0, isBusy: false },
       ...{ possible: new Set([MISSING]), late: new Set<number>(), uniques: new Map() },
     }))
   }
@@ -149,6 +163,7 @@ export class KnownKeys {
       }
       const value = Number(text)
       const allowed = new Set([...before, ...key.possible, ...key.late])
+      if (this.#mayVanish?.(key.name)) allowed.add(MISSING)
       if (!allowed.has(value)) {
         fail(
           'a key has what was written last',

@@ -19,6 +19,7 @@ import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { CRASH_POLICIES, type MemoryDisk } from '../../support/io/memory-disk.ts'
 import { fail } from '../checkers.ts'
 import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess, Violation } from '../cluster.ts'
+import { EVICTION_EVERY, Evicting } from '../evicting.ts'
 import { reshardRandomly } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
 import { SimNetwork } from '../network.ts'
@@ -47,6 +48,7 @@ export class MovingRun {
   readonly #network: SimNetwork
   readonly #servers: readonly ServerProcess[]
   readonly #keys: KnownKeys
+  readonly #evicting: Evicting | null
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #watched = new WeakSet<StateMachine>()
   readonly #counts = new Map<FaultKind, number>()
@@ -90,7 +92,10 @@ export class MovingRun {
       if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
     }
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
-    this.#keys = new KnownKeys(world, network, this.#servers)
+    const lists = { evict: ['all'], keep: ['k2', 'k3', 'k4'] }
+    this.#evicting = seed % EVICTION_EVERY === 0 ? new Evicting(world, this.#servers, lists) : null
+    const mayVanish = this.#evicting?.mayVanish
+    this.#keys = new KnownKeys(world, network, this.#servers, { mayVanish })
     this.#ratios = {
       fault: world.pick([0, 0.03, 0.1]),
       flush: world.pick([0, 0.02, 0.2]),
@@ -140,9 +145,11 @@ export class MovingRun {
     while (world.nowMs < endMs) {
       if (world.chance(0.12)) this.#reshard()
       keys.askAny()
+      if (this.#evicting && world.chance(0.08)) this.#overflow(this.#evicting)
       await this.#pass()
     }
     this.#hasFaults = false
+    if (this.#evicting) this.#evicting.isStopped = true
     const isHealed = () => {
       const isOver = world.nowMs > this.#faultyUntilMs && keys.isIdle
       return isOver && this.#areAllMembers && this.#ownership.isComplete
@@ -217,6 +224,7 @@ export class MovingRun {
       const reply = apply(entry, onReply)
       try {
         if (entry.config) look()
+        this.#evicting?.checkReplicas(group, machine, entry)
       } catch (error) {
         this.#pending ??= error
       }
@@ -249,6 +257,15 @@ export class MovingRun {
       this.#count('flush at a step')
       this.#keys.flush()
     })
+  }
+
+  /** Writes and reads all keys, evicts some of them, and does so again with little memory. */
+  #overflow(evicting: Evicting): void {
+    const keys = this.#keys
+    const [write, read] = [(): void => keys.writeAll(), (): void => keys.readAll()]
+    for (const [at, step] of [write, read, () => evicting.squeeze(400), read, write].entries()) {
+      this.#world.after(100 * at, () => this.#hasFaults && step())
+    }
   }
 
   #reshard(): void {
