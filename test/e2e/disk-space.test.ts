@@ -149,15 +149,16 @@ test.skipIf(!isAble)(
       /^out of disk space: \d+ \w+ free, /.test(await noteOf(leader)),
     )
 
-    // A follower now, it falls behind, says so, and catches up once there is room.
+    // A follower now, it falls behind, has the leader serve its reads, and catches up given room.
     const value = 'x'.repeat(RESERVE_BYTES / 64)
-    const client = await connect(leader)
-    await eventually('a refused read', async () => {
-      await write(leader, value)
-      const failure = await client.get([...stored.keys()]).then(() => '', String)
-      return failure.includes('behind and out of disk space')
+    await eventually('a write that it does not apply', async () => {
+      const isStored = (await write(leader, value)) === 'STORED'
+      await expectAllThere([leader])
+      const client = await connect(leader)
+      const local = await client.request(`get-local k${written - 1}\r\n`)
+      client.close()
+      return isStored && local === 'END'
     })
-    client.close()
     free(leader)
     await eventually('no note', async () => (await noteOf(leader)) === '')
     await cluster.ready()
