@@ -96,7 +96,7 @@ export const CANARIES: readonly Canary[] = [
         'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
         'expiresAtMs',
       ],
-      ['server/shards/routing/prefetched-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+      ['server/requests/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
     ],
   },
   {
@@ -770,6 +770,27 @@ export const CANARIES: readonly Canary[] = [
         'if (configIndex > log',
       ],
       ['server/raft/raft.js', 'Math.max(this.#firstIndex, configIndex)', 'configIndex'],
+    ],
+  },
+  {
+    name: 'read-after-old-write',
+    what: 'a pipelined read is confirmed by a write that was submitted before the read arrived',
+    edits: [['server/memcached/read-queue.js', 'writes.count > writes.countAtInput', 'true']],
+  },
+  {
+    name: 'read-after-next-write',
+    what: 'a follower executes pinned reads after the write behind them if it starts a batch',
+    edits: [
+      [
+        'server/requests/forwarder.js',
+        'this.#outbox.beforeApply(run, 0);',
+        'this.first = () => this.#outbox.beforeApply(run, 0);',
+      ],
+      [
+        'server/requests/forwarder.js',
+        'this.#outbox.applied(run.run,',
+        'if (run.isNew && run.done === 0) this.first(); this.#outbox.applied(run.run,',
+      ],
     ],
   },
   {
