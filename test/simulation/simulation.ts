@@ -43,6 +43,7 @@ import { Program } from './program.ts'
 import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
 import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
+import { hasWatchers, WATCHERS_HOST, Watchers } from './watchers.ts'
 import type { Mix } from './workload.ts'
 import { World } from './world.ts'
 
@@ -125,6 +126,7 @@ class Simulation {
   readonly #filler: Filler | null
   readonly #lifetimes: Lifetimes
   readonly #program: Program | null
+  readonly #watchers: Watchers | null
   readonly #faults: Faults
   readonly #couriers: Couriers
   /** One per Raft group. */
@@ -212,7 +214,7 @@ class Simulation {
       this.#network,
       this.#servers,
       this.#balancers,
-      [...clientNames, 'program'],
+      [...clientNames, 'program', ...(hasWatchers(seed) ? [WATCHERS_HOST] : [])],
       world.chance(LEASE_RATIO),
       this.#limits.diskReserveBytes,
       isSharded,
@@ -251,6 +253,11 @@ class Simulation {
     this.#program = world.chance(PROGRAM_RATIO)
       ? new Program(world, this.#network, 'program', balancerNames, surprises, shardCount)
       : null
+    // Under a memory limit, more keys would leave no room for those of the other clients.
+    const watchedCount = this.#limits.memoryBytes === Infinity ? 24 : 1
+    this.#watchers = hasWatchers(seed)
+      ? new Watchers(world, this.#network, this.#servers, balancerNames, watchedCount, keys)
+      : null
     this.#couriers = new Couriers(world, this.#servers)
     const votes = new Checkers(this.#servers)
     const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
@@ -268,6 +275,7 @@ class Simulation {
       this.#takeCopies()
       this.#couriers.check()
       this.#check()
+      this.#watchers?.check()
       votes.checkPending()
       turns.check()
       failures.check(world.nowMs, this.#stats, this.#servers)
@@ -334,6 +342,7 @@ class Simulation {
     await this.#heal()
     for (const client of this.#clients) client.isStopped = true
     this.#checkHistory()
+    await this.#watchers?.checkConverged()
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)
     }
