@@ -19,6 +19,7 @@ import {
   Violation,
 } from './cluster.ts'
 import { Couriers } from './couriers.ts'
+import { DeepPipelines } from './deep-pipelines.ts'
 import { FailureWatch, Operator } from './diagnosis.ts'
 import { type FaultKind, Faults } from './faults.ts'
 import { Filler } from './filler.ts'
@@ -79,6 +80,8 @@ const LEASE_RATIO = 0.5
 const FILLER_RATIO = 0.3
 /** Fraction of seeds with a program that uses the client library. */
 const PROGRAM_RATIO = 0.5
+/** Fraction of seeds with clients that send deep pipelines of reads and writes. */
+const DEEP_RATIO = 0.5
 const FILLER_VALUE_BYTES = [1, 1, 2_000, null] as const
 const STREAM_BYTES_MAX = 64 * 1024 * 1024
 /** The exit message of a duplicate process, detected by a peer or by a load balancer. */
@@ -125,6 +128,7 @@ class Simulation {
   readonly #clients: SimClient[]
   readonly #filler: Filler | null
   readonly #lifetimes: Lifetimes
+  readonly #pipelines: DeepPipelines | null
   readonly #program: Program | null
   readonly #watchers: Watchers | null
   readonly #faults: Faults
@@ -258,6 +262,12 @@ class Simulation {
     this.#watchers = hasWatchers(seed)
       ? new Watchers(world, this.#network, this.#servers, balancerNames, watchedCount, keys)
       : null
+    const hasRoom = this.#limits.memoryBytes === Infinity && !isSmall
+    const deep = { pauseMs: [500, 5_000], isSharded, mayVanish: true } as const
+    this.#pipelines =
+      hasRoom && world.chance(DEEP_RATIO)
+        ? new DeepPipelines(world, this.#network, this.#servers, deep)
+        : null
     this.#couriers = new Couriers(world, this.#servers)
     const votes = new Checkers(this.#servers)
     const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
@@ -329,6 +339,7 @@ class Simulation {
     this.#faults.stop()
     if (this.#filler) this.#filler.isStopped = true
     this.#lifetimes.isStopped = true
+    if (this.#pipelines) this.#pipelines.isStopped = true
     this.#couriers.isStopped = true
     if (this.#network.keyring) this.#network.keyring.isStopped = true
     if (this.#program) this.#program.isStopped = true
@@ -341,6 +352,8 @@ class Simulation {
     this.#emptyOrphans()
     await this.#heal()
     for (const client of this.#clients) client.isStopped = true
+    const disorder = this.#pipelines?.violation()
+    if (disorder) fail('pipelined requests take effect in order', disorder)
     this.#checkHistory()
     await this.#watchers?.checkConverged()
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
