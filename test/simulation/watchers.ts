@@ -116,8 +116,8 @@ export class Watchers {
     const { machine } = replica
     this.#recorded.add(machine)
     const apply = machine.apply.bind(machine)
-    machine.apply = (entry, onReply) => {
-      const reply = apply(entry, onReply)
+    machine.apply = (entry, ...callbacks) => {
+      const reply = apply(entry, ...callbacks)
       if (entry.index <= (this.#appliedIndexes.get(group) ?? 0)) return reply
       this.#appliedIndexes.set(group, entry.index)
       for (const [key, history] of this.#histories) {
