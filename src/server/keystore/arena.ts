@@ -152,6 +152,11 @@ const LOOP_COPY_BYTES = 512
 /** Empty segments kept for reuse: this count plus this share of the segments in use. */
 const SPARE_COUNT = 2
 const SPARE_SHARE = 1 / 16
+/** The next snapshot is due once the size of the last one, or this much, has been written. */
+const SNAPSHOT_INTERVAL_BYTES_MIN = 16 * 1024 * 1024
+/** Until then, spare segments are kept within this multiple of the live bytes plus this constant. */
+const KEPT_RATIO = 1.5
+const KEPT_BYTES = 20 * 1024 * 1024
 /** Bytes of unused memory that may be freed per byte written or released. */
 const GIVE_BACK_FACTOR = 2
 /** Additional bytes that may be freed per change, regardless of its size. */
@@ -288,6 +293,9 @@ export class Arena extends Records {
   readonly #dropping: Large[] = []
   /** Current budget of bytes that may be freed. */
   #giveBackBytes = 0
+  /** The live bytes when the last view was opened, and the bytes written since it was closed. */
+  #viewBytes = 0
+  #bytesSinceView = SNAPSHOT_INTERVAL_BYTES_MIN
   readonly #copier = new Copier()
 
   constructor() {
@@ -441,6 +449,8 @@ export class Arena extends Records {
   /** Returns the current records, which stay unchanged until view `number` is closed. */
   openView(number: number): Records {
     this.#views.open(number)
+    this.#viewBytes = this.#sealedBytes - this.#sealedDeadBytes
+    this.#bytesSinceView = 0
     return new Records(this.segments.slice(), this.larges.slice())
   }
 
@@ -458,6 +468,7 @@ export class Arena extends Records {
    */
   clean(bytes: number, owner: Owner): void {
     this.#giveBackBytes += GIVE_BACK_FACTOR * bytes + GIVE_BACK_BYTES
+    if (!this.#views.mayRead(0)) this.#bytesSinceView += bytes
     if (this.#dropping.length > 0) this.#dropSome()
     if (this.#giveBackBytes >= SEGMENT_BYTES_MAX) {
       this.#giveBackSegments()
@@ -511,10 +522,21 @@ export class Arena extends Records {
     return copied
   }
 
+  /**
+   * Writes during a snapshot need extra segments, and allocating them for each snapshot would cause
+   * a full garbage collection. @returns how much memory may stay allocated for the next one.
+   */
+  #keptForSnapshot(): number {
+    if (this.#bytesSinceView >= Math.max(this.#viewBytes, SNAPSHOT_INTERVAL_BYTES_MIN)) return 0
+    const liveBytes = this.#sealedBytes - this.#sealedDeadBytes
+    return KEPT_RATIO * liveBytes + KEPT_BYTES + Math.max(0, this.#viewBytes - this.#bytesSinceView)
+  }
+
   #giveBackSegments(): void {
     const kept = SPARE_COUNT + SPARE_SHARE * (this.segments.length - this.#vacant.length)
+    const keptBytes = this.#keptForSnapshot()
     for (; this.#giveBackBytes >= SEGMENT_BYTES_MAX; this.#giveBackBytes -= SEGMENT_BYTES_MAX) {
-      if (this.#spare.length <= kept) continue
+      if (this.#spare.length <= kept || this.#heldBytes <= keptBytes) continue
       free((this.#spare.pop() as Segment).bytes.buffer as ArrayBuffer)
       this.#heldBytes -= SEGMENT_BYTES_MAX
     }

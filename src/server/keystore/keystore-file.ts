@@ -19,6 +19,7 @@ import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { type Disk, type DiskFile, isUnreadable } from '../../io/io.ts'
 import { type ReplacingDisk, replaceFile } from '../../io/replace-file.ts'
+import { Loan } from '../../protocol/buffer-pool.ts'
 import { type CasUnique, parseCas } from '../../protocol/cas-unique.ts'
 import { checkedLine, crcHex, readCheckedLine } from '../../protocol/checked-line.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -137,7 +138,8 @@ function* encode(
   const first = firstLine(header, items.count + sessions.length)
   yield first
   let crc = crc32(first)
-  let chunk: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
+  const loan = Loan.take(LONG_CHUNK_BYTES)
+  let chunk = loan.bytes
   let view = viewOf(chunk)
   let length = 0
   /** The size of the long values in the chunk, including the current item's. */
@@ -151,8 +153,8 @@ function* encode(
       const full = chunk.subarray(0, length)
       crc = updateCrc(full, crc)
       yield full
-      if (isLong && chunk.length < Math.max(bytesMax, LONG_CHUNK_BYTES)) {
-        chunk = Buffer.allocUnsafe(Math.max(bytesMax, LONG_CHUNK_BYTES))
+      if (chunk.length < bytesMax) {
+        chunk = Buffer.allocUnsafe(bytesMax)
         view = viewOf(chunk)
       }
       length = 0
@@ -184,6 +186,7 @@ function* encode(
   if (sessions.length > 0) last = Buffer.concat([last, Buffer.from(ofSessions.join(''), 'latin1')])
   yield last
   yield Buffer.from(lastLine(updateCrc(last, crc)))
+  loan.release()
 }
 
 /** @param count How many items and sessions follow. */

@@ -422,6 +422,31 @@ describe('memory', () => {
     expect(store.heldBytes).toBeLessThan(1.5 * full)
   })
 
+  test('for writes during a snapshot is kept for the next one, but not forever', () => {
+    const store = new ItemStore()
+    const random = seededRandom(3)
+    const value = Buffer.alloc(65_536)
+    let freedBytes = 0
+    const write = (count: number) => {
+      for (let at = 0; at < count; at++) {
+        const before = store.heldBytes
+        store.set(`k${Math.floor(random() * 400)}`, item(value))
+        freedBytes += Math.max(0, before - store.heldBytes)
+      }
+    }
+    fill(store, 400, value)
+    for (let snapshot = 0; snapshot < 10; snapshot++) {
+      const view = store.view()
+      write(100)
+      view.close()
+      write(200)
+    }
+    expect(freedBytes).toBeLessThan(20 * MIB)
+    const { heldBytes } = store
+    write(800)
+    expect(store.heldBytes).toBeLessThan(heldBytes)
+  })
+
   longTest('with open views is limited to the views plus the current items', () => {
     const store = new ItemStore()
     fill(store, 100_000, VALUE)
