@@ -47,7 +47,7 @@ async function moveAll({ keyCount, bytes, serverCount, counts, isCalm }: Plan): 
   )
   const at = (k: number) => cluster.servers[k % serverCount] as ServerProcess
   const values = { keyCount, bytes }
-  await fill(at(0), values)
+  await fill(at(0), values, isCalm ? 16 : undefined)
   const readers = Array.from({ length: CLIENTS }, (_, k) => new Reader(values, k, CLIENTS))
   const places = readers.map((_, k) => at(k))
   for (const [k, reader] of readers.entries()) reader.start(at(k))

@@ -23,9 +23,13 @@ function expectedOf({ bytes: [min, max] }: Values, k: number, version: number): 
 }
 
 /** Stores version 0 of every key, in pipelined batches. */
-export async function fill({ cport }: ServerProcess, values: Values): Promise<void> {
+export async function fill(
+  { cport }: ServerProcess,
+  values: Values,
+  batchKiB = 256,
+): Promise<void> {
   const socket = net.connect({ port: cport, host: '127.0.0.1' })
-  const batch = Math.max(4, Math.floor((256 * 1_024) / values.bytes[1]))
+  const batch = Math.max(4, Math.floor((batchKiB * 1_024) / values.bytes[1]))
   for (let k = 0; k < values.keyCount; k += batch) {
     const count = Math.min(batch, values.keyCount - k)
     const sets = Array.from({ length: count }, (_, at) => {
