@@ -27,10 +27,10 @@ let isMounted = false
 afterEach(async (context) => {
   if (context.task.result?.state === 'fail') console.error(output)
   await kill(schedule, 'SIGKILL')
-  await load.stop()
+  await load?.stop()
   if (isMounted) execFileSync('umount', [to])
   isMounted = false
-  await cluster.stop()
+  await cluster?.stop()
 })
 
 async function start(serverCount: number, diskBytes?: number): Promise<void> {
@@ -125,13 +125,16 @@ longTest(
   "backups continue through a leader's death, a reshard and a full disk",
   async () => {
     const diskBytes = 64 * 2 ** 20
-    await start(6, diskBytes)
+    await start(5, diskBytes)
     await awaitBackups(KEEP + 1)
     const leader = await cluster.leader()
     await cluster.killServer(leader)
     await awaitBackups(2)
     cluster.startServer(leader)
-    await runCli('store', ['status', '--wait', '--lbport', cluster.lbcport])
+    cluster.startServer(await cluster.addServer())
+    await awaitStatus('six servers', ({ members }) => {
+      return members.filter(({ alive, lastIndex }) => alive && lastIndex).length === 6
+    })
     await runCli('store', ['shards', 2, '--lbport', cluster.lbcport])
     await awaitBackups(2)
     await awaitStatus(
