@@ -35,6 +35,7 @@ import {
   getParts,
   MetaRead,
   metaWrite,
+  plainSet,
   SingleGet,
 } from './text-operations.ts'
 import type { Upstream } from './upstream.ts'
@@ -45,6 +46,7 @@ const LIMITS = { itemSizeMax: ITEM_SIZE_BOUNDS.max }
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024
 const RELAYS_MAX = 1_000
 const LOWER_G = 103
+const LOWER_S = 115
 
 type RequestOf<Kind> = Extract<Request, { readonly kind: Kind }>
 
@@ -135,6 +137,9 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     if (chunk[0] === LOWER_G && !this.#replies.first && !this.#isPaused && this.#hasRoom()) {
       const key = this.#text.singleGetKey(chunk)
       if (key !== null) return this.#add(new SingleGet('get', key), nowMs)
+    }
+    if (chunk[0] === LOWER_S && !this.#isPaused && this.#hasRoom()) {
+      if (this.#text.countSets(chunk, 1) === 1) return this.#add(plainSet(chunk), nowMs)
     }
     this.#decoder.push(chunk)
     this.#takeRequests(nowMs)

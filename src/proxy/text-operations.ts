@@ -3,7 +3,7 @@
  * passed on, because a link needs a reply to every request; the proxy suppresses the reply instead.
  */
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
-import { hashOf } from '../protocol/key-hash.ts'
+import { hashOf, hashOfBytes } from '../protocol/key-hash.ts'
 import { type MetaGet, type MetaRequest, PEEK_FLAG } from '../protocol/memcached/meta.ts'
 import { errorIn } from '../protocol/memcached/replies.ts'
 import type { Keys } from '../server/memcached/keys.ts'
@@ -12,6 +12,7 @@ import { type Data, joined, Operation } from './operation.ts'
 
 const END = 'END\r\n'
 const LF = 10
+const SPACE = 32
 /** The maximum number of keys in one `get` to a server. */
 const PART_KEYS = 100
 /** A logged read takes this much of the window, because its value cannot be read again. */
@@ -52,6 +53,14 @@ export function classicWrite(command: Buffer, noreply: boolean): Operation {
   // The server would take this key for the option, and not reply.
   if (write.text === 'delete noreply\r\n') write.text = 'delete noreply 0\r\n'
   return write
+}
+
+/** The fast path of `classicWrite`, for a `set` whose key is not encoded. */
+export function plainSet(command: Buffer): Operation {
+  const keyStart = 'set '.length
+  let keyEnd = keyStart
+  while (command[keyEnd] !== SPACE) keyEnd++
+  return withBytes(new Operation('', hashOfBytes(command, keyStart, keyEnd), true), command)
 }
 
 // ---------------------------------------------------------------- get, gat

@@ -15,6 +15,16 @@ export interface Canary {
 
 export const CANARIES: readonly Canary[] = [
   {
+    name: 'proxy-renumbered',
+    what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
+    edits: [['proxy/pipeline.js', 'if (!operation.isInDoubt)\n', 'if (true)\n']],
+  },
+  {
+    name: 'proxy-unchained',
+    what: "the proxy's pipelined writes do not name their predecessors",
+    edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
+  },
+  {
     name: 'shard-unconfirmed',
     what: 'a server reads for another shard without confirming that its data is current',
     edits: [

@@ -42,6 +42,7 @@ import {
   isOpen,
   OPEN,
   ownerIn,
+  plainOnceEnd,
   readOnce,
   shardToOpenIn,
 } from './session-lines.ts'
@@ -167,7 +168,8 @@ export function protocolFor(command: Buffer): number {
 
 /** Whether these bytes are exactly one canonical command that this version knows. */
 export function isCanonical(bytes: Buffer): boolean {
-  if (plain.read(bytes, 0, bytes.length)) return true
+  if (plain.read(bytes, Math.max(0, plainOnceEnd(bytes, 0, bytes.length)), bytes.length))
+    return true
   if (isOpen(bytes)) return bytes.equals(OPEN) || shardToOpenIn(bytes) !== undefined
   const lineEnd = bytes.indexOf('\r\n')
   if (lineEnd === -1) return false
@@ -228,6 +230,8 @@ function splitOption(word: string): [name: OptionName, value: string] {
  */
 export function commandEnd(bytes: Buffer, start: number, end: number): number {
   if (plain.readFirst(bytes, start, end)) return plain.end
+  const onceEnd = plainOnceEnd(bytes, start, end)
+  if (onceEnd !== -1) return commandEnd(bytes, onceEnd, end)
   const newline = bytes.subarray(start, end).indexOf(LF)
   if (newline === -1) return -1
   const lineEnd = start + newline + 1

@@ -32,6 +32,7 @@ const ZERO = 48
 const NINE = 57
 const SPACE = 32
 const CR = 13
+const LF = 10
 const CORRUPT = 'a session line in the log is corrupt'
 
 export const OPEN = Buffer.from('open\r\n')
@@ -139,17 +140,34 @@ export function withoutNumber(command: Buffer): Buffer {
 
 /** Parses the `once` line at `start`. @throws Error if it is malformed. */
 export function readOnce(bytes: Buffer, start: number): Once & { readonly end: number } {
-  const [[session, number, heard], heardEnd] = readNumbers(bytes, start + 4, 3)
-  const hasAfter = bytes[heardEnd - 2] === SPACE && bytes[heardEnd - 1] === AFTER.charCodeAt(1)
-  const rest = hasAfter ? readNumbers(bytes, heardEnd - 2 + AFTER.length, 1) : null
-  const end = rest ? rest[1] : heardEnd
-  const once = { session, number, heard, after: rest ? rest[0][0] : 0, end } as Once & {
-    readonly end: number
-  }
-  if (bytes[end - 2] === CR) return once
+  cursor = start + 'once'.length
+  const session = nextNumber(bytes)
+  const number = nextNumber(bytes)
+  const heard = nextNumber(bytes)
+  const hasAfter = bytes[cursor] === SPACE && bytes[cursor + 1] === AFTER.charCodeAt(1)
+  if (hasAfter) cursor += AFTER.length
+  const after = hasAfter ? nextNumber(bytes) : 0
+  if (bytes[cursor] === CR) return { session, number, heard, after, end: cursor + 2 }
   const owner = ownerIn(bytes.subarray(start))
   if (owner === undefined) throw new Error(CORRUPT)
-  return { ...once, owner, end: bytes.indexOf(CR, start) + 2 }
+  return { session, number, heard, after, owner, end: bytes.indexOf(CR, start) + 2 }
+}
+
+/**
+ * The fast path for the usual `once` line, which has three numbers. Allocates nothing.
+ * @returns the offset after such a line at `start`; -1 if there is none before `end`.
+ */
+export function plainOnceEnd(bytes: Buffer, start: number, end: number): number {
+  if (!isOnceAt(bytes, start)) return -1
+  cursor = start + 'once'.length
+  for (let count = 0; count < 3; count++) {
+    const first = cursor + 1
+    if (bytes[cursor] !== SPACE) return -1
+    nextNumber(bytes)
+    const digits = cursor - first
+    if (digits < 1 || digits > 16 || (digits > 1 && bytes[first] === ZERO)) return -1
+  }
+  return cursor + 2 <= end && bytes[cursor] === CR && bytes[cursor + 1] === LF ? cursor + 2 : -1
 }
 
 /** Whether this is a `by` or `void` line, which only servers write. */
@@ -163,22 +181,26 @@ export function runLine({ session, run, heard, count }: Run): string {
 
 /** Parses the `by` line at `start`. @throws Error if it is malformed. */
 export function readRun(bytes: Buffer, start: number): Run & { readonly end: number } {
-  const [[session, run, heard, count], end] = readNumbers(bytes, start + 2, 4)
-  if (bytes[end - 2] !== CR) throw new Error(CORRUPT)
-  return { session, run, heard, count, end } as Run & { readonly end: number }
+  cursor = start + 'by'.length
+  const session = nextNumber(bytes)
+  const run = nextNumber(bytes)
+  const heard = nextNumber(bytes)
+  const count = nextNumber(bytes)
+  if (bytes[cursor] !== CR) throw new Error(CORRUPT)
+  return { session, run, heard, count, end: cursor + 2 }
 }
 
-/** Parses `count` numbers, each preceded by a space. `end` assumes that the line ends there. */
-function readNumbers(bytes: Buffer, start: number, count: number): [number[], end: number] {
-  const numbers: number[] = []
-  let at = start
-  while (numbers.length < count) {
-    if (bytes[at++] !== SPACE) throw new Error(CORRUPT)
-    let value = 0
-    for (let byte = bytes[at] ?? 0; byte >= ZERO && byte <= NINE; byte = bytes[++at] ?? 0) {
-      value = 10 * value + byte - ZERO
-    }
-    numbers.push(value)
+/** The offset of the next byte of the line that is being parsed. */
+let cursor = 0
+
+/** Parses a space and the digits after it. */
+function nextNumber(bytes: Buffer): number {
+  let at = cursor
+  if (bytes[at++] !== SPACE) throw new Error(CORRUPT)
+  let value = 0
+  for (let byte = bytes[at] ?? 0; byte >= ZERO && byte <= NINE; byte = bytes[++at] ?? 0) {
+    value = 10 * value + byte - ZERO
   }
-  return [numbers, at + 2]
+  cursor = at
+  return value
 }

@@ -15,7 +15,7 @@
 import { DecoderMemory } from '../buffer-pool.ts'
 import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../commands/commands.ts'
 import { PlainCommand } from '../commands/plain-commands.ts'
-import { isOpen, onceOf } from '../commands/session-lines.ts'
+import { isOpen, onceOf, plainOnceEnd } from '../commands/session-lines.ts'
 import { isStoreVerb, type StoreVerb } from '../commands/table.ts'
 import {
   canonicalExptime,
@@ -58,6 +58,7 @@ const CR = 13
 const SPACE = 32
 const LOWER_E = 101
 const LOWER_G = 103
+const LOWER_O = 111
 const LOWER_T = 116
 const BINARY_MAGIC = 0x80
 const EMPTY = Buffer.alloc(0)
@@ -324,6 +325,7 @@ export class RequestDecoder {
   #takePlain(setsMax: number): Request | null {
     const start = this.#start
     if (this.#buffer[start] === LOWER_G) return this.#takePlainGet()
+    if (this.#buffer[start] === LOWER_O) return this.#once ? null : this.#takeNumberedSet()
     const count = this.#readPlainSets(this.#buffer, start, this.#end, setsMax)
     if (count === 0) return null
     const end = this.#setsEnd
@@ -349,6 +351,19 @@ export class RequestDecoder {
       count++
     }
     return count
+  }
+
+  /** A `once` line and a plain set, as a proxy sends them. */
+  #takeNumberedSet(): Request | null {
+    const start = this.#start
+    const onceEnd = plainOnceEnd(this.#buffer, start, this.#end)
+    if (onceEnd === -1 || this.#readPlainSets(this.#buffer, onceEnd, this.#end, 1) === 0)
+      return null
+    this.#advance(this.#setsEnd)
+    const once = Buffer.allocUnsafe(onceEnd - start)
+    for (let at = start; at < onceEnd; at++) once[at - start] = this.#buffer[at] as number
+    const command = this.#buffer.subarray(onceEnd, this.#setsEnd)
+    return { kind: 'write', command, noreply: false, once }
   }
 
   #takePlainGet(): Request | null {

@@ -30,8 +30,6 @@ import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { bucketsIn, victimsIn } from '../../protocol/commands/removal-lines.ts'
 import {
   isOnceAt,
-  isOpen,
-  isVoid,
   OPEN,
   ownerIn,
   type Run,
@@ -437,19 +435,20 @@ export class StateMachine {
     const before = this.sessions.beginOnce(once)
     if (typeof before === 'string') return { reply: { line: before }, place }
     if (before) return before
-    const command = bytes.subarray(once.end)
-    if (isOpen(command) || isVoid(command)) return { reply: NOT_A_COMMAND, place }
-    const reply = this.#applyNumbered(command, place)
-    this.sessions.noteOnce(once, { reply, place })
-    return { reply, place }
+    if (hasVerb(bytes, 'open', once.end) || hasVerb(bytes, 'void', once.end)) {
+      return { reply: NOT_A_COMMAND, place }
+    }
+    const outcome = { reply: this.#applyNumbered(bytes, once.end, place), place }
+    this.sessions.noteOnce(once, outcome)
+    return outcome
   }
 
-  #applyNumbered(command: Buffer, place: number): CommandReply {
-    if (hasVerb(command, 'moved')) return { line: KEY_MOVED_ERROR }
-    const isPlain = this.#readPlain(command, 0, command.length) === 1
+  #applyNumbered(bytes: Buffer, start: number, place: number): CommandReply {
+    if (hasVerb(bytes, 'moved', start)) return { line: KEY_MOVED_ERROR }
+    const isPlain = this.#readPlain(bytes, start, bytes.length) === 1
     return isPlain
       ? this.#applyPlain(this.#plains[0] as PlainCommand, place)
-      : this.#applyCommand(parseCommand(command), place)
+      : this.#applyCommand(parseCommand(bytes.subarray(start)), place)
   }
 
   /** Stores an item that is migrating from another shard. */

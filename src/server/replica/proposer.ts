@@ -152,7 +152,9 @@ export class Proposer {
     if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
     const once = readOnce(bytes, 0)
     if (this.#parts.machine.sessions.isApplied(once)) return bytes
-    const ready = this.#prepare(bytes.subarray(once.end), epoch)
+    const command = bytes.subarray(once.end)
+    const ready = this.#prepare(command, epoch)
+    if (ready === command) return bytes
     return Buffer.isBuffer(ready) ? Buffer.concat([bytes.subarray(0, once.end), ready]) : ready
   }
 

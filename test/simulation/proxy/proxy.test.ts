@@ -4,6 +4,7 @@ import type { Stream } from '../../../src/io/io.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import type { ProxyOptions } from '../../../src/proxy/proxy.ts'
 import { accountsOf, usersOf } from '../../support/auth/users.ts'
+import { longTest } from '../../support/long.ts'
 import { longWord, replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
 import { chosenSeeds, within } from '../calls/in-sim.ts'
 import { CLIENT_PORT, type Process, type ServerProcess } from '../cluster.ts'
@@ -11,6 +12,7 @@ import { Host } from '../host.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { ProxyProcess } from './process.ts'
 import { PROXY_SEEDS, ProxyRun } from './proxy-run.ts'
+import { Streamer } from './streamer.ts'
 
 class Client {
   text = ''
@@ -201,6 +203,32 @@ test('a stopping proxy answers the requests in flight, even across a failover', 
   await within(cluster, 1_000, Promise.resolve(stopped))
   await cluster.pass(10)
   expect(process.proxy?.upstreamCount).toBe(0)
+})
+
+longTest('clients see no error while the number of shards changes', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 6)
+  const { world, servers } = cluster
+  new ProxyProcess(cluster, { requestTimeoutMs: 15_000 })
+  await cluster.pass(8_000)
+  const wrong: string[] = []
+  const options = { mayVanish: false, isOneShard: false, onWrong: wrong.push.bind(wrong) }
+  const streamers = ['a', 'b', 'c'].map((name) => new Streamer(cluster, name, options))
+  for (const count of [2, 1]) {
+    await cluster.pass(1_000)
+    await cluster.ask(`shard-count ${count}\r\n`, cluster.leaderOf(0) ?? undefined, 'end\r\n')
+    const isDone = () =>
+      new Set(servers.map(({ shard }) => shard)).size === count &&
+      servers.every(({ server }) => server?.replica && !server.gateway.status().moving)
+    for (let second = 0; second < 60 && !isDone(); second++) await cluster.pass(1_000)
+    expect(isDone()).toBe(true)
+  }
+  for (const streamer of streamers) {
+    streamer.isStopped = true
+    streamer.readAll()
+  }
+  const areIdle = () => streamers.every(({ isIdle }) => isIdle)
+  await world.runUntil(world.nowMs + 20_000, areIdle)
+  expect([areIdle(), ...wrong, ...streamers.flatMap(({ errors }) => errors)]).toEqual([true])
 })
 
 test.each(chosenSeeds(1))(
