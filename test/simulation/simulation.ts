@@ -21,6 +21,7 @@ import {
 import { Couriers } from './couriers.ts'
 import { DeepPipelines } from './deep-pipelines.ts'
 import { FailureWatch, Operator } from './diagnosis.ts'
+import { EVICTION_EVERY, Evicting } from './evicting.ts'
 import { type FaultKind, Faults } from './faults.ts'
 import { Filler } from './filler.ts'
 import {
@@ -42,6 +43,7 @@ import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
 import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
+import { KnownKeys } from './shards/known-keys.ts'
 import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
 import { hasWatchers, WATCHERS_HOST, Watchers } from './watchers.ts'
@@ -99,6 +101,8 @@ export interface SimulationResult {
   readonly serverCount: number
   /** Number of batches migrated between shards. */
   readonly batchCount: number
+  /** The most items that one server has evicted since it last started. */
+  readonly evictedCount?: number
   readonly eventCount: number
   /** Number of events at which a lease was valid. */
   readonly leaseCount: number
@@ -132,6 +136,7 @@ class Simulation {
   readonly #program: Program | null
   readonly #watchers: Watchers | null
   readonly #faults: Faults
+  readonly #evicting: Evicting | null
   readonly #couriers: Couriers
   /** One per Raft group. */
   readonly #checkers: Checkers[] = []
@@ -170,6 +175,8 @@ class Simulation {
     for (const balancer of this.#balancers) balancer.shards = shardCount
     // Enough for only some of the two to six items.
     if (world.chance(0.2)) this.#limits.memoryBytes = world.integer(150, 500)
+    const hasEviction = seed % EVICTION_EVERY === 0
+    if (hasEviction) this.#limits.memoryBytes = world.integer(600, 2_000)
     const hasFiller = this.#limits.memoryBytes === Infinity && world.chance(FILLER_RATIO)
     this.#hardware = drawHardware(world)
     const { valueBytesMax, moreRequestMs, diskBytes } = this.#hardware
@@ -268,6 +275,10 @@ class Simulation {
       hasRoom && world.chance(DEEP_RATIO)
         ? new DeepPipelines(world, this.#network, this.#servers, deep)
         : null
+    // The keys of the linearizability check match `evict` too, but are kept.
+    const lists = { evict: ['c:', 'k', 'n'], keep: ['k', 'n'] }
+    this.#evicting = hasEviction ? new Evicting(world, this.#servers, lists) : null
+    if (this.#evicting) this.#useCache(this.#evicting)
     this.#couriers = new Couriers(world, this.#servers)
     const votes = new Checkers(this.#servers)
     const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
@@ -318,6 +329,7 @@ class Simulation {
       stats: this.#stats,
       serverCount: this.#servers.length,
       batchCount: this.#ownership.importedCount,
+      evictedCount: this.#evicting?.evictedCount ?? 0,
       eventCount: this.#world.eventCount,
       leaseCount: this.#checkers.reduce((sum, { leaseCount }) => sum + leaseCount, 0),
       simulatedMs: this.#world.nowMs,
@@ -339,6 +351,7 @@ class Simulation {
     this.#faults.stop()
     if (this.#filler) this.#filler.isStopped = true
     this.#lifetimes.isStopped = true
+    if (this.#evicting) this.#evicting.isStopped = true
     if (this.#pipelines) this.#pipelines.isStopped = true
     this.#couriers.isStopped = true
     if (this.#network.keyring) this.#network.keyring.isStopped = true
@@ -361,6 +374,19 @@ class Simulation {
     }
     await this.#checkFairShares()
     await new Operator(world, this.#network, this.#balancers).checkHealed(this.#servers)
+  }
+
+  /** Reads and writes more evictable keys than fit, until the faults stop. */
+  #useCache(evicting: Evicting): void {
+    const world = this.#world
+    const options = { prefix: 'c:', valueBytesMax: 300, mayVanish: evicting.mayVanish }
+    const keys = new KnownKeys(world, this.#network, this.#servers, options)
+    const ask = (): void => {
+      if (evicting.isStopped) return
+      keys.askAny()
+      world.after(world.between(0, 100), ask)
+    }
+    world.after(0, ask)
   }
 
   /** Each group has checkers of its own. */

@@ -130,6 +130,7 @@ export class MovingRun {
       ...{ faults: this.#counts, stats: this.#keys.stats, leaseCount: 0 },
       serverCount: this.#servers.length,
       batchCount: this.#ownership.importedCount,
+      evictedCount: this.#evicting?.evictedCount ?? 0,
     }
   }
 
