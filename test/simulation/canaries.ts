@@ -15,6 +15,21 @@ export interface Canary {
 
 export const CANARIES: readonly Canary[] = [
   {
+    name: 'watch-lost-delete',
+    what: 'a watch misses a key that was deleted while it had no subscription',
+    edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],
+  },
+  {
+    name: 'watch-unconfirmed',
+    what: 'a server serves watches without confirming that its data is current',
+    edits: [['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);']],
+  },
+  {
+    name: 'move-watch-wipe',
+    what: 'a watch stays with the shard that its keys have left',
+    edits: [['server/watch/watches.js', 'if (lost.length === 0)', 'if (true)']],
+  },
+  {
     name: 'proxy-renumbered',
     what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
     edits: [['proxy/pipeline.js', 'if (!operation.isInDoubt)\n', 'if (true)\n']],
