@@ -26,6 +26,7 @@ import { SimNetwork } from '../network.ts'
 import { Ownership } from '../ownership.ts'
 import type { SimulationResult } from '../simulation.ts'
 import { SETTINGS } from '../small-cluster.ts'
+import { hasWatchers, Watchers } from '../watchers.ts'
 import { World } from '../world.ts'
 import { KnownKeys } from './known-keys.ts'
 
@@ -48,6 +49,7 @@ export class MovingRun {
   readonly #network: SimNetwork
   readonly #servers: readonly ServerProcess[]
   readonly #keys: KnownKeys
+  readonly #watchers: Watchers | null
   readonly #evicting: Evicting | null
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #watched = new WeakSet<StateMachine>()
@@ -96,6 +98,9 @@ export class MovingRun {
     this.#evicting = seed % EVICTION_EVERY === 0 ? new Evicting(world, this.#servers, lists) : null
     const mayVanish = this.#evicting?.mayVanish
     this.#keys = new KnownKeys(world, network, this.#servers, { mayVanish })
+    this.#watchers = hasWatchers(seed)
+      ? new Watchers(world, network, this.#servers, ['lb'], 24)
+      : null
     this.#ratios = {
       fault: world.pick([0, 0.03, 0.1]),
       flush: world.pick([0, 0.02, 0.2]),
@@ -110,6 +115,7 @@ export class MovingRun {
       if (this.#pending) throw this.#pending
       if (network.invalidMessage) fail('no valid message is rejected', network.invalidMessage)
       for (const server of this.#servers) this.#watch(server)
+      this.#watchers?.check()
     }
   }
 
@@ -164,6 +170,7 @@ export class MovingRun {
       keys.readAll()
       return false
     })
+    await this.#watchers?.checkConverged()
     await this.#until('no items of other shards', () => {
       return this.#servers.every(({ replica }) => {
         return replica && [...replica.machine.items].every(([key]) => replica.hasHash(hashOf(key)))
