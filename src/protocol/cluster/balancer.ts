@@ -112,6 +112,8 @@ const DETAILS = [
   'zone',
   'access',
   'olderBalancers',
+  'reads',
+  'was',
 ] as const
 const BRIEF_WAITS_MAX = 60
 

@@ -16,7 +16,8 @@
  *     readsResp <id> [<item>, or - (miss), or + (moved)]…               the values are the payload
  *         an item is <flags> <ms left> <cas unique> <marks> <fetched> <accessed> <bytes>
  *     notRead <id> <why>
- *     beacon <term> <leader, or -> <config index> <state index> <flush> <asks> <wants>
+ *     beacon <term> <leader> <config index> <state index> <flush> <asks> <wants>
+ *         the leader is an ID, + (the sender) or - (none)
  *
  * JSON would take a tenth of a server's CPU time when clients use all servers. A line does not name
  * its sender and receiver. An invalid line decodes to null.
@@ -76,7 +77,8 @@ export function lineOf(message: PeerMessage): string | null {
       return `${message.type} ${message.term} ${message.round}`
     case 'beacon': {
       const { term, leader, configIndex, stateIndex, flush } = message.summary
-      return `beacon ${term} ${leader ?? '-'} ${configIndex} ${stateIndex} ${flush} ${Number(message.asks)} ${message.wants}`
+      const name = leader === message.from ? '+' : (leader ?? '-')
+      return `beacon ${term} ${name} ${configIndex} ${stateIndex} ${flush} ${Number(message.asks)} ${message.wants}`
     }
     case 'readIndex':
       return `readIndex ${message.term} ${message.id}`
@@ -183,7 +185,7 @@ function read(words: Words, route: Route, payload: Buffer): PeerMessage | null {
       const name = words.word()
       const [configIndex, stateIndex, flush] = [words.count(), words.count(), words.count()]
       if (group === undefined || !isName(name)) return null
-      const leader = name === '-' ? null : name
+      const leader = name === '-' ? null : name === '+' ? from : name
       const summary = { group, term, leader, configIndex, stateIndex, flush }
       return { type, from, to, summary, asks: words.count() === 1, wants: words.count() }
     }

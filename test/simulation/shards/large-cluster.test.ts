@@ -101,12 +101,15 @@ longTest(
 )
 
 // The simulated network rejects a datagram above 1,200 bytes.
-test('servers with the longest host names reshard, and confirm a copied directory', async () => {
-  const cluster = clusterOf(1, 12, 253)
-  await untilFair(cluster, 1)
-  const last = cluster.servers.at(-1)
-  last?.restoreCopy(last.host.disk.copied(last.host.diskOptions, false), 100)
-  await cluster.pass(200)
-  await untilFair(cluster, 1)
-  expect(await reshard(cluster, 4)).toBe('done')
-})
+longTest(
+  'servers with the longest host names reshard, and confirm a copied directory',
+  async () => {
+    const cluster = clusterOf(1, 12, 253)
+    await untilFair(cluster, 1)
+    const last = cluster.servers.at(-1)
+    last?.restoreCopy(last.host.disk.copied(last.host.diskOptions, false), 100)
+    await cluster.pass(200)
+    await untilFair(cluster, 1)
+    expect(await reshard(cluster, 4)).toBe('done')
+  },
+)

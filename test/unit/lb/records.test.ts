@@ -5,10 +5,12 @@ import { replaceFile } from '../../../src/io/replace-file.ts'
 import { Balancer } from '../../../src/lb/lb.ts'
 import { checkedLine } from '../../../src/protocol/checked-line.ts'
 import {
+  digestOf,
   encodeDatagram,
   type Report,
   type ToBalancer,
 } from '../../../src/protocol/cluster/balancer.ts'
+import { isPart, Reassembly } from '../../../src/protocol/cluster/parts.ts'
 import { ManualTimers } from '../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../support/io/memory-disk.ts'
 
@@ -24,6 +26,7 @@ function register(id: string, cluster: string, differs: Partial<Report> = {}): B
 /** A load balancer on this disk, and what it warns of. */
 async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) {
   const warnings: string[] = []
+  const sent: Buffer[] = []
   let hear: (bytes: Buffer, from: Address) => void = () => {}
   const io: Io = {
     clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 },
@@ -32,7 +35,7 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
     network: {
       bindDatagrams: async (_, onDatagram) => {
         hear = onDatagram
-        return { send: () => {}, close: async () => {} }
+        return { send: (bytes) => void sent.push(Buffer.from(bytes)), close: async () => {} }
       },
       listen: async () => ({ close: async () => {} }),
       listenAtFile: () => Promise.reject() as never,
@@ -46,7 +49,7 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
     ...(shards === undefined ? {} : { shards }),
     onFailure: () => {},
   })
-  return { balancer, warnings, hear }
+  return { balancer, warnings, hear, sent }
 }
 
 test('a leader counts as one of the reporting servers, not as an extra one', async () => {
@@ -56,6 +59,30 @@ test('a leader counts as one of the reporting servers, not as an extra one', asy
     hear(register(id, 'c1', { role, leader: 'a' }), { host: id, port: 1 })
   }
   expect(balancer.servers.map(({ id }) => id)).toEqual(['a', 'b'])
+  await balancer.stop()
+})
+
+test('an older server gets 64 neighbours in one datagram, and a current one all, once', async () => {
+  const { balancer, hear, sent } = await startOn(new MemoryDisk(), new ManualTimers())
+  const answerTo = (bytes: Buffer) => {
+    sent.length = 0
+    hear(bytes, { host: 'any', port: 1 })
+    const parts = new Reassembly()
+    const whole = sent.map((each) => (isPart(each) ? parts.add(each, '') : each)).at(-1)
+    return JSON.parse(`${whole}`)
+  }
+  for (let at = 0; at < 70; at++) {
+    hear(register(`s${at}`, at < 64 ? 'c1-1' : 'c1-2', { shards: 3 }), { host: `s${at}`, port: 1 })
+  }
+  const current = register('new', 'c1', { shards: 3, protocol: 11 })
+  hear(current, { host: 'any', port: 1 })
+  const older = answerTo(register('old', 'c1', { shards: 3, protocol: 10 })).neighbours
+  expect([older.length, sent.some(isPart)]).toEqual([64, false])
+  expect(older).toContainEqual(expect.objectContaining({ cluster: 'c1-2' }))
+  const { neighbours } = answerTo(current)
+  expect([neighbours.length, sent.every(isPart)]).toEqual([70, true])
+  const again = { ...JSON.parse(`${current}`), digest: digestOf(neighbours) }
+  expect(answerTo(encodeDatagram(again))).not.toHaveProperty('neighbours')
   await balancer.stop()
 })
 
