@@ -35,7 +35,17 @@ interface Flags {
   readonly hourOf: number
 }
 
-const PEERS: readonly SystemName[] = ['shards', 'key', 'tls', 'etcd', 'redis', 'memcached', 'bare']
+const PEERS: readonly SystemName[] = [
+  'shards',
+  'key',
+  'tls',
+  'proxy',
+  'twemproxy',
+  'etcd',
+  'redis',
+  'memcached',
+  'bare',
+]
 
 const flags = new Command('bench')
   .description('Compares raftcached with other stores.')

@@ -66,14 +66,15 @@ export function cpuOf({ processes }: Measurement): number {
   return processes.reduce((sum, { cpuS }) => sum + cpuS, 0)
 }
 
-/** Ratio of raftcached's metric (default: throughput) to `peer`'s; null if either is missing. */
+/** Ratio of `subject`'s metric (default: throughput) to `peer`'s; null if either is missing. */
 export function ratioTo(
   { subjects }: RowResult,
   peer: SubjectName,
   figure = ({ rate }: Measurement) => rate,
+  subject: SubjectName = 'raftcached',
 ): number | null {
   const figuresOf = (name: SubjectName) =>
-    subjects.find(({ subject }) => subject === name)?.rounds.map(figure)
-  const [own, others] = [figuresOf('raftcached'), figuresOf(peer)]
+    subjects.find((each) => each.subject === name)?.rounds.map(figure)
+  const [own, others] = [figuresOf(subject), figuresOf(peer)]
   return own && others ? medianRatio(own, others) : null
 }

@@ -64,6 +64,8 @@ export const DEFAULT_ROWS: readonly Row[] = [
   row('write 50x16', { inFlight: 16, against: ['etcd', 'redis'] }),
   row('mix 1x64', { ...ONE_CONNECTION, kind: 'mix' }),
   row('even 1x64', { ...ONE_CONNECTION, kind: 'even' }),
+  row('write 50 proxy', { against: ['proxy', 'twemproxy'] }),
+  row('read 50 proxy', { kind: 'read', against: ['proxy', 'twemproxy'] }),
   ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
 ]
 

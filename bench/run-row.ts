@@ -6,6 +6,7 @@
  * others start afresh for each row.
  */
 import type { Place } from '../test/support/cluster.ts'
+import type { Endpoint } from './load/job.ts'
 import { fill, type Measurement, measure, type Plan, warmUp } from './measurement.ts'
 import { type RowResult, summarize } from './results.ts'
 import type { Row } from './rows.ts'
@@ -32,10 +33,13 @@ const WARM_SHARE = 0.15
 const HALF_RATE_LEAD_IN_MS = 3_000
 
 /** Compiled ahead of time, so they need no warm-up. */
-const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'memcached']
+const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'memcached', 'twemproxy']
+
+/** These start after raftcached, and share its data. */
+const PROXIES: readonly SystemName[] = ['proxy', 'twemproxy']
 
 /** The systems that stay up between rows. */
-const KEPT: readonly SystemName[] = ['raftcached', 'build']
+const KEPT: readonly SystemName[] = ['raftcached', 'build', 'proxy']
 
 export interface RowOptions extends Plan {
   /** For each newly started Node.js system, before the first round. */
@@ -83,7 +87,9 @@ export async function runRows(
         for (const [name, more] of await runStart(row, running, options)) {
           rounds.set(name, [...(rounds.get(name) ?? []), ...more])
         }
-        await stopExcept(options.starts === 1 && rows[at + 1]?.reads === row.reads ? KEPT : [])
+        const next = options.starts === 1 ? rows[at + 1] : undefined
+        const isNeeded = (name: SystemName) => name !== 'proxy' || next?.against.includes(name)
+        await stopExcept(next?.reads === row.reads ? KEPT.filter(isNeeded) : [])
       }
       if (rounds.size === 0) continue
       onResult({ row, subjects: Array.from(rounds, ([name, all]) => summarize(name, all)) })
@@ -106,16 +112,21 @@ async function runStart(
   const peers = options.peers.filter((name) => row.against.includes(name))
   const names: SystemName[] = ['raftcached', ...(options.build ? ['build' as const] : []), ...peers]
   const warm = [...running.keys()]
-  const starts = await Promise.allSettled(
-    names.map(async (name) => {
-      const system = running.get(name) ?? (await start(name, row, options))
-      if (system) running.set(name, system)
-    }),
-  )
-  for (const each of starts) if (each.status === 'rejected') throw each.reason
+  const startAll = async (wanted: readonly SystemName[]) => {
+    const servers = running.get('raftcached')?.endpoints() ?? []
+    const starts = await Promise.allSettled(
+      wanted.map(async (name) => {
+        const system = running.get(name) ?? (await start(name, row, servers, options))
+        if (system) running.set(name, system)
+        if (system && name !== 'bare' && !PROXIES.includes(name)) await fill(system, row)
+      }),
+    )
+    for (const each of starts) if (each.status === 'rejected') throw each.reason
+  }
+  await startAll(names.filter((name) => !PROXIES.includes(name)))
   if (!running.has('raftcached')) return new Map()
+  await startAll(names.filter((name) => PROXIES.includes(name)))
   const systems = names.flatMap((name) => running.get(name) ?? [])
-  await Promise.all(systems.filter(({ name }) => name !== 'bare').map((each) => fill(each, row)))
   const subjects = subjectsOf(row, systems)
   const warmUpMsOf = ({ system: { name } }: Subject) =>
     NATIVE.includes(name) ? 0 : options.warmUpMs * (warm.includes(name) ? WARM_SHARE : 1)
@@ -127,10 +138,11 @@ async function runStart(
 async function start(
   name: SystemName,
   row: Row,
+  servers: readonly Endpoint[],
   { build, say }: RowOptions,
 ): Promise<System | null> {
   try {
-    return await startSystem(name, { ...row, build })
+    return await startSystem(name, { ...row, build, servers })
   } catch (error) {
     if (!(error instanceof UnavailableError)) throw error
     say(`${row.name}: ${name === 'raftcached' ? 'left out' : `without ${name}`}: ${error.message}`)

@@ -49,6 +49,11 @@ function forwardingCost(row: string, target: number): Target {
   return { row, unit: 'CPU time of two shards / one', target, isAtMost: true, figure }
 }
 
+function proxyRate(row: string, target: number): Target {
+  const figure = (result: RowResult) => ratioTo(result, 'twemproxy', undefined, 'proxy')
+  return { row, unit: 'rate of proxy / twemproxy', target, isAtMost: false, figure }
+}
+
 const TARGETS: readonly Target[] = [
   rate('read 50', 'memcached', 0.92),
   rate('read 50', 'etcd', 5),
@@ -62,6 +67,8 @@ const TARGETS: readonly Target[] = [
   rate('mix 50x16', 'redis', 0.7),
   rate('mix 1x64', 'sets', 0.8),
   rate('even 1x64', 'sets', 0.7),
+  proxyRate('write 50 proxy', 0.8),
+  proxyRate('read 50 proxy', 0.8),
   rate('write 1', 'etcd', 2),
   rate('write 1 other', 'etcd', 1.3),
   ...['write 1', 'write 1 other'].map((row) =>

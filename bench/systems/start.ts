@@ -2,6 +2,7 @@
 import { startBare } from './bare.ts'
 import { startEtcd } from './etcd.ts'
 import { startMemcached } from './memcached.ts'
+import { startProxy, startTwemproxy } from './proxies.ts'
 import { startBuild, startRaftcached, startSecured, startShards } from './raftcached.ts'
 import { startRedis } from './redis.ts'
 import type { StartOptions, System, SystemName } from './system.ts'
@@ -12,6 +13,8 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   shards: startShards,
   key: (options) => startSecured('key', options),
   tls: (options) => startSecured('tls', options),
+  proxy: startProxy,
+  twemproxy: startTwemproxy,
   etcd: startEtcd,
   redis: startRedis,
   memcached: () => startMemcached(),

@@ -15,6 +15,8 @@ export type SystemName =
   | 'key'
   | 'tls'
   | 'build'
+  | 'proxy'
+  | 'twemproxy'
   | 'etcd'
   | 'redis'
   | 'memcached'
@@ -47,6 +49,8 @@ export interface StartOptions {
   readonly reads: 'quorum' | 'lease'
   /** How to run the other build, if any. */
   readonly build?: Place | null
+  /** For a proxy: the servers behind it. */
+  readonly servers?: readonly Endpoint[]
 }
 
 /** The system cannot be started with these options on this machine. */

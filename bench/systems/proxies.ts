@@ -1,0 +1,54 @@
+/** Proxies in front of a running raftcached cluster: its own, and twemproxy (Debian's nutcracker). */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { freePorts } from '../../test/support/ports.ts'
+import { commandPath } from '../../test/support/processes.ts'
+import type { Endpoint } from '../load/job.ts'
+import { FixedSystem } from './fixed-system.ts'
+import { ask, findProgram, Programs } from './programs.ts'
+import { type StartOptions, type System, UnavailableError } from './system.ts'
+
+const HOST = '127.0.0.1'
+
+export async function startProxy({ servers = [] }: StartOptions): Promise<System> {
+  const port = await freePorts(1)
+  const list = servers.map(addressOf).join(',')
+  const args = [commandPath('store'), 'proxy', '--server', list, '--cport', port, '--hport', 0]
+  return start('proxy', process.execPath, port, () => args)
+}
+
+/** It hashes keys over all servers, as it would for memcached: it cannot know which one leads. */
+export async function startTwemproxy({ servers = [] }: StartOptions): Promise<System> {
+  const path = findProgram('nutcracker')
+  if (path === null) throw new UnavailableError('nutcracker is not installed')
+  const port = await freePorts(2)
+  return start('twemproxy', path, port, (directory) => {
+    const file = join(directory, 'nutcracker.yml')
+    const lines = servers.map((server) => `   - ${addressOf(server)}:1\n`)
+    writeFileSync(file, `bench:\n  listen: ${HOST}:${port}\n  servers:\n${lines.join('')}`)
+    return ['-c', file, '-a', HOST, '-s', port + 1]
+  })
+}
+
+async function start(
+  name: 'proxy' | 'twemproxy',
+  path: string,
+  port: number,
+  args: (directory: string) => readonly (string | number)[],
+): Promise<System> {
+  const endpoint = { host: HOST, port }
+  const programs = new Programs()
+  try {
+    programs.start(name, path, args)
+    await programs.ready(`${name} answers`, () => ask(endpoint, 'get k\r\n', /END\r\n$/))
+    const roles = { [name]: 'proxy' }
+    return new FixedSystem({ name, protocol: 'memcached', programs, endpoints: [endpoint], roles })
+  } catch (error) {
+    await programs.stop()
+    throw error
+  }
+}
+
+function addressOf({ host, port }: Endpoint): string {
+  return `${host}:${port}`
+}
