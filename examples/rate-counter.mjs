@@ -20,20 +20,11 @@ const WINDOW_S = 60
 async function mayPass(client, caller, limit, nowMs = Date.now()) {
   const window = Math.floor(nowMs / 1_000 / WINDOW_S)
   try {
-    return (await count(client, `rate:${caller}:${window}`)) <= BigInt(limit)
+    const first = { initial: 1, expiresInS: 2 * WINDOW_S }
+    return (await client.incr(`rate:${caller}:${window}`, 1, first)) <= BigInt(limit)
   } catch (error) {
     if (error instanceof StoreError && error.code !== 'invalid') return true
     throw error
-  }
-}
-
-/** Increments the counter. @returns the new count. */
-async function count(client, key) {
-  for (;;) {
-    const sum = await client.incr(key)
-    if (sum !== null) return sum
-    // If another client creates the counter first, loop and increment it.
-    if (await client.add(key, '1', { expiresInS: 2 * WINDOW_S })) return 1n
   }
 }
 

@@ -10,6 +10,7 @@ import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
+import { LOCK_HELP, type LockFlags, runLock } from './lock.ts'
 import { EXIT, EXIT_HELP, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
 import { paramsOf } from './parse.ts'
 import { runPrompt } from './prompt.ts'
@@ -102,6 +103,23 @@ Examples:
         checkWatchTarget(key, flags)
         return withClient(io, flags, ({ client }) => runWatch(client, key, flags))
       }),
+    )
+
+  addFlags(program.command('lock <name> <command...>'))
+    .usage('[options] <name> -- <command...>')
+    .description('run a command while holding a lock')
+    .option(
+      '--expires <seconds>',
+      'the lease, which is renewed while the command runs',
+      parseCount,
+      10,
+    )
+    .option('--wait <seconds>', 'give up after this time (default: no limit)', parseCount)
+    .addHelpText('after', LOCK_HELP)
+    .action((name: string, command: string[], flags: ClientFlags & LockFlags) =>
+      run(flags, () =>
+        withClient(io, flags, ({ client }) => runLock(client, name, command, flags)),
+      ),
     )
 
   addFlags(program.command('import <file>'))

@@ -72,6 +72,55 @@ export interface WriteOptions extends CallOptions {
   readonly expiresAt?: Date
 }
 
+/** Options of `incr` and `decr`. */
+export interface CountOptions extends Omit<WriteOptions, 'flags'> {
+  /**
+   * Creates a missing item with this number, which is then the result. The expiry options apply
+   * only to an item that is created.
+   */
+  readonly initial?: number | bigint
+}
+
+/** Options of `delete`. */
+export interface DeleteOptions extends CallOptions {
+  /** Deletes the item only if it still has this CAS unique. */
+  readonly casUnique?: bigint
+}
+
+/** Options of `keys`. The timeout applies to each wait for a server that has failed. */
+export interface KeysOptions extends CallOptions {
+  /** Default: all keys. */
+  readonly prefix?: string
+}
+
+/** Options of `lock`. */
+export interface LockOptions {
+  /** The lease in whole seconds: how long the lock outlasts a holder that has died. Default: 10. */
+  readonly expiresInS?: number
+  /** Fails with the code `conflict` after waiting this long. Default: no limit. */
+  readonly timeoutMs?: number
+  /** Ends the wait. It has no effect on a lock that was acquired. */
+  readonly signal?: AbortSignal
+}
+
+/** A lock that is held. It renews itself until it is released or lost. */
+export interface Lock {
+  /**
+   * The fencing token, which is larger than that of every earlier holder. A paused holder may not
+   * know that it has lost the lock, so a resource should reject tokens below the largest it has seen.
+   */
+  readonly token: bigint
+  /** Aborted before the lease can have run out, when the lock is known to be lost, and on release. */
+  readonly signal: AbortSignal
+  /**
+   * Releases the lock, unless it has passed to another holder.
+   * @returns whether it was still held.
+   */
+  release(): Promise<boolean>
+  /** Calls `release`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
 /** A value with its metadata. */
 export interface Item {
   readonly value: Buffer
@@ -124,6 +173,11 @@ export interface KeyWatchOptions extends WatchOptions {
 
 /** A value to store. Do not change the bytes of a Buffer until the call has succeeded or failed. */
 export type Value = Buffer | string
+
+/** The callback of `update`. Returns a value, null to delete the item, or undefined to keep it. */
+export type Change = (
+  value: Buffer | null,
+) => Value | null | undefined | PromiseLike<Value | null | undefined>
 
 /**
  * A connection to a cluster, created by `connect`.
@@ -193,21 +247,21 @@ export interface Client {
   ): Promise<'stored' | 'exists' | 'notFound'>
   /**
    * Deletes the item of a key.
-   * @returns whether the key had a value.
+   * @returns whether an item was deleted.
    */
-  delete(key: string, options?: CallOptions): Promise<boolean>
+  delete(key: string, options?: DeleteOptions): Promise<boolean>
   /**
    * Increments a number stored as decimal digits. The number wraps around to 0 at 2^64.
    * @param by The amount to add. Default: 1.
-   * @returns the new number, or null if the key has no value.
+   * @returns the new number, or null if the key has no value and `initial` is not given.
    */
-  incr(key: string, by?: number | bigint, options?: CallOptions): Promise<bigint | null>
+  incr(key: string, by?: number | bigint, options?: CountOptions): Promise<bigint | null>
   /**
    * Decrements a number stored as decimal digits, stopping at 0.
    * @param by The amount to subtract. Default: 1.
-   * @returns the new number, or null if the key has no value.
+   * @returns the new number, or null if the key has no value and `initial` is not given.
    */
-  decr(key: string, by?: number | bigint, options?: CallOptions): Promise<bigint | null>
+  decr(key: string, by?: number | bigint, options?: CountOptions): Promise<bigint | null>
   /**
    * Changes when an item expires.
    * @param expiresInS Whole seconds from now; with 0 the item does not expire.
@@ -215,19 +269,31 @@ export interface Client {
    */
   touch(key: string, expiresInS: number, options?: CallOptions): Promise<boolean>
   /**
+   * Reads the value of a key, and changes its expiry in the same step.
+   * @returns the value, or null if the key has none.
+   */
+  getAndTouch(key: string, expiresInS: number, options?: CallOptions): Promise<Buffer | null>
+  /**
+   * Reads how long an item has left.
+   * @returns whole seconds; Infinity if the item does not expire; null if the key has no value.
+   */
+  ttl(key: string, options?: CallOptions): Promise<number | null>
+  /**
+   * Yields each key with a prefix once, in no particular order. A key that is created or deleted
+   * meanwhile may be yielded or not. The servers scan all keys and send the matching items.
+   */
+  keys(options?: KeysOptions): AsyncIterableIterator<string>
+  /**
    * Atomically changes the value of a key with a function, retrying if another client modifies it.
    *
    * Reads the value, calls `change` and writes the result back, at most `UPDATE_ATTEMPTS_MAX`
    * times. An existing item keeps its flags and expiry unless `options` overrides them.
    * @param change Called once per attempt with the value, or null if there is none. Returns the new
-   * value, null to delete the item, or undefined to leave it unchanged.
+   * value, null to delete the item, or undefined to leave it unchanged. It may be async; the
+   * timeout does not count the time that it waits.
    * @returns the key's resulting value, or null.
    */
-  update(
-    key: string,
-    change: (value: Buffer | null) => Value | null | undefined,
-    options?: WriteOptions | number,
-  ): Promise<Buffer | null>
+  update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>
   /** Removes all items, immediately or after `delayS` seconds. */
   flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void>
   /**
@@ -249,8 +315,15 @@ export interface Client {
     keys: { readonly prefix: string },
     options?: WatchOptions,
   ): AsyncIterableIterator<WatchEvent>
-  /** Ends all watches, waits for all pending calls to settle, then closes the connections. */
+  /**
+   * Waits until no other client holds the lock, and acquires it. Waiters are not served in order.
+   * @param name The lock's key. It must not be used for anything else.
+   */
+  lock(name: string, options?: LockOptions): Promise<Lock>
+  /** Releases all locks, ends all watches, waits for pending calls, and closes the connections. */
   close(): Promise<void>
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
 
   /** An alias of `set`. */
   put(key: string, value: Value, options?: WriteOptions | number): Promise<void>

@@ -3,16 +3,23 @@
  * shards.ts routes each call to its shard, and caller.ts sends and retries it.
  */
 
+import type { Io } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
 import { contextFor } from '../io/tls.ts'
 import type {
   CallOptions,
+  Change,
   Client,
   ClientTls,
   Cluster,
   ConnectOptions,
+  CountOptions,
+  DeleteOptions,
   Item,
+  KeysOptions,
   KeyWatchOptions,
+  Lock,
+  LockOptions,
   ReadOptions,
   Value,
   WatchEvent,
@@ -23,6 +30,8 @@ import type {
 import { Caller } from './caller.ts'
 import { Directory } from './directory.ts'
 import { StoreError } from './errors.ts'
+import { listKeys } from './list-keys.ts'
+import { Locker } from './lock.ts'
 import { withLogin } from './login.ts'
 import {
   arithmeticRequest,
@@ -30,6 +39,7 @@ import {
   deleteIfRequest,
   deleteRequest,
   flushRequest,
+  getAndTouchRequest,
   getManyRequest,
   getRequest,
   type Request,
@@ -50,12 +60,18 @@ import { writeOptionsOf } from './write-options.ts'
 export type {
   Address,
   CallOptions,
+  Change,
   Client,
   ClientTls,
   Cluster,
   ConnectOptions,
+  CountOptions,
+  DeleteOptions,
   Item,
+  KeysOptions,
   KeyWatchOptions,
+  Lock,
+  LockOptions,
   Login,
   ReadOptions,
   Value,
@@ -69,6 +85,7 @@ export { UPDATE_ATTEMPTS_MAX } from './api.ts'
 export { ERROR_CODES, type ErrorCode, StoreError } from './errors.ts'
 
 const TIMEOUT_MS = 5_000
+const LEASE_S = 10
 const TIMEOUT_MS_MAX = 24 * 3_600 * 1_000
 
 /**
@@ -94,7 +111,7 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
     throw error
   }
   const watcher = new Watcher(serversIo, directory)
-  return new ShardsClient(shards, new Updater(io), watcher, timeoutMs, () => io.clock.wallMs())
+  return new ShardsClient(io, shards, watcher, timeoutMs)
 }
 
 function checkedTls(given: true | ClientTls): ClientTls {
@@ -113,25 +130,27 @@ function checkedTls(given: true | ClientTls): ClientTls {
 export const init = connect
 
 class ShardsClient implements Client {
+  readonly #io: Io
   readonly #shards: ShardedCaller
+  readonly #locker: Locker
   readonly #updater: Updater
   readonly #watcher: Watcher
   readonly #timeoutMs: number
   readonly #wallMs: () => number
   #closing: Promise<void> | null = null
 
-  constructor(
-    shards: ShardedCaller,
-    updater: Updater,
-    watcher: Watcher,
-    timeoutMs: number,
-    wallMs: () => number,
-  ) {
+  constructor(io: Io, shards: ShardedCaller, watcher: Watcher, timeoutMs: number) {
+    this.#io = io
     this.#shards = shards
-    this.#updater = updater
+    this.#updater = new Updater(io)
     this.#watcher = watcher
     this.#timeoutMs = timeoutMs
-    this.#wallMs = wallMs
+    this.#wallMs = () => io.clock.wallMs()
+    this.#locker = new Locker({
+      io,
+      watcher,
+      call: (request) => shards.call(request, timeoutMs, undefined),
+    })
   }
 
   get(key: string, options?: ReadOptions): Promise<Buffer | null>
@@ -201,20 +220,47 @@ class ShardsClient implements Client {
     )
   }
 
-  delete(key: string, options?: CallOptions): Promise<boolean> {
-    return this.#call('delete', options, () => deleteRequest(key))
+  delete(key: string, options?: DeleteOptions): Promise<boolean> {
+    const cas = options?.casUnique
+    if (cas === undefined) return this.#call('delete', options, () => deleteRequest(key))
+    const outcome = this.#call('delete', options, () => deleteIfRequest(key, cas))
+    return outcome.then((word) => word === 'deleted')
   }
 
-  incr(key: string, by: number | bigint = 1, options?: CallOptions): Promise<bigint | null> {
-    return this.#call('incr', options, () => arithmeticRequest('incr', key, by))
+  incr(key: string, by: number | bigint = 1, options?: CountOptions): Promise<bigint | null> {
+    return this.#call('incr', options, () =>
+      arithmeticRequest('incr', key, by, options, this.#wallMs),
+    )
   }
 
-  decr(key: string, by: number | bigint = 1, options?: CallOptions): Promise<bigint | null> {
-    return this.#call('decr', options, () => arithmeticRequest('decr', key, by))
+  decr(key: string, by: number | bigint = 1, options?: CountOptions): Promise<bigint | null> {
+    return this.#call('decr', options, () =>
+      arithmeticRequest('decr', key, by, options, this.#wallMs),
+    )
   }
 
   touch(key: string, expiresInS: number, options?: CallOptions): Promise<boolean> {
     return this.#call('touch', options, () => touchRequest(key, expiresInS, this.#wallMs))
+  }
+
+  getAndTouch(key: string, expiresInS: number, options?: CallOptions): Promise<Buffer | null> {
+    return this.#call('getAndTouch', options, () =>
+      getAndTouchRequest(key, expiresInS, this.#wallMs),
+    )
+  }
+
+  async ttl(key: string, options?: CallOptions): Promise<number | null> {
+    const leftS = await this.#call<number | null>('ttl', options, () => timeLeftRequest('ttl', key))
+    return leftS === 0 ? Number.POSITIVE_INFINITY : leftS
+  }
+
+  async *keys(options: KeysOptions = {}): AsyncIterableIterator<string> {
+    if (this.#closing) throw closedError('keys')
+    // Plain JavaScript may pass the prefix itself; ignoring it would list all keys.
+    const prefix = typeof options === 'string' ? options : (options.prefix ?? '')
+    const timeoutMs = checkedTimeout('keys', options.timeoutMs, this.#timeoutMs)
+    const start = () => this.#watcher.watch(targetOf({ prefix }))
+    yield* listKeys(start, this.#io.timers, timeoutMs, options.signal)
   }
 
   flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void> {
@@ -227,11 +273,7 @@ class ShardsClient implements Client {
     return this.#call('stats', options, () => statsRequest(about))
   }
 
-  async update(
-    key: string,
-    change: (value: Buffer | null) => Value | null | undefined,
-    given?: WriteOptions | number,
-  ): Promise<Buffer | null> {
+  async update(key: string, change: Change, given?: WriteOptions | number): Promise<Buffer | null> {
     if (this.#closing) throw closedError('update')
     const options = writeOptionsOf('update', given) ?? {}
     const timeoutMs = checkedTimeout('update', options.timeoutMs, this.#timeoutMs)
@@ -250,7 +292,7 @@ class ShardsClient implements Client {
           : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
         return this.#shards.call(request, leftMs, signal)
       },
-      timeLeftS: (leftMs) => this.#shards.call(timeLeftRequest(key), leftMs, signal),
+      timeLeftS: (leftMs) => this.#shards.call(timeLeftRequest('gets', key), leftMs, signal),
       deleteIf: (casUnique, leftMs) =>
         this.#shards.call(deleteIfRequest(key, casUnique), leftMs, signal),
     })
@@ -272,13 +314,26 @@ class ShardsClient implements Client {
       : iterate(start, options.signal, prefixEvent)
   }
 
+  async lock(name: string, given?: LockOptions): Promise<Lock> {
+    if (this.#closing) throw closedError('lock')
+    const { expiresInS = LEASE_S, timeoutMs, signal } = writeOptionsOf('lock', given) ?? {}
+    const limitMs = timeoutMs === undefined ? null : checkedTimeout('lock', timeoutMs, 0)
+    return this.#locker.lock({ name, expiresInS, timeoutMs: limitMs, signal })
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
   }
 
   async #close(): Promise<void> {
+    const releasing = this.#locker.close()
     this.#watcher.close()
+    await releasing
     await this.#updater.idle()
     await this.#shards.idle()
     await this.#shards.close()

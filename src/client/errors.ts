@@ -20,8 +20,10 @@ export const ERROR_CODES = {
   login: true,
   /** The user lacks permission for the call or its key. */
   denied: true,
-  /** Other clients changed the item during each attempt of `update`. */
+  /** Other clients changed the item during each attempt of `update`, or held a lock too long. */
   conflict: true,
+  /** The reason of a lock's `signal`: the lock was released or lost. */
+  lockLost: true,
   /** The client was closed before the call. */
   closed: true,
   /** This client has too many pending calls. */

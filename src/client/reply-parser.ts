@@ -80,6 +80,8 @@ export class ReplyParser {
   #parseLine(bytes: Buffer, text: string, at: number, end: number): number {
     if (text.startsWith('VALUE ', at)) return this.#parseValue(text.slice(at, end), bytes, end + 2)
     const line = lineOf(text, at, end)
+    // The library asks only `ma` for a value, and its number is a line like the reply to `incr`.
+    if (line.startsWith('VA ')) return end + 2
     if (line.startsWith('STAT ')) {
       this.#statistics ??= []
       this.#statistics.push(line)

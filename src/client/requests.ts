@@ -10,9 +10,10 @@
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { OLDER_SERVERS } from '../protocol/memcached/replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
-import type { Item, Value, WriteOptions } from './api.ts'
+import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
 import type { RawItem } from './reply-parser.ts'
+import { writeOptionsOf } from './write-options.ts'
 
 export interface Request {
   readonly verb: string
@@ -48,6 +49,7 @@ const TEXT_BYTES_MAX = 2 * 1024
 const KEYS_BYTES_MAX = 512 * 1024
 /** The longest relative time; memcached treats a larger number as Unix time. */
 const RELATIVE_S_MAX = 30 * 24 * 3_600
+const LEASE_S_MAX = 24 * 3_600
 const UINT32_MAX = 2 ** 32 - 1
 const UINT64_MAX = 2n ** 64n - 1n
 const SECONDS_MAX = 100 * 365 * 24 * 3_600
@@ -91,6 +93,14 @@ const readTimeLeft: ReplyReader = (line) => {
   const seconds = /^ME [^ ]+ exp=(-1|\d+) /.exec(line)?.[1]
   if (seconds === undefined) return UNEXPECTED
   return seconds === '-1' ? 0 : Math.min(Math.max(1, Number(seconds)), SECONDS_MAX)
+}
+
+/** Reads the token of a lock that was acquired or renewed; null if another client has the key. */
+const readToken: ReplyReader = (line) => {
+  if (TOO_OLD.some((start) => line.startsWith(start))) return 'tooOld'
+  const [, code, token = ''] = /^(HD|NS|EX|NF) c(\d{1,20})$/.exec(line) ?? []
+  if (code === undefined) return UNEXPECTED
+  return code === 'HD' ? BigInt(token) : null
 }
 
 const readNumber: ReplyReader = (line) => {
@@ -167,8 +177,8 @@ export function casKeepingRequest(
 }
 
 /** Reads an item's TTL in seconds, rounded up: 0 if it never expires, null if it is missing. */
-export function timeLeftRequest(key: string): Request {
-  return read('gets', key, `me ${keyText('gets', key)}\r\n`, readTimeLeft, false)
+export function timeLeftRequest(verb: string, key: string): Request {
+  return read(verb, key, `me ${keyText(verb, key)}\r\n`, readTimeLeft, false)
 }
 
 export function deleteRequest(key: string): Request {
@@ -179,16 +189,55 @@ export function deleteRequest(key: string): Request {
 
 /** Deletes the item only if it still has this CAS unique. */
 export function deleteIfRequest(key: string, casUnique: bigint): Request {
-  return write('delete', key, `md ${keyText('delete', key)} C${casUnique}\r\n`, readDeletedIf)
+  const cas = uint64('delete', key, casUnique, 'casUnique', false)
+  return write('delete', key, `md ${keyText('delete', key)} C${cas}\r\n`, readDeletedIf)
 }
 
 export function arithmeticRequest(
   verb: 'incr' | 'decr',
   key: string,
   by: number | bigint,
+  options: CountOptions | undefined,
+  wallMs: () => number,
 ): Request {
   const delta = uint64(verb, key, by, 'by', true)
-  return write(verb, key, `${verb} ${keyText(verb, key)} ${delta}\r\n`, readNumber)
+  const where = keyText(verb, key)
+  if (options?.initial === undefined)
+    return write(verb, key, `${verb} ${where} ${delta}\r\n`, readNumber)
+  const initial = uint64(verb, key, options.initial, 'initial', true)
+  const exptime = expiryOf(verb, key, writeOptionsOf(verb, options), wallMs)
+  const mode = verb === 'incr' ? 'I' : 'D'
+  return write(
+    verb,
+    key,
+    `ma ${where} M${mode} D${delta} N${exptime} J${initial} v\r\n`,
+    readNumber,
+  )
+}
+
+export function getAndTouchRequest(key: string, expiresInS: number, wallMs: () => number): Request {
+  const verb = 'getAndTouch'
+  const exptime = exptimeOf(verb, key, expiresInS, wallMs)
+  return write(verb, key, `gat ${exptime} ${keyText(verb, key)}\r\n`, readValue)
+}
+
+/**
+ * Creates a lock, or renews it if its token is given. The result is the token; null if another
+ * client has the key; `tooOld` if the cluster does not support locks.
+ */
+export function lockRequest(
+  key: string,
+  holder: string,
+  expiresInS: number,
+  token: bigint | null,
+): Request {
+  if (!Number.isInteger(expiresInS) || expiresInS < 1 || expiresInS > LEASE_S_MAX) {
+    const rule = `expiresInS must be a whole number from 1 to ${LEASE_S_MAX}`
+    throw invalid('lock', key, rule, expiresInS)
+  }
+  const condition = token === null ? 'ME' : `C${token} E${token}`
+  const line = `ms ${keyText('lock', key)} ${holder.length} ${condition} T${expiresInS} H c\r\n`
+  return writeValue('lock', key, line, holder, holder.length, readToken)
 }
 
 export function touchRequest(key: string, expiresInS: number, wallMs: () => number): Request {

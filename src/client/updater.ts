@@ -10,7 +10,7 @@
  * a second or two, and an item that is updated more often than that never expires.
  */
 import type { Io } from '../io/io.ts'
-import { type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.ts'
+import { type Change, type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.ts'
 import { StoreError } from './errors.ts'
 import { onAbort } from './on-abort.ts'
 import { shownKey } from './requests.ts'
@@ -30,8 +30,6 @@ export interface UpdateCalls {
 }
 
 export type CasOutcome = 'stored' | 'exists' | 'notFound' | 'tooOld'
-
-type Change = (value: Buffer | null) => Value | null | undefined
 
 const PAUSE_MS_FIRST = 1
 const PAUSE_MS_MAX = 50
@@ -80,7 +78,7 @@ export class Updater {
     signal: AbortSignal | undefined,
     calls: UpdateCalls,
   ): Promise<Buffer | null> {
-    const deadlineMs = this.#io.clock.monotonicMs() + timeoutMs
+    let deadlineMs = this.#io.clock.monotonicMs() + timeoutMs
     const conflict = (count: number) => {
       const why = `another client changed it during each of ${count} attempts: try again later`
       return new StoreError('conflict', `update ${shownKey(key)}: ${why}`)
@@ -90,7 +88,13 @@ export class Updater {
       const leftMs = () => deadlineMs - this.#io.clock.monotonicMs()
       if (count > 0 && leftMs() <= 0) throw conflict(count)
       const item = await calls.gets(leftMs())
-      const value = change(item?.value ?? null)
+      let value = change(item?.value ?? null)
+      if (isPromise(value)) {
+        // The timeout is for the store, so it stands still while the program waits for other things.
+        const restMs = leftMs()
+        value = await value
+        deadlineMs = this.#io.clock.monotonicMs() + restMs
+      }
       if (value === undefined) return item?.value ?? null
       // Write the result of a slow `change` even if the deadline has passed.
       const writeMs = () => Math.max(1, leftMs())
@@ -128,6 +132,10 @@ async function writeBack(
   if (outcome !== 'tooOld') return outcome
   const expiresInS = await calls.timeLeftS(leftMs())
   return expiresInS === null ? 'notFound' : calls.cas(value, item, expiresInS, leftMs())
+}
+
+function isPromise(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as PromiseLike<unknown> | null)?.then === 'function'
 }
 
 function bufferOf(value: Value): Buffer {

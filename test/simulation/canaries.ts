@@ -841,6 +841,17 @@ export const CANARIES: readonly Canary[] = [
       ['server/raft/raft.js', 'if (this.#keepsPromises && this.#isWithholding) {', 'if (false) {'],
     ],
   },
+  {
+    name: 'lock-release-any',
+    what: 'releasing a lock deletes it whoever holds it',
+    edits: [
+      [
+        'client/lock.js',
+        'deleteIfRequest(this.#grant.name, this.token)',
+        "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
+      ],
+    ],
+  },
 ]
 
 /**

@@ -14,6 +14,7 @@ import type { Replica } from '../../src/server/replica/replica.ts'
 import { fail } from './checkers.ts'
 import { BALANCER_CLIENT_PORT, type ServerProcess, Violation } from './cluster.ts'
 import { Host } from './host.ts'
+import { takeLocks } from './lockers.ts'
 import type { SimNetwork } from './network.ts'
 import { settlingPromises } from './program.ts'
 import type { World } from './world.ts'
@@ -145,6 +146,9 @@ export class Watchers {
     this.#spawn(this.#watchPrefix(client, 'the prefix watch', 0))
     this.#spawn(this.#watchPrefix(client, 'the slow prefix watch', 200))
     for (const key of keys) this.#spawn(this.#watchKey(client, key))
+    if (this.#ownKeys.length > 1) {
+      this.#spawn(takeLocks(this.#world, this.#io.timers, client, () => this.#isWriting))
+    }
     for (let count = 0; this.#isWriting; count++) {
       void this.#write(client, `w${count}`).catch(() => {})
       await sleep(this.#io.timers, this.#world.between(...WRITE_PAUSE_MS))

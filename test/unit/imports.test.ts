@@ -90,6 +90,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/client',
     'src/protocol',
     'src/io',
+    'node:child_process',
     'node:fs',
     'node:os',
     'node:path',

@@ -44,7 +44,7 @@ export const SINCE = {
   stopping: 11,
   /** The leader answers `reads` from a follower that is behind, in unsharded clusters too. */
   leaderReads: 11,
-  /** Eviction settings, the log lines `evict` and `sweep`, and faster sweeps by log time. */
+  /** Eviction settings, the option `pin`, the log lines `evict` and `sweep`, and faster sweeps. */
   eviction: 11,
   /** A `once` with `after`, or before a `get`. */
   orderedOnce: 11,

@@ -22,6 +22,7 @@
  *     initial=<number>        the value of an item created by `vivify`
  *     keep                    an existing item keeps its expiry, regardless of <exptime>
  *     replaced                reply REPLACED instead of STORED if the item existed
+ *     pin                     the item is never evicted
  *     base64                  the key is base64-encoded because it has a space or a line feed
  *
  * The options of a get or an incr apply in the order written. An exptime is stored as the client
@@ -160,6 +161,7 @@ export function protocolFor(command: Buffer): number {
   const spec = specAt(command)
   if (!spec) return SINCE.commands
   const { options, number } = parseCommand(command)
+  if (options.has('pin')) return SINCE.eviction
   if (options.has('replaced')) return Math.max(spec.since, SINCE.replaced)
   if (options.has('keep')) return Math.max(spec.since, SINCE.keep)
   if (number > 0) return SINCE.shards

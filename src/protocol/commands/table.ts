@@ -20,6 +20,7 @@ export const OPTIONS = {
   initial: canonicalUint64,
   keep: null,
   replaced: null,
+  pin: null,
   base64: null,
 } as const
 export type OptionName = keyof typeof OPTIONS
@@ -59,9 +60,9 @@ const ARITHMETIC = {
 
 /** `stats` lists the counters in the order of this table, which is memcached's. */
 const TABLE = {
-  set: { ...CREATE, options: ['unique', 'keep', 'replaced', 'base64'] },
-  add: { ...CREATE, options: ['unique', 'base64'] },
-  replace: { ...STORE, options: ['unique', 'keep', 'base64'], effect: 'replaces' },
+  set: { ...CREATE, options: ['unique', 'keep', 'replaced', 'pin', 'base64'] },
+  add: { ...CREATE, options: ['unique', 'pin', 'base64'] },
+  replace: { ...STORE, options: ['unique', 'keep', 'pin', 'base64'], effect: 'replaces' },
   append: { ...STORE, options: ['compare', 'unique', 'vivify', 'base64'], effect: 'extends' },
   prepend: { ...STORE, options: ['compare', 'unique', 'vivify', 'base64'], effect: 'extends' },
   delete: {
@@ -77,7 +78,7 @@ const TABLE = {
   cas: {
     ...WRITE,
     operands: [...STORE.operands, 'casUnique'],
-    options: ['unique', 'stale', 'keep', 'base64'],
+    options: ['unique', 'stale', 'keep', 'pin', 'base64'],
     effect: 'replaces',
     counters: { total: 'cmd_set', miss: 'cas_misses', hit: 'cas_hits', conflict: 'cas_badval' },
     since: FIRST_PROTOCOL,

@@ -77,6 +77,8 @@ const NUMBERS: Readonly<Record<string, readonly [(text: string) => string | null
 const OTHERS = 'bOPLkstcfvhluqxIM'
 /** An `ms` flag that extends memcached's protocol: an existing item keeps its expiry. */
 const KEEP = 'K'
+/** Another: the item holds a lock, so it is never evicted. */
+const HOLD = 'H'
 /**
  * With this flag, an `mg` that would change the item has no effect and gets `WOULD_CHANGE`.
  * memcached and earlier releases ignore it, like every `P` flag.
@@ -119,7 +121,7 @@ function parseFlags(code: MetaCode, words: readonly string[], first: number): Pa
         isBad = true
         error = message ?? error
       } else token = number
-    } else if (!OTHERS.includes(letter) && !(letter === KEEP && code === 'ms')) {
+    } else if (!OTHERS.includes(letter) && !(code === 'ms' && [KEEP, HOLD].includes(letter))) {
       return { error: 'CLIENT_ERROR invalid flag' }
     }
     tokens.set(letter, token)
@@ -280,7 +282,7 @@ export function parseMetaSet(words: readonly string[], valueBytes: number): Pars
   const options = optionWords(flags, {
     E: 'unique',
     ...(verb === 'cas' ? { I: 'stale' } : {}),
-    ...(isJoin ? { C: 'compare', N: 'vivify' } : {}),
+    ...(isJoin ? { C: 'compare', N: 'vivify' } : { [HOLD]: 'pin' }),
     // append, prepend and add never change the expiry of an existing item.
     ...(isJoin || verb === 'add' ? {} : { [KEEP]: 'keep' }),
   })

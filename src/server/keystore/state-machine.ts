@@ -44,7 +44,7 @@ import { hashOfBytes } from '../../protocol/key-hash.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { type FoundItem, type Item, STALE, type StoredItem } from './arena.ts'
+import { type FoundItem, type Item, PINNED, STALE, type StoredItem } from './arena.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
 import { type GetResult, getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
@@ -486,7 +486,8 @@ export class StateMachine {
     const casUnique = options.get('unique') ?? place
     const kept = options.has('keep') ? this.look(key) : undefined
     const expiresAtMs = kept ? kept.expiresAtMs : expiryOf(exptime, this.#timeMs)
-    const item: Item = { flags, expiresAtMs, casUnique, marks: 0, value }
+    const marks = options.has('pin') ? PINNED : 0
+    const item: Item = { flags, expiresAtMs, casUnique, marks, value }
     switch (verb) {
       case 'add':
         if (this.look(key)) return NOT_STORED

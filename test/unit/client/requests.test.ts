@@ -70,8 +70,12 @@ describe('request encoding', () => {
     ['delete', deleteRequest('k'), 'delete k\r\n'],
     ['delete of what looks like an option', deleteRequest('noreply'), 'delete noreply 0\r\n'],
     ['delete of this item', deleteIfRequest('k', 5n), 'md k C5\r\n'],
-    ['incr', arithmeticRequest('incr', 'k', 3), 'incr k 3\r\n'],
-    ['decr', arithmeticRequest('decr', 'k', 2n ** 64n - 1n), 'decr k 18446744073709551615\r\n'],
+    ['incr', arithmeticRequest('incr', 'k', 3, {}, wallMs), 'incr k 3\r\n'],
+    [
+      'decr',
+      arithmeticRequest('decr', 'k', 2n ** 64n - 1n, {}, wallMs),
+      'decr k 18446744073709551615\r\n',
+    ],
     ['touch', touchRequest('k', 0, wallMs), 'touch k 0\r\n'],
     ['flush', flushRequest(0, wallMs), 'flush_all\r\n'],
     ['flush later', flushRequest(5, wallMs), 'flush_all 5\r\n'],
@@ -103,7 +107,10 @@ describe('request encoding', () => {
     for (const request of [deleteRequest('k'), deleteIfRequest('k', 1n), flushRequest(0, wallMs)]) {
       expect(request).toMatchObject({ isRead: false, isLocal: false })
     }
-    for (const request of [arithmeticRequest('incr', 'k', 1), touchRequest('k', 1, wallMs)]) {
+    for (const request of [
+      arithmeticRequest('incr', 'k', 1, {}, wallMs),
+      touchRequest('k', 1, wallMs),
+    ]) {
       expect(request).toMatchObject({ isRead: false, isLocal: false })
     }
     expect(storeRequest('add', 'k', '', {}, wallMs)).toMatchObject({ isRead: false })
@@ -126,9 +133,9 @@ describe('reply decoding', () => {
     ['delete of this item', deleteIfRequest('k', 1n), 'HD', 'deleted'],
     ['delete of this item', deleteIfRequest('k', 1n), 'EX', 'exists'],
     ['delete of this item', deleteIfRequest('k', 1n), 'NF', 'notFound'],
-    ['incr', arithmeticRequest('incr', 'k', 1), '18446744073709551615', 2n ** 64n - 1n],
-    ['incr', arithmeticRequest('incr', 'k', 1), 'NOT_FOUND', null],
-    ['incr', arithmeticRequest('incr', 'k', 1), 'STORED', UNEXPECTED],
+    ['incr', arithmeticRequest('incr', 'k', 1, {}, wallMs), '18446744073709551615', 2n ** 64n - 1n],
+    ['incr', arithmeticRequest('incr', 'k', 1, {}, wallMs), 'NOT_FOUND', null],
+    ['incr', arithmeticRequest('incr', 'k', 1, {}, wallMs), 'STORED', UNEXPECTED],
     ['touch', touchRequest('k', 1, wallMs), 'TOUCHED', true],
     ['touch', touchRequest('k', 1, wallMs), 'NOT_FOUND', false],
     ['flush', flushRequest(0, wallMs), 'OK', undefined],
@@ -192,10 +199,14 @@ describe('validation before sending', () => {
     ['half a second', () => set('k', '', { expiresInS: 0.5 }), 'a time must be'],
     ['a time before now', () => touchRequest('k', -1, wallMs), 'a time must be'],
     ['no time', () => touchRequest('k', Number.NaN, wallMs), 'a time must be'],
-    ['less than nothing', () => arithmeticRequest('incr', 'k', -1), 'by must be'],
-    ['a half', () => arithmeticRequest('incr', 'k', 0.5), 'by must be'],
-    ['an inexact number', () => arithmeticRequest('incr', 'k', 2 ** 53), 'by must be'],
-    ['more than 64 bits', () => arithmeticRequest('incr', 'k', 2n ** 64n), 'by must be'],
+    ['less than nothing', () => arithmeticRequest('incr', 'k', -1, {}, wallMs), 'by must be'],
+    ['a half', () => arithmeticRequest('incr', 'k', 0.5, {}, wallMs), 'by must be'],
+    ['an inexact number', () => arithmeticRequest('incr', 'k', 2 ** 53, {}, wallMs), 'by must be'],
+    [
+      'more than 64 bits',
+      () => arithmeticRequest('incr', 'k', 2n ** 64n, {}, wallMs),
+      'by must be',
+    ],
     ['no CAS unique', () => storeRequest('cas', 'k', '', {}, wallMs), 'casUnique must be'],
     ['two groups', () => statsRequest('detail on'), 'the group must be one word'],
     [

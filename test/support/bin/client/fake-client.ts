@@ -1,6 +1,7 @@
 /** An in-memory implementation of `Client`, with failure injection for writes. */
 import type {
   CallOptions,
+  Change,
   Client,
   Item,
   ReadOptions,
@@ -11,6 +12,10 @@ import type {
 interface StoredItem extends Item {
   readonly expiresInS: number
   readonly expiresAt?: Date | undefined
+}
+
+function unsupported(): never {
+  throw new Error('the fake client does not have this call')
 }
 
 export class FakeClient implements Client {
@@ -93,12 +98,8 @@ export class FakeClient implements Client {
     return item !== undefined
   }
 
-  async update(
-    key: string,
-    change: (value: Buffer | null) => Value | null | undefined,
-    options?: WriteOptions,
-  ): Promise<Buffer | null> {
-    const wanted = change(await this.get(key))
+  async update(key: string, change: Change, options?: WriteOptions): Promise<Buffer | null> {
+    const wanted = await change(await this.get(key))
     if (wanted === null) await this.delete(key)
     else if (wanted !== undefined) await this.set(key, wanted, options)
     return this.get(key)
@@ -115,9 +116,12 @@ export class FakeClient implements Client {
     ])
   }
 
-  watch(): never {
-    throw new Error('this client cannot watch')
-  }
+  readonly watch = unsupported
+  readonly lock = unsupported
+  readonly keys = unsupported
+  readonly ttl = unsupported
+  readonly getAndTouch = unsupported
+  readonly [Symbol.asyncDispose] = unsupported
 
   async close(): Promise<void> {}
 

@@ -32,6 +32,7 @@ const VALUES: Readonly<Record<OptionName, fc.Arbitrary<number | bigint>>> = {
   initial: UINT64,
   keep: fc.constant(0),
   replaced: fc.constant(0),
+  pin: fc.constant(0),
   base64: fc.constant(0),
 }
 

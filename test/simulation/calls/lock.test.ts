@@ -1,0 +1,148 @@
+/** Scenarios of `client.lock`. The simulator's random runs take locks too; see lockers.ts. */
+import { expect, test } from 'vitest'
+import { type Client, connect, type Lock } from '../../../src/client/client.ts'
+import { reshard } from '../shards/dividing.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { breakClientStreams, cutLink, killLeader, pause, stopCleanly } from './faults.ts'
+import { chosenSeeds, clientOf, started, within } from './in-sim.ts'
+import { heal, ProgramIo } from './world-of-calls.ts'
+
+/** Starts to wait for a lock. @returns an object that gets the result. */
+function waitFor(client: Client, name: string, options = {}) {
+  const result: { lock?: Lock; code?: string } = {}
+  client.lock(name, options).then(
+    (lock) => Object.assign(result, { lock }),
+    ({ code }) => Object.assign(result, { code }),
+  )
+  return result
+}
+
+function cutOff({ network }: SmallCluster, name: string): void {
+  for (const other of ['s1', 's2', 's3'])
+    network.cuts.add(`${name}>${other}`).add(`${other}>${name}`)
+}
+
+test('a lock renews itself, and a waiter sends nothing until it is released', async () => {
+  const cluster = await started()
+  const [a, b] = [await clientOf(cluster, 'a'), await clientOf(cluster, 'b')]
+  const first = await within(cluster, 1_000, a.lock('l', { expiresInS: 2 }))
+  const second = waitFor(b, 'l')
+  await cluster.pass(100)
+  const sets = async () => Number((await within(cluster, 1_000, a.stats())).get('cmd_set'))
+  const before = await sets()
+  await cluster.pass(10_000)
+  expect((await sets()) - before).toBeLessThanOrEqual(21) // the renewals
+  expect([first.signal.aborted, second]).toEqual([false, {}])
+  expect(await within(cluster, 1_000, first.release())).toBe(true)
+  await cluster.pass(100)
+  expect(first.signal.reason).toMatchObject({ code: 'lockLost' })
+  expect(second.lock?.token).toBeGreaterThan(first.token)
+})
+
+test('a holder that is cut off is told before its successor acquires, and releases nothing', async () => {
+  const cluster = await started()
+  const [a, b] = [await clientOf(cluster, 'a'), await clientOf(cluster, 'b')]
+  const first = await within(cluster, 1_000, a.lock('l', { expiresInS: 2 }))
+  const second = waitFor(b, 'l')
+  await cluster.pass(1_000)
+  cutOff(cluster, 'a')
+  await cluster.world.runUntil(cluster.world.nowMs + 2_000, () => first.signal.aborted)
+  expect([first.signal.aborted, second]).toEqual([true, {}])
+  await cluster.pass(3_000)
+  expect(second.lock?.token).toBeGreaterThan(first.token)
+  cluster.network.cuts.clear()
+  await cluster.pass(5_000)
+  expect(await within(cluster, 5_000, first.release())).toBe(false)
+  await cluster.pass(20_000)
+  expect(second.lock?.signal.aborted).toBe(false)
+})
+
+test('a holder learns of a delete long before its next renewal', async () => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const lock = await within(cluster, 1_000, client.lock('l', { expiresInS: 600 }))
+  await cluster.pass(1_000)
+  await within(cluster, 1_000, client.flushAll())
+  await cluster.pass(100)
+  expect(lock.signal.reason.message).toBe(
+    'lock l is no longer held: it has expired, or was deleted',
+  )
+})
+
+test('a wait ends by timeout, signal or close, and close releases the locks', async () => {
+  const cluster = await started()
+  const other = await clientOf(cluster, 'o')
+  const program = new ProgramIo(cluster.world, cluster, 'c')
+  const client = await within(cluster, 5_000, connect('lb:5002', { io: program.io }))
+  await within(cluster, 1_000, Promise.all([other.lock('busy'), client.lock('own')]))
+  const abort = new AbortController()
+  const waits = [{ timeoutMs: 300 }, { signal: abort.signal }, {}, { expiresInS: 0 }].map(
+    (options) => waitFor(client, 'busy', options),
+  )
+  await cluster.pass(500)
+  abort.abort()
+  await cluster.pass(100)
+  await within(cluster, 1_000, client.close())
+  await cluster.pass(100)
+  expect(waits.map(({ code }) => code)).toEqual(['conflict', 'aborted', 'closed', 'invalid'])
+  expect(await within(cluster, 1_000, other.get('own'))).toBeNull()
+  expect(program.openTimers.size).toBe(0)
+  expect([...cluster.network.streams].filter(({ host }) => host.name === 'c')).toEqual([])
+})
+
+test('a held lock is not evicted, also after a restart and a migration', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 2)
+  await cluster.settle()
+  const client = await clientOf(cluster, 'c')
+  const names = Array.from({ length: 8 }, (_, at) => `lock${at}`)
+  const taking = names.map((name) => client.lock(name, { expiresInS: 3_600 }))
+  const locks = await within(cluster, 5_000, Promise.all(taking))
+  await within(cluster, 5_000, Promise.all(names.map((name) => client.set(`plain-${name}`, 'v'))))
+  expect(await reshard(cluster, 1)).toBe('done')
+  for (const server of cluster.servers) server.stopCleanly(100)
+  await cluster.pass(8_000)
+  cluster.leader?.replica?.admin.changeEviction({ evict: ['l', 'p'] })
+  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(20_000)
+  await cluster.pass(500)
+  for (let at = 0; at < 100; at++)
+    await within(cluster, 5_000, client.set(`p${at}`, 'v'.repeat(1_000)))
+  const found = await within(cluster, 1_000, client.get(names.flatMap((n) => [n, `plain-${n}`])))
+  expect([...found.keys()]).toEqual(names)
+  expect(locks.filter(({ signal }) => signal.aborted)).toEqual([])
+})
+
+test.each(chosenSeeds(1))(
+  'holders never overlap under faults, and tokens rise: seed %d',
+  async (seed) => {
+    const cluster = await started({}, seed)
+    const { world } = cluster
+    const names = ['a', 'b', 'c', 'd']
+    const held: Lock[] = []
+    const wrong: string[] = []
+    let isStopped = false
+    const run = async (client: Client) => {
+      while (!isStopped) {
+        const lock = await client.lock('l', { expiresInS: 2 }).catch(() => null)
+        const last = held.at(-1)
+        if (lock && last && !last.signal.aborted) wrong.push(`${last.token} is still held`)
+        if (lock && last && lock.token <= last.token)
+          wrong.push(`${lock.token} after ${last.token}`)
+        if (lock) held.push(lock)
+        await new Promise<void>((resolve) => world.after(world.pick([1, 20, 20, 2_500]), resolve))
+        await lock?.release().catch(() => {})
+      }
+    }
+    const programs: Promise<void>[] = []
+    for (const name of names) programs.push(run(await clientOf(cluster, name)))
+    for (let count = 0; count < 12; count++) {
+      await cluster.pass(world.between(1_000, 3_000))
+      heal(cluster)
+      world.pick([killLeader, stopCleanly, pause, cutLink, breakClientStreams])(cluster, names)
+    }
+    heal(cluster)
+    isStopped = true
+    await within(cluster, 30_000, Promise.all(programs))
+    expect(wrong).toEqual([])
+    expect(held.length).toBeGreaterThan(10)
+  },
+)
