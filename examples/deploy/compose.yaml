@@ -1,8 +1,9 @@
-# Three servers and a load balancer on one machine. In this folder:
+# Three servers, a load balancer and a proxy on one machine. In this folder:
 #
 #     docker compose up --detach --build
 #     docker compose exec lb store status
 #
+# Memcached clients connect to the proxy, at port 11211 (HTTP: 12211).
 # The load balancer has the ports 5002 and 8000 (HTTP), the servers 7001 to 7003 and 8001 to 8003
 # (HTTP). The machine itself reaches them at 127.0.0.1, other containers of this network at
 # `raftcached`. Both work because the processes share one network namespace and advertise 0.0.0.0,
@@ -51,6 +52,19 @@ services:
       - '127.0.0.1:5002:5002'
       - '127.0.0.1:7001-7003:7001-7003'
       - '127.0.0.1:8000-8003:8000-8003'
+      - '127.0.0.1:11211:11211'
+      - '127.0.0.1:12211:12211'
+
+  proxy:
+    <<: *process
+    command: proxy --cip 0.0.0.0 --lb 127.0.0.1:5002 --http-host raftcached
+    healthcheck:
+      <<: *health
+      test:
+        - CMD
+        - node
+        - --eval
+        - "fetch('http://127.0.0.1:12211/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"
 
   lb:
     <<: *process

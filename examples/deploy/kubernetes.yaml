@@ -1,14 +1,14 @@
-# Three servers, a load balancer and hourly backups (see docs/guides/deploy-containers.md). Adjust
-# `image` and the sizes. Memcached clients connect to the service raftcached, at
-# port 7001, which routes to any ready server. The client library finds the leader through
-# raftcached-lb:5002.
+# Three servers, a load balancer, two proxies and hourly backups (see
+# docs/guides/deploy-containers.md). Adjust `image` and the sizes. Memcached clients connect to
+# raftcached-proxy:11211. The client library finds the leader through raftcached-lb:5002. The service
+# raftcached routes to any ready server.
 #
 # The pods wait for the Secret with the cluster key:
 #
 #     store keygen cluster.key
 #     kubectl create secret generic raftcached-cluster-key --from-file=cluster.key
 #
-# If your cluster's DNS domain is not cluster.local, replace it in both --http-host flags.
+# If your cluster's DNS domain is not cluster.local, replace it in each --http-host flag.
 
 # ---------------------------------------------------------------- servers
 apiVersion: v1
@@ -248,6 +248,75 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 100Mi }
+---
+# ---------------------------------------------------------------- proxies
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftcached-proxy
+  labels: { app.kubernetes.io/name: raftcached-proxy }
+spec:
+  selector: { app.kubernetes.io/name: raftcached-proxy }
+  ports:
+    - { name: memcached, port: 11211 }
+    - { name: http, port: 12211 }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: raftcached-proxy
+  labels: { app.kubernetes.io/name: raftcached-proxy }
+spec:
+  replicas: 2
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftcached-proxy }
+  template:
+    metadata:
+      # Another name than the servers', so that the network policy keeps it from the peer ports.
+      labels: { app.kubernetes.io/name: raftcached-proxy }
+      annotations:
+        prometheus.io/scrape: 'true'
+        prometheus.io/port: '12211'
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: proxy
+          image: raftcached:0.2.0
+          args:
+            - proxy
+            - --lb=raftcached-lb:5002
+            - --cip=0.0.0.0
+            # Clients with auto discovery then keep using the service, not one pod.
+            - --advertise-cip=raftcached-proxy.$(NAMESPACE).svc
+            - --http-host=raftcached-proxy,raftcached-proxy.$(NAMESPACE),raftcached-proxy.$(NAMESPACE).svc,raftcached-proxy.$(NAMESPACE).svc.cluster.local
+          env:
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+          ports:
+            - { name: memcached, containerPort: 11211 }
+            - { name: http, containerPort: 12211 }
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+            timeoutSeconds: 4
+          # Requests and replies may use 256 MiB (--client-memory).
+          resources:
+            requests: { cpu: 250m, memory: 192Mi }
+            limits: { memory: 768Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
 ---
 # ---------------------------------------------------------------- backups
 apiVersion: v1

@@ -143,7 +143,7 @@ test('Kubernetes objects refer to each other correctly', () => {
     expect(own?.spec.selector).toEqual(labels)
   }
   for (const { spec } of kubernetesServices) {
-    const set = sets.find((one) => isSame(one.spec.template?.metadata.labels, spec.selector))
+    const set = objects.find((one) => isSame(one.spec.template?.metadata.labels, spec.selector))
     const open = set?.spec.template?.spec.containers.flatMap(({ ports }) => ports) ?? []
     const numbers = open.map(({ containerPort }) => containerPort)
     expect(numbers).toEqual(expect.arrayContaining(spec.ports?.map(({ port }) => port) ?? []))
@@ -198,7 +198,9 @@ test('each Compose server is published at its advertised address', () => {
     command?.includes('addsrv'),
   )
   expect(servers).toHaveLength(3)
-  for (const { command = '', network_mode } of [...servers, composeServices.lb ?? {}]) {
+  const { lb = {}, proxy = {} } = composeServices
+  expect(published).toContain(11211)
+  for (const { command = '', network_mode } of [...servers, lb, proxy]) {
     expect(network_mode).toBe('service:raftcached')
     expect(command).toContain('--cip 0.0.0.0')
   }
@@ -215,16 +217,16 @@ test('each flag and variable exists', async () => {
     ...objects.flatMap(({ spec }) =>
       (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
     ),
-    ...Object.entries({ server: 'addsrv', lb: 'addlb', backup: 'backup' }).map(
+    ...Object.entries({ server: 'addsrv', lb: 'addlb', backup: 'backup', proxy: 'proxy' }).map(
       ([name, command]) => {
         const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
         return [command, ...variables].join(' ')
       },
     ),
   ]
-  expect(commands).toHaveLength(10)
+  expect(commands).toHaveLength(13)
   const help = new Map<string, string>()
-  for (const name of ['addsrv', 'addlb', 'backup']) {
+  for (const name of ['addsrv', 'addlb', 'backup', 'proxy']) {
     help.set(name, await outputOf(process.execPath, commandPath('store'), name, '--help'))
   }
   for (const command of commands) {
@@ -238,7 +240,7 @@ test('each flag and variable exists', async () => {
 
 test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warnings', async () => {
   const units = readdirSync(SYSTEMD).filter((name) => name.endsWith('.service'))
-  expect(units).toHaveLength(3)
+  expect(units).toHaveLength(4)
   const paths = units.map((name) => {
     // It looks whether the program is there.
     const text = read('systemd', name).replace('Start=raftcached ', `Start=${process.execPath} `)

@@ -8,7 +8,8 @@ import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
-import { commandPath, makeDirectory } from '../../support/processes.ts'
+import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
+import { type ProxyProcess, startProxy } from '../../support/proxy.ts'
 import { ROOT } from '../../support/root.ts'
 import { PYTHON } from '../clients/libraries.ts'
 import { blocksOf, commandsOf, type Ports, readPage, withPorts } from './pages.ts'
@@ -76,11 +77,13 @@ const succeeds = (program: string, ...args: string[]): boolean =>
 let served: HttpCluster
 let cluster: TestCluster
 let ports: Ports
+let proxy: ProxyProcess | undefined
 const scripts: Script[] = []
 
 beforeAll(async () => {
   served = await HttpCluster.start()
   cluster = served.cluster
+  proxy = await startProxy(cluster)
   ports = {
     balancer: cluster.lbcport,
     clients: cluster.servers.map((server) => server.cport),
@@ -92,7 +95,12 @@ afterEach(async () => {
   await Promise.all(scripts.splice(0).map((script) => script.stop()))
 })
 
-afterAll(() => cluster.stop())
+afterAll(async () => {
+  await kill(proxy?.process ?? null)
+  await cluster.stop()
+})
+
+const withAllPorts = (code: string) => withPorts(code, ports).replaceAll('11211', `${proxy?.port}`)
 
 /** The process is stopped when the test ends. */
 function start(
@@ -198,11 +206,7 @@ describe('docs', () => {
       ([, text]) => `${text}\n`,
     )
     expect(lines).not.toEqual([])
-    const script = start(process.execPath, [
-      '--input-type=module',
-      '--eval',
-      withPorts(code, ports),
-    ])
+    const script = start(process.execPath, ['--input-type=module', '--eval', withAllPorts(code)])
     expect(await script.end()).toBe(lines.join(''))
   })
 
@@ -212,7 +216,7 @@ describe('docs', () => {
       `the ${language} configuration works`,
       async () => {
         const [block = ''] = blocksOf(language, guide('connect-a-client.md'))
-        const script = start(interpreter, [flag, program(withPorts(block, ports))])
+        const script = start(interpreter, [flag, program(withAllPorts(block))])
         expect(await script.end()).toBe(language)
       },
     )
