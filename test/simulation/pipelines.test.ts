@@ -115,6 +115,22 @@ describe('a follower that is far behind', () => {
     expect(String(follower.replica?.machine.get(key)?.value)).toBe('old')
   })
 
+  test.each([1, 2])('serves a read that arrived behind a write: %i shards', async (shards) => {
+    const { cluster, leader, follower } = await started(() => {}, {}, 1, shards)
+    const key = keyIn(0, shards)
+    const talk = cluster.connect(follower)
+    await timed(cluster, talk, set(key, 'old'), 'STORED\r\n')
+    await cluster.pass(100)
+    for (const host of cluster.hosts) host.syncDelayMs = [40, 40]
+    follower.host.syncDelayMs = [30_000, 30_000]
+    cluster.connect(leader).send(set(key, 'other'))
+    await cluster.pass(30)
+    talk.send(set(key, 'new'))
+    await cluster.pass(25)
+    const replies = `STORED\r\n${hit(key, 'new')}`
+    expect(await timed(cluster, talk, `get ${key}\r\n`, replies)).toBeLessThan(300)
+  })
+
   test('fails a read rather than serve it after the write behind it', async () => {
     const { cluster, leader, follower } = await started()
     await cluster.ask(set('k', 'old'), leader)

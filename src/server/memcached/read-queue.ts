@@ -194,7 +194,7 @@ export class ReadQueue {
         : 'later'
     }
     // Items from another server would have no known order relative to the writes in flight.
-    const keys = writes.inFlightCount > 0 ? undefined : () => remainingKeys(batch)
+    const keys = () => (writes.inFlightCount > 0 ? [] : remainingKeys(batch))
     store.barrier(readerOf(done, client, keys, batch.turn, position))
   }
 
