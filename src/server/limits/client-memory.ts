@@ -60,7 +60,11 @@ export class MemoryPool {
 
   /** How much one connection may hold now. */
   get partBytes(): number {
-    if (this.isAmple) return Number.POSITIVE_INFINITY
+    return this.isAmple ? Number.POSITIVE_INFINITY : this.shareBytes
+  }
+
+  /** How much one connection may hold if the pool is at least half full. */
+  get shareBytes(): number {
     return Math.max(LITTLE_BYTES, (this.#limitBytes - this.#bytes) * REMAINDER_RATIO)
   }
 

@@ -88,7 +88,9 @@ export class MemoryBudget {
 
   /** Whether a pinned read may use more memory than it has reserved. */
   hasRoomToGrow(bytes: number): boolean {
-    return this.#queue.unsentBytes() + this.pinnedBytes + bytes <= this.#replies.pool.partBytes
+    const { pool } = this.#replies
+    const total = this.#queue.unsentBytes() + this.pinnedBytes + bytes
+    return pool.staysAmple(bytes) || total <= pool.shareBytes
   }
 
   hasRoomForValue(view: ReadView, key: string | undefined, context: { nowS(): number }): boolean {

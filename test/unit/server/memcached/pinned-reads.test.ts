@@ -118,6 +118,16 @@ describe('the memory for pinned reads', () => {
     expect(replies).toMatch(new RegExp(`END\r\n(${NOT_READ}.*outgrew.*\r\n)+STORED\r\n$`))
     expect(replies.match(/VALUE k 0 102400|SERVER_ERROR/g)).toHaveLength(100)
   })
+
+  test('bounds the reply to a single get of many keys', () => {
+    const crowd = new Crowd(4 * MIB)
+    const { client, store } = overlapping(crowd.add(false))
+    client.receive(`get${' k'.repeat(100)}\r\n${set('1')}`)
+    store.apply(setOf('k', 60 * KIB))
+    crowd.settle()
+    expect(client.bufferedBytes).toBeLessThan(2 * MIB)
+    expect(client.replies()).toMatch(new RegExp(`^${NOT_READ}.*outgrew.*\r\nSTORED\r\n$`))
+  })
 })
 
 describe('behind a request that has timed out', () => {
