@@ -415,7 +415,7 @@ export class Outbox<T extends Outgoing> {
     const why = 'the forwarding session has expired'
     for (const run of this.#runs.values()) {
       for (const write of this.#writesOf([run])) {
-        if (run.number < fromRun || write.openCount > 1) {
+        if (run.number < fromRun || write.openCount > 1 || write.answer) {
           this.#options.finish(write, { kind: 'unknown', why })
         } else {
           write.openCount = 0

@@ -1,0 +1,43 @@
+import { expect, test } from 'vitest'
+import { NO_SESSION } from '../../../../src/protocol/commands/session-lines.ts'
+import type { Forward } from '../../../../src/server/peers/peer-messages.ts'
+import { Outbox, type Outgoing, RUN_COMMANDS_MAX } from '../../../../src/server/requests/outbox.ts'
+
+const applied = (reply: string, index: number) => ({ kind: 'applied', reply, index }) as const
+
+/** A write that is long enough to be a batch of its own. */
+const write = (): Outgoing => ({
+  command: Buffer.alloc(20_000),
+  epoch: 0,
+  isGet: false,
+  waiter: { hasPinnedReads: true },
+  answer: null,
+  isDone: false,
+  openCount: 0,
+  whyNotTaken: '',
+})
+
+test('a write that the leader has applied is not sent again in a new session', () => {
+  const SESSION = 7
+  const sent: Forward[] = []
+  const finished: Outgoing[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft: { id: 'follower', term: 1, leaderId: 'leader' },
+    bringsValues: false,
+    nextId: () => 1,
+    send: (message) => sent.push(message) > 0,
+    finish: (each) => void finished.push(each),
+  })
+  const writes = [write(), write()]
+  for (const each of writes) outbox.add(each)
+  outbox.send(0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  outbox.send(0)
+  outbox.answered(SESSION, RUN_COMMANDS_MAX, { kind: 'unknown', why: 'lost' }, 0)
+  outbox.answered(SESSION, 2 * RUN_COMMANDS_MAX, applied('STORED', 9), 0)
+  outbox.send(100) // resends only the first
+  outbox.answered(SESSION, RUN_COMMANDS_MAX, applied(NO_SESSION, 10), 100)
+  sent.length = 0
+  outbox.send(200)
+  expect([sent.length, finished.length]).toEqual([0, 2])
+})
