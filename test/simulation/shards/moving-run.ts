@@ -228,8 +228,8 @@ export class MovingRun {
       if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
     }
     look()
-    machine.apply = (entry, onReply) => {
-      const reply = apply(entry, onReply)
+    machine.apply = (entry, ...callbacks) => {
+      const reply = apply(entry, ...callbacks)
       try {
         if (entry.config) look()
         this.#evicting?.checkReplicas(group, machine, entry)
