@@ -58,3 +58,8 @@ export function reshardingStage(progress: string): { percent: number | null; sta
   const [head = '', percent] = /^([\d.]+) %/.exec(progress) ?? []
   return { percent: percent ? Number(percent) : null, stage: progress.slice(head.length) }
 }
+
+/** Whether a member has been unresponsive for `--evict-after`. Only its leader's note says so. */
+export function isDeclaredDead(note: string | null): boolean {
+  return /(^|; )dead /.test(note ?? '')
+}

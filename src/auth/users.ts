@@ -59,6 +59,10 @@ export class Users {
     this.version++
   }
 
+  has(name: string): boolean {
+    return this.#accounts.has(name)
+  }
+
   /**
    * @param wasValid The credentials were valid before the last change: ignore the queue limit.
    * @returns a promise only if a hash must be computed. Its verdict reflects later user changes.

@@ -1,7 +1,8 @@
 /** Authenticates and authorizes a request before passing it to its route. */
 import { whyNotAllowed } from '../auth/permissions.ts'
 import type { Credentials, Users, Verdict } from '../auth/users.ts'
-import type { Address, Timers } from '../io/io.ts'
+import type { Timers } from '../io/io.ts'
+import type { Audit } from '../server/service/audit.ts'
 import type { Call, Headers } from './call.ts'
 import type { Route } from './routes.ts'
 
@@ -12,7 +13,7 @@ const ASK: Headers = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UT
 
 export interface Login {
   readonly users: Users
-  refused(from: Address): void
+  readonly audit: Pick<Audit, 'denied' | 'refusedLogin'>
 }
 
 export function admit(call: Call, route: Route, login: Login, timers: Timers): void {
@@ -23,16 +24,18 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
     return call.fail('login', 'authentication required: log in as a user from --auth-file', ask)
   }
   const credentials = credentialsIn(authorization)
-  const { remoteAddress: host = '', remotePort: port = 0 } = request.socket
+  const { from } = call.actor
   const decide = (verdict: Verdict) => {
     if (verdict === 'busy') {
       const why = 'too many password checks are pending: try again'
       return call.fail('busy', why, ['Retry-After', '1'])
     }
     if (verdict === 'wrong') {
-      login.refused({ host, port })
+      const user = credentials?.user ?? null
+      login.audit.refusedLogin({ user, from }, user !== null && login.users.has(user))
       return void timers.after(REFUSAL_MS, () => call.fail('login', 'wrong user or password', ask))
     }
+    call.onDenied = (why) => login.audit.denied({ user: verdict.name, from }, call.action, why)
     const why = whyNotAllowed(verdict, route.needs ?? (route.method === 'GET' ? 'read' : 'write'))
     if (why !== null) return call.deny(why)
     call.user = verdict

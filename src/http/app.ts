@@ -145,7 +145,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const page = pageOfServer(server, { ...parts, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
-    login: users ? { users, refused: (from) => gateway.refusedLogin(from) } : undefined,
+    login: users ? { users, audit: gateway.audit } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),

@@ -5,6 +5,7 @@ import type { Credentials } from '../auth/users.ts'
 import { type HttpRequest, type HttpResponse, STALLED_MS } from '../io/http.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
+import type { Actor } from '../server/service/audit.ts'
 import { type Budget, Share } from './budget.ts'
 import { type Failure, statusOf } from './failures.ts'
 
@@ -38,6 +39,8 @@ export class Call {
   user: User | null = null
   /** The user's credentials, as latin1. */
   credentials: Credentials | null = null
+  /** Called with the reason if permission is denied. */
+  onDenied: ((why: string) => void) | null = null
   readonly #common: Headers
   readonly #budgets: Budgets
   readonly #isLast: () => boolean
@@ -83,8 +86,25 @@ export class Call {
     return hostOf(this.request.headers.host ?? 'localhost')
   }
 
+  /** Who made the request, for the audit trail. */
+  get actor(): Actor {
+    const { remoteAddress: host = '', remotePort: port = 0 } = this.request.socket
+    return { user: this.user?.name ?? null, from: { host, port } }
+  }
+
+  /** The method and path, for the audit trail. The query may hold a value, such as an increment. */
+  get action(): string {
+    return `${this.request.method} ${this.request.url?.split('?', 1)[0]}`
+  }
+
+  /** Without users, every caller counts as an administrator. */
+  get mayReadAudit(): boolean {
+    return this.user === null || this.user.right === 'admin'
+  }
+
   /** Replies that permission is denied. @param why As latin1. */
   deny(why: string): void {
+    this.onDenied?.(why)
     this.fail('denied', textOf(why))
   }
 

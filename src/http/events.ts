@@ -15,11 +15,14 @@ export interface Event {
   readonly text: string
 }
 
+export type EventKind = 'log' | 'audit'
+
 /** Records each message and forwards it to another logger. */
 export class EventLog implements Logger {
   readonly #logger: Logger
   readonly #clock: Clock
-  readonly #events: Event[] = []
+  /** Kept apart, so that neither kind displaces the other. */
+  readonly #events: Record<EventKind, Event[]> = { log: [], audit: [] }
   #count = 0
 
   constructor(logger: Logger, clock: Clock) {
@@ -32,30 +35,35 @@ export class EventLog implements Logger {
   }
 
   info(fields: object, message: string): void {
-    this.#add('info', message)
+    this.#add('info', fields, message)
     this.#logger.info(fields, message)
   }
 
   warn(fields: object, message: string): void {
-    this.#add('warn', message)
+    this.#add('warn', fields, message)
     this.#logger.warn(fields, message)
   }
 
   error(fields: object, message: string): void {
-    this.#add('error', message)
+    this.#add('error', fields, message)
     this.#logger.error(fields, message)
   }
 
   /** The newest `limit` events after event `number`, oldest first. */
-  after(number: number, limit: number): readonly Event[] {
-    return this.#events.filter((event) => event.number > number).slice(-limit)
+  after(number: number, limit: number, kinds: readonly EventKind[] = ['log']): readonly Event[] {
+    return kinds
+      .flatMap((kind) => this.#events[kind])
+      .filter((event) => event.number > number)
+      .sort((a, b) => a.number - b.number)
+      .slice(-limit)
   }
 
-  #add(level: Event['level'], message: string): void {
+  #add(level: Event['level'], fields: object, message: string): void {
     this.#count++
     const text = message.slice(0, TEXT_MAX)
-    this.#events.push({ number: this.#count, atMs: this.#clock.wallMs(), level, text })
-    if (this.#events.length > EVENTS_MAX) this.#events.shift()
+    const events = this.#events['audit' in fields ? 'audit' : 'log']
+    events.push({ number: this.#count, atMs: this.#clock.wallMs(), level, text })
+    if (events.length > EVENTS_MAX) events.shift()
   }
 }
 
@@ -70,7 +78,8 @@ export function eventRoute(events: EventLog): Route {
       if (!(after >= 0 && limit >= 1)) {
         return call.fail('invalid', 'after= must be an event number, and limit= at least 1')
       }
-      call.json({ events: events.after(after, Math.min(limit, EVENTS_MAX)) })
+      const kinds: EventKind[] = call.mayReadAudit ? ['log', 'audit'] : ['log']
+      call.json({ events: events.after(after, Math.min(limit, EVENTS_MAX), kinds) })
     },
   }
 }

@@ -32,8 +32,8 @@ const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
 const KEY_PATH = `${KEYS_PATH}{key}`
 export const KEY_LIST_PATH = '/v1/keys'
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE'] as const
-const CHANGES = ['incr', 'decr', 'append', 'prepend']
-const WHICH_CHANGE = 'specify one of ?incr=1, ?decr=1, ?append and ?prepend'
+const CHANGES = ['incr', 'decr', 'append', 'prepend', 'touch']
+const WHICH_CHANGE = 'specify one of ?incr=1, ?decr=1, ?append, ?prepend and ?touch=60'
 const NO_KEY = 'there is no such key'
 const OTHER_VERSION = 'the key has another version'
 const KEY_EXISTS = 'the key exists'
@@ -204,9 +204,10 @@ class Keys {
     this.#line(call, 'delete')
   }
 
-  /** `?incr=`, `?decr=`, `?append` or `?prepend`. */
+  /** `?incr=`, `?decr=`, `?append`, `?prepend` or `?touch=`. */
   change(call: Call): void {
     if (call.query.size !== 1) return call.fail('invalid', WHICH_CHANGE)
+    if (call.query.has('touch')) return this.#touch(call)
     for (const verb of ['incr', 'decr'] as const) {
       const delta = call.query.get(verb)
       if (delta === null) continue
@@ -223,19 +224,30 @@ class Keys {
     })
   }
 
+  #touch(call: Call): void {
+    const { match, noneMatch } = preconditionsOf(call)
+    if (match || noneMatch) return call.fail('invalid', 'touch= takes no If-Match or If-None-Match')
+    const exptime = call.query.get('touch') === '0' ? '0' : this.#exptimeOf(call, 'touch')
+    if (exptime === null) return
+    this.#write(call, keyCommand('touch', call.parameter, [exptime]), { kind: 'none' })
+  }
+
   #line(call: Call, verb: Verb, ...operands: string[]): void {
     this.#writeIf(call, (condition) =>
       keyCommand(verb, call.parameter, [...operands, ...comparing(condition)]),
     )
   }
 
-  /** @returns null, after replying with an error, if `ttl` is invalid. */
-  #exptimeOf(call: Call): string | null {
-    const ttl = call.query.get('ttl')
+  /** @returns null, after replying with an error, if the parameter is invalid. */
+  #exptimeOf(call: Call, name: 'ttl' | 'touch' = 'ttl'): string | null {
+    const ttl = call.query.get(name)
     if (ttl === null) return '0'
     const seconds = Number(ttl)
     if (!/^\d+$/.test(ttl) || seconds < 1 || seconds > TTL_S_MAX) {
-      call.fail('invalid', 'ttl= must be 1 or more seconds; omit it for no expiry')
+      call.fail(
+        'invalid',
+        `${name}= must be 1 or more seconds; ${name === 'ttl' ? 'omit it' : 'use 0'} for no expiry`,
+      )
       return null
     }
     if (seconds <= RELATIVE_EXPTIME_MAX) return String(seconds)
@@ -304,6 +316,7 @@ function answerApplied(call: Call, line: string, tag: string, condition: Conditi
     case 'STORED':
       return call.reply(204, ['ETag', tag])
     case 'DELETED':
+    case 'TOUCHED':
       return call.reply(204)
     case 'EXISTS':
       return call.fail('condition', OTHER_VERSION)

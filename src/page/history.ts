@@ -20,7 +20,10 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
     const known = seconds.get(second[0])
     if (!known || sumOf(known) < sumOf(second)) seconds.set(second[0], second)
   }
-  const events = new Map([...next.events, ...before.events].map((event) => [nameOf(event), event]))
+  // The previous login may have seen more.
+  const isLimited = next.access.right === 'read' || next.access.right === 'write'
+  const earlier = before.events.filter(({ isAudit }) => !(isAudit && isLimited))
+  const events = new Map([...next.events, ...earlier].map((event) => [nameOf(event), event]))
   return {
     ...next,
     cluster,

@@ -1,4 +1,4 @@
-/** Reads and saves one key through the public HTTP API. Does not touch the DOM. */
+/** Reads and changes one key through the public HTTP API. Does not touch the DOM. */
 import { messageOf, outcomeOf, type Reply } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { areSame, type Bytes } from './values.ts'
@@ -91,12 +91,62 @@ export async function saveItem(
     const now = { ...before, value, etag: reply.headers.get('etag') ?? '' }
     return { outcome, text: 'It is on the disks of a majority.', now }
   }
-  const why = sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
+  const why = reasonIn(reply)
   if (outcome === 'unknown') return notKnown(why)
   if (reply.status !== 412) return { outcome, text: why }
   // Browsers retry a request whose connection breaks, so this save may have caused the conflict.
   const now = await readConfirmed(asker, path)
   return typeof now === 'string' ? notKnown(why) : compared(now, value)
+}
+
+/** @param ttlS 0 for no expiry. */
+export async function createItem(
+  asker: Asker,
+  path: string,
+  value: Bytes,
+  ttlS: number,
+): Promise<Saved> {
+  const target = ttlS === 0 ? path : withParameter(path, `ttl=${ttlS}`)
+  const headers = { 'if-none-match': '*' }
+  const reply = await asker.request(target, { method: 'PUT', headers, body: value })
+  if (reply.status !== 412) return resultOf(reply)
+  // Browsers retry a request whose connection breaks, so this request may have created the key.
+  const now = await readConfirmed(asker, path)
+  if (typeof now === 'string') return notKnown(reasonIn(reply))
+  return areSame(now.value, value)
+    ? { outcome: 'unknown', text: 'The key exists and has this value. Check its expiry.' }
+    : resultOf(reply)
+}
+
+/** Deletes the key only if it still has the item's version. */
+export async function deleteItem(asker: Asker, { path, etag }: Item): Promise<Saved> {
+  const reply = await asker.request(path, { method: 'DELETE', headers: { 'if-match': etag } })
+  if (reply.status !== 412) return resultOf(reply)
+  const { status } = await asker.request(path, { method: 'HEAD' })
+  if (status === 404) return { outcome: 'done', text: '' }
+  return status === 200
+    ? { outcome: 'never', text: 'Another client changed the key. Read it again first.' }
+    : { outcome: 'unknown', text: reasonIn(reply) }
+}
+
+/** Changes only the expiry. @param ttlS 0 for no expiry. */
+export async function touchItem(asker: Asker, item: Item, ttlS: number): Promise<Saved> {
+  const target = withParameter(item.path, `touch=${ttlS}`)
+  const result = resultOf(await asker.request(target, { method: 'POST' }))
+  if (result.outcome !== 'done') return result
+  const now = await readConfirmed(asker, item.path)
+  if (typeof now === 'string') return result
+  // Keeping the old version makes a later save conflict with a value that the user has not seen.
+  return { ...result, now: { ...item, expiresAtMs: now.expiresAtMs } }
+}
+
+function resultOf(reply: Reply): Saved {
+  const outcome = outcomeOf(reply)
+  return { outcome, text: outcome === 'done' ? '' : reasonIn(reply) }
+}
+
+function reasonIn(reply: Reply): string {
+  return sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
 }
 
 async function readConfirmed(asker: Asker, path: string): Promise<Item | string> {

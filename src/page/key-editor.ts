@@ -1,6 +1,14 @@
-/** The dialog that shows and saves a value. Edits are never discarded without confirmation. */
+/** The dialog that shows, changes and deletes a key. Edits are never discarded without confirmation. */
 import { byId, draw, onSubmit, show } from './dom.ts'
-import { type Item, LOCAL_NOTE, readItem, saveItem } from './items.ts'
+import {
+  deleteItem,
+  type Item,
+  LOCAL_NOTE,
+  readItem,
+  type Saved,
+  saveItem,
+  touchItem,
+} from './items.ts'
 import { whyOnlyReading } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
@@ -10,12 +18,15 @@ import { counted, spanText, timeText } from './words.ts'
 
 const OUTCOMES = { done: 'Stored.', never: 'Never stored.', unknown: 'Outcome unknown.' }
 const NO_BYTES = 'Write each byte as two hexadecimal digits, such as 0a.'
+/** The controls that need the write role. */
+const CHANGING = ['save', 'delete', 'ttl-field']
 
 interface Key {
   readonly name: string
   readonly path: string
   /** Called whenever the item is read or saved. */
   readonly onItem: (item: Item) => void
+  readonly onDeleted: () => void
 }
 
 export class KeyEditor {
@@ -50,6 +61,8 @@ export class KeyEditor {
     byId('close').addEventListener('click', () => this.#mayDrop() && this.#dialog.close())
     this.#dialog.addEventListener('cancel', (event) => this.#mayDrop() || event.preventDefault())
     onSubmit('item-form', () => this.#save())
+    onSubmit('ttl-form', () => this.#touch())
+    byId('delete').addEventListener('click', () => this.#delete())
   }
 
   async open(key: Key): Promise<void> {
@@ -58,7 +71,8 @@ export class KeyEditor {
     this.#isInDoubt = false
     draw('item-title', key.name)
     draw('outcome', 'Reading…')
-    for (const id of ['item-body', 'save']) show(id, false)
+    for (const id of ['item-body', ...CHANGING]) show(id, false)
+    byId<HTMLInputElement>('ttl').value = ''
     this.#showTheirs(null)
     if (!this.#dialog.open) this.#dialog.showModal()
     const item = await readItem(this.#sources, key.path)
@@ -107,7 +121,7 @@ export class KeyEditor {
       this.#field.value = text
       this.#field.readOnly = (whyNot ?? whyFixed) !== null
       draw('value-note', [whyFixed, whyNot].join(' '))
-      show('save', whyNot === null)
+      for (const id of CHANGING) show(id, whyNot === null)
     } else draw('outcome', NO_BYTES)
     byId<HTMLInputElement>(`as-${this.#form}`).checked = true
   }
@@ -139,6 +153,48 @@ export class KeyEditor {
     this.#showTheirs(outcome === 'done' ? null : now)
     // Otherwise a second key press would overwrite a value that the user has not seen.
     if (outcome !== 'done') byId('theirs').focus()
+  }
+
+  async #touch(): Promise<void> {
+    const ttlS = Number(byId<HTMLInputElement>('ttl').value)
+    const result = await this.#change('TTL changed.', 'TTL not changed.', (item) =>
+      touchItem(this.#sources, item, ttlS),
+    )
+    if (result?.now) this.#take(result.now)
+  }
+
+  async #delete(): Promise<void> {
+    const key = this.#key
+    if (!key || !confirm(`Delete the key ${key.name}?`)) return
+    const result = await this.#change('Deleted.', 'Not deleted.', (item) =>
+      deleteItem(this.#sources, item),
+    )
+    if (result?.outcome !== 'done') return
+    this.#item = null
+    this.#dialog.close()
+    key.onDeleted()
+  }
+
+  /** Shows the outcome of a request. @returns null if it was not sent, or another key is open. */
+  async #change(
+    done: string,
+    never: string,
+    request: (item: Item) => Promise<Saved>,
+  ): Promise<Saved | null> {
+    const key = this.#key
+    if (!this.#item) return null
+    if (this.#isSaving) {
+      draw('outcome', 'The previous change is still in progress.')
+      return null
+    }
+    this.#isSaving = true
+    draw('outcome', 'In progress…')
+    const result = await request(this.#item)
+    this.#isSaving = false
+    if (this.#key !== key) return null
+    const title = { ...OUTCOMES, done, never }[result.outcome]
+    draw('outcome', tag('strong', { class: result.outcome }, title), ' ', result.text)
+    return result
   }
 
   get #isChanged(): boolean {

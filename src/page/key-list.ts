@@ -2,6 +2,7 @@
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
 import { expiryIn, type Item, KEYS_PATH, keyPath, LOCAL_NOTE, read } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
+import { setUpNewKey } from './new-key.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
@@ -42,12 +43,20 @@ function nameOf({ key, path }: Listed): string {
     : key
 }
 
+/** The path does not identify a key: servers and browsers encode different characters. */
+function idOf({ key, path }: Listed): string {
+  return key === null ? path : `=${key}`
+}
+
 /** @returns a function that clears the results. */
 export function setUpKeys(sources: Sources, watch: Watch): () => void {
   const editor = new KeyEditor(sources, watch)
   let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
   /** The last completed search. The next page may start only after keys that were shown. */
   let drawn = page
+  /** The keys on all pages of this search. The scan reaches an exact match a second time. */
+  const seen = new Set<string>()
+  const isNew = (listed: Listed) => !seen.has(idOf(listed)) && !!seen.add(idOf(listed))
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
@@ -73,11 +82,12 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
   const find = async (prefix: string, after: string | null) => {
     const own: typeof page = { prefix, keys: [], next: after }
     page = own
+    if (after === null) seen.clear()
     draw('key-note', 'Searching…')
     // Look up an exact match first: a scan of millions of keys would be slow to reach it.
     const exact = prefix === '' || after ? null : await lookUp(sources, prefix)
     if (page !== own) return
-    if (exact) own.keys.push(exact)
+    if (exact && isNew(exact)) own.keys.push(exact)
     drawKeys()
     let note = ''
     for (let left = REQUESTS_MAX; left > 0 && own.keys.length < PAGE_KEYS; left--) {
@@ -90,7 +100,7 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
         note = `Not read. ${sentence(messageOf(reply))}`
         break
       }
-      own.keys.push(...part.keys.filter(({ key }) => key !== exact?.key))
+      own.keys.push(...part.keys.filter(isNew))
       own.next = part.next
       const rest = part.next === null ? '' : '; there may be more'
       note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`
@@ -113,10 +123,22 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
       )
       drawKeys()
     }
-    if (listed) void editor.open({ name: nameOf(listed), path, onItem })
+    if (!listed) return
+    const name = nameOf(listed)
+    const onDeleted = () => {
+      page.keys = page.keys.filter((key) => key.path !== path)
+      drawKeys()
+      draw('key-note', `Deleted ${name}.`)
+    }
+    void editor.open({ name, path, onItem, onDeleted })
+  })
+  setUpNewKey(sources, watch, (key) => {
+    byId<HTMLInputElement>('prefix').value = key
+    void find(key, null)
   })
   return () => {
     editor.closeIfUnchanged()
+    byId<HTMLDialogElement>('new').close()
     page = { prefix: '', keys: [], next: null }
     drawKeys()
     draw('key-note')

@@ -1,10 +1,12 @@
 /** Starts the page and redraws it after each poll. */
+import { cacheFigures } from './cache.ts'
 import { setUpChanges } from './changes.ts'
 import { byId, draw, keepFocus, show } from './dom.ts'
 import { eventList } from './events.ts'
 import { periodOf } from './history.ts'
 import { setUpKeys } from './key-list.ts'
 import { setUpLogin } from './login.ts'
+import { whyOnlyReading } from './replies.ts'
 import { requestsChart } from './requests.ts'
 import { send } from './send.ts'
 import { serversTable } from './servers.ts'
@@ -100,8 +102,10 @@ function drawCluster(snapshot: Snapshot): void {
   )
   draw('servers', serversTable(snapshot, period))
   draw('requests', requestsChart(snapshot.requests, period))
+  draw('cache', cacheFigures(snapshot.cache))
+  show('new-key', whyOnlyReading(access) === null)
   draw('shards', shardsMap(snapshot))
-  show('figures', access.right !== 'login')
+  for (const id of ['cache', 'figures']) show(id, access.right !== 'login')
   show('reshard', access.right === 'admin')
   show('stop-move', access.right === 'admin' && move?.isStopped === false)
   drawEvents()

@@ -16,7 +16,18 @@ export interface Snapshot {
   readonly shards: readonly Shard[]
   readonly move: Migration | null
   readonly requests: readonly Second[]
+  /** null if no server reported them; absent from older servers. */
+  readonly cache?: CacheFigures | null
   readonly events: readonly ClusterEvent[]
+}
+
+/** Means over the last ten seconds; null if there were no such requests. */
+export interface CacheFigures {
+  /** From 0 to 1. */
+  readonly hitRate: number | null
+  readonly evictionsPerSecond: number
+  readonly readMs: number | null
+  readonly writeMs: number | null
 }
 
 /** The caller's permissions. */
@@ -119,6 +130,8 @@ export interface ClusterEvent {
   readonly address: string
   readonly level: 'info' | 'warn' | 'error'
   readonly text: string
+  /** Whether it belongs to the audit trail, which only administrators see. */
+  readonly isAudit?: boolean
 }
 
 /** The effects that a cluster change would have. */

@@ -3,6 +3,7 @@
  * them into operations for its pipeline, and writes the replies in order. Its limits and its
  * backpressure are those of a server's connection.
  */
+
 import { endStream } from '../io/end-stream.ts'
 import type { Address, Stream, StreamHandler } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
@@ -17,6 +18,7 @@ import type { Request } from '../protocol/memcached/requests.ts'
 import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import { REFUSALS_MAX } from '../server/memcached/access.ts'
+import { auditedAction } from '../server/memcached/actions.ts'
 import { Keys } from '../server/memcached/keys.ts'
 import type { Accepted } from '../server/memcached/listener.ts'
 import { MemoryBudget } from '../server/memcached/memory-budget.ts'
@@ -75,6 +77,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
   /** Whether the login requirement, or the verdict on a login, is awaited. */
   #isLoginPending = false
   #refusalCount = 0
+  #user: string | null = null
   #activeMs = 0
   #isEnded = false
   #isPaused = false
@@ -301,6 +304,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return read ? this.#add(read, nowMs) : replies.add(missPacket(packet))
       }
       case 'write':
+        this.#audit(request)
         return this.#write(request, nowMs)
       case 'sets':
         return this.#add(packetWrite(request.packets?.[0] as Packet, request.commands), nowMs)
@@ -327,11 +331,20 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       default: {
         const isPacket = request.kind === 'stats' && request.packet
         if (!isPacket && this.#isLineTooLong()) return
+        this.#audit(request)
         const line = isPacket ? `stats ${request.words.join(' ')}` : this.#text.line
         // A packet's key may hold line feeds, which would end the line.
         this.#held = () => this.#startRelay(request, line.replaceAll('\n', '?'))
       }
     }
+  }
+
+  /** The server records the outcome, but knows only the proxy's address. */
+  #audit(request: Request): void {
+    const action = auditedAction(request)
+    if (action === null) return
+    const actor = { user: this.#user, from: this.#stream.remote }
+    this.#upstream.audit.record(actor, action, 'forwarded to the cluster')
   }
 
   /** Rejects a line that might make a server close the connection. */
@@ -398,6 +411,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       if (replies.isClosed) return
       if (verdict === 'refused') {
         this.#upstream.metrics.stats.add('auth_errors')
+        this.#upstream.audit.refusedLogin({ user: null, from: this.#stream.remote }, false)
         replies.add(encoder.login(request, false))
         if (++this.#refusalCount === REFUSALS_MAX) this.#close()
       } else if ('why' in verdict) {
@@ -405,6 +419,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         this.#close()
       } else {
         this.#use(verdict)
+        this.#user = request.user
         this.#decoder.needsAuth = false
         replies.add(encoder.login(request, true))
       }

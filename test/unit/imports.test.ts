@@ -38,6 +38,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/client',
     'src/server/memcached',
     'src/server/limits/client-memory.ts',
+    'src/server/service/audit.ts',
     'src/server/service/stats.ts',
     'src/protocol',
     'src/io',

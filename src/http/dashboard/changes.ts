@@ -12,7 +12,8 @@ import { transferLeadership } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
 import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
-import { textOf } from '../../protocol/latin1.ts'
+import { bytesOf } from '../../protocol/latin1.ts'
+import type { Audit } from '../../server/service/audit.ts'
 import type { Call } from '../call.ts'
 import type { Failure } from '../failures.ts'
 import type { Route } from '../routes.ts'
@@ -29,7 +30,7 @@ export interface ChangesOptions {
   readonly observed: (call: Call) => Promise<Observation>
   /** The latest resharding plan known to this server. */
   readonly plan: () => Recent['plan']
-  readonly log: (text: string) => void
+  readonly audit: Audit
 }
 
 interface Outcome {
@@ -49,7 +50,9 @@ export function changeRoutes(options: ChangesOptions): Route[] {
     }
   }
   const post = async (call: Call, change: Change) => {
+    const { actor } = call
     if (!call.user) {
+      options.audit.denied(actor, call.action, 'the servers have no users')
       return call.fail(
         'denied',
         'changes need a login: start the servers with --auth-file, or use the store command',
@@ -60,19 +63,30 @@ export function changeRoutes(options: ChangesOptions): Route[] {
     if (!call.query.has('id') || last?.url !== url) {
       if (isBusy)
         return call.fail('busy', 'another change is in progress: try again', ['Retry-After', '1'])
-      last = { url, outcome: attempt(options.clusterFor(call), textOf(call.user.name), change) }
+      const record = (outcome: string) =>
+        options.audit.record(actor, `POST ${url}`, bytesOf(outcome))
+      last = { url, outcome: attempt(options.clusterFor(call), change, record) }
+      void last.outcome.then(({ failure, message }) => {
+        record(
+          `${failure === 'unknown' ? 'outcome unknown' : failure ? 'refused' : 'done'}: ${message}`,
+        )
+      })
     }
     const { failure, message } = await last.outcome
     if (failure) call.fail(failure, message)
     else call.json({ message })
   }
-  const attempt = async (cluster: Cluster, user: string, change: Change): Promise<Outcome> => {
+  const attempt = async (
+    cluster: Cluster,
+    change: Change,
+    record: (outcome: string) => void,
+  ): Promise<Outcome> => {
     isBusy = true
     let isAsked = false
     try {
       const { obstacle, command } = previewOf(change, await observe(cluster, new Map()))
       if (obstacle !== null) return { failure: 'condition', message: obstacle }
-      options.log(`user ${user} requested over HTTP: ${command}`)
+      record(`started: ${command}`) // the change may stop this server before its outcome is known
       isAsked = true
       return { message: await make(change, cluster, options) }
     } catch (error) {

@@ -1,8 +1,10 @@
 /** Records the history for `stats recent`, so that a page opened after an incident shows it. */
 
 import { READS, WRITES } from '../../admin/member-stats.ts'
+import type { Durations } from '../../io/durations.ts'
 import { addressText, type Io } from '../../io/io.ts'
 import {
+  type CacheCounts,
   EVENTS_MAX,
   type LoggedEvent,
   type Recent,
@@ -10,7 +12,8 @@ import {
 } from '../../protocol/cluster/recent.ts'
 import type { Server } from '../../server/server.ts'
 import { newestPlan } from '../../server/shards/migration/planner.ts'
-import type { EventLog } from '../events.ts'
+import type { EventKind, EventLog } from '../events.ts'
+import { CacheWindow } from './cache.ts'
 import { type Counters, Seconds } from './seconds.ts'
 
 /** How far back an incremental reply goes. */
@@ -24,15 +27,17 @@ export function keepRecord(
   onSecond: () => void,
 ): void {
   const seconds = new Seconds(clock.monotonicMs())
+  const cache = new CacheWindow()
   const count = () => {
     if (server.isStopped) return
     seconds.count(clock.monotonicMs(), countersOf(server))
+    cache.count(clock.monotonicMs(), cacheTotalsOf(server))
     onSecond()
     // Align to whole seconds, so that the counts of all servers can be summed.
     timers.after(1_000 - (clock.wallMs() % 1_000), count)
   }
   count()
-  server.gateway.recent = (isAll) => {
+  server.gateway.recent = (isAll, withAudit) => {
     const nowMs = clock.monotonicMs()
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
@@ -40,21 +45,46 @@ export function keepRecord(
       refusals: server.replica?.metrics.recentRefusals(nowMs) ?? [],
       reigns: server.replica?.info.leaderHistory.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
+      ...(withAudit && { audit: recentEvents(events, isAll, clock.wallMs(), 'audit') }),
+      cache: cache.counts,
       silentBalancers: silent.map(({ address }) => addressText(address)),
       plan: planOf(server),
     }
   }
 }
 
-export function recentEvents(events: EventLog, isAll: boolean, wallMs: number): LoggedEvent[] {
+export function recentEvents(
+  events: EventLog,
+  isAll: boolean,
+  wallMs: number,
+  kind: EventKind = 'log',
+): LoggedEvent[] {
   return events
-    .after(0, EVENTS_MAX)
+    .after(0, EVENTS_MAX, [kind])
     .filter(({ atMs }) => isAll || wallMs - atMs < 1_000 * INCREMENT_S)
 }
 
 export function planOf({ shards }: Server): Recent['plan'] {
   const plan = newestPlan(shards?.states ?? [])
   return plan && { number: plan.number, firsts: plan.firsts, base: plan.base, isHeld: plan.isHeld }
+}
+
+function countOf(times: Durations | undefined): number {
+  return [...(times?.upTo() ?? [])].at(-1)?.count ?? 0
+}
+
+function cacheTotalsOf({ gateway, replica }: Server): Omit<CacheCounts, 'spanMs'> {
+  const { get_hits: hits, get_misses: misses } = gateway.stats.counts
+  const { readTimes, writeTimes } = replica?.metrics ?? {}
+  return {
+    hits,
+    misses,
+    evictions: replica?.machine.items.removals.evicted ?? 0,
+    reads: countOf(readTimes),
+    readUs: 1e6 * (readTimes?.sumS ?? 0),
+    writes: countOf(writeTimes),
+    writeUs: 1e6 * (writeTimes?.sumS ?? 0),
+  }
 }
 
 function countersOf({ gateway, replica }: Server): Counters {
@@ -65,7 +95,7 @@ function countersOf({ gateway, replica }: Server): Counters {
     reads: sum(READS),
     writes: sum(WRITES),
     refused: { ...replica?.metrics.refused },
-    syncs: [...(replica?.info.logSyncTimes.upTo() ?? [])].at(-1)?.count ?? 0,
+    syncs: countOf(replica?.info.logSyncTimes),
     syncS: replica?.info.logSyncTimes.sumS ?? 0,
   }
 }

@@ -64,7 +64,7 @@ export function pageOfServer(server: Server, parts: PageParts) {
     (gateway.isSharded && !gateway.replica) || server.report().was !== undefined
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
-    ...changeRoutes({ ...parts, plan: () => planOf(server), log: (text) => events.info({}, text) }),
+    ...changeRoutes({ ...parts, plan: () => planOf(server), audit: gateway.audit }),
   ]
   return { routes, origins: originsNow }
 }
@@ -87,14 +87,14 @@ export function pageRoutes(
   const addresses = ({ host }: Call) => [
     ...new Set(seenFrom(host, pageHost.servers()).map(addressText)),
   ]
-  const sharing = (isAll: boolean) => {
+  const sharing = (isAll: boolean, withAudit: boolean) => {
     const make = async (_: unknown, call: Call) => {
       const observation = await observed(call)
       // An incomplete view would look like an outage. Fail, so that the page tries another server.
       if (lacksVoters(observation) && pageHost.hasMoved?.()) {
         throw new Error('this server is changing shards and does not know all voters yet')
       }
-      const records = await askRecords(clusterFor(call).servers, observation, isAll)
+      const records = await askRecords(clusterFor(call).servers, observation, isAll, withAudit)
       const heard = {
         atMs: clock.wallMs(),
         observation,
@@ -105,9 +105,14 @@ export function pageRoutes(
     }
     return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
   }
-  const [all, incremental] = [sharing(true), sharing(false)]
+  const cachesFor = (withAudit: boolean) => ({
+    all: sharing(true, withAudit),
+    incremental: sharing(false, withAudit),
+  })
+  const [ofAdmins, ofOthers] = [cachesFor(true), cachesFor(false)]
   const handle = async (call: Call) => {
     try {
+      const { all, incremental } = call.mayReadAudit ? ofAdmins : ofOthers
       const { snapshot, observation } = await (call.query.has('history') ? all : incremental)(call)
       const access = accessOf(call, observation)
       const whole: Snapshot = {
@@ -142,8 +147,9 @@ async function askRecords(
   io: Io,
   observation: Observation,
   isAll: boolean,
+  withAudit: boolean,
 ): Promise<ServerHistory[]> {
-  const request = withEndMarker(isAll ? 'stats recent all' : 'stats recent')
+  const request = withEndMarker(`stats recent${isAll ? ' all' : ''}${withAudit ? ' audit' : ''}`)
   const members = overviewOf(observation).members.filter(({ id }) => observation.told.has(id))
   const records = members.map(async ({ id, cip: host, cport: port }) => {
     const lines = await ask(io, { host, port }, request, 'server', TIMEOUT_MS).catch(() => [])

@@ -53,6 +53,6 @@ export class Seconds {
 }
 
 /** A counter that decreased was reset. */
-function growth(before: number, now: number): number {
+export function growth(before: number, now: number): number {
   return now < before ? now : now - before
 }

@@ -1,6 +1,7 @@
 /** Computes the page's data from an observation and the servers' recent history. Pure. */
 
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
+import { isDeclaredDead } from '../../admin/legacy-status.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { isUnresponsive, migrationProgress } from '../../admin/observation.ts'
 import {
@@ -22,6 +23,7 @@ import type {
 } from '../../page/snapshot.ts'
 import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
+import { cacheFiguresOf } from './cache.ts'
 import { mergeLeaderHistories } from './leader-history.ts'
 import { verdictOf } from './verdict.ts'
 
@@ -49,8 +51,9 @@ export function snapshotOf(heard: SnapshotInput): Omit<Snapshot, 'from' | 'acces
   const { atMs, observation, records, ownEvents } = heard
   const { cluster, members } = overviewOf(observation)
   const shards = shardsOf(observation)
-  const events = records.flatMap(({ id: server, address, events }) => {
-    return events.map((event) => ({ ...event, server, address }))
+  const events = records.flatMap(({ id: server, address, events, audit = [] }) => {
+    const all = [...events, ...audit.map((event) => ({ ...event, isAudit: true }))]
+    return all.map((event) => ({ ...event, server, address }))
   })
   return {
     atMs,
@@ -59,6 +62,11 @@ export function snapshotOf(heard: SnapshotInput): Omit<Snapshot, 'from' | 'acces
     shards: shards.map((shard) => shardOf(shard, members, heard)),
     move: moveOf(shards, heard),
     requests: requestsOf(heard),
+    cache: cacheFiguresOf(
+      shards.map((shard) =>
+        records.flatMap(({ id, cache }) => (cache && shard.members.includes(id) ? [cache] : [])),
+      ),
+    ),
     events: [...events, ...ownEvents].sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX),
   }
 }
@@ -96,7 +104,7 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: SnapshotI
   return {
     ...{ id, lag, isSilent },
     address: addressText({ host: cip, port: cport }),
-    role: isSilent && member.alive !== false ? 'silent' : roleOf(member),
+    role: isSilent && !isDeclaredDead(member.note) ? 'unresponsive' : roleOf(member),
     isMember: isMember(member),
     startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
     heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,

@@ -9,7 +9,9 @@ import type { ClusterKeys } from '../../auth/cluster-keys.ts'
 import type { Io } from '../../io/io.ts'
 import { Balancer } from '../../lb/lb.ts'
 import { Server } from '../../server/server.ts'
+import { Audit } from '../../server/service/audit.ts'
 import { type FrontParts, frontOf } from '../app.ts'
+import { audited } from '../audited.ts'
 import type { PageFiles } from '../dashboard/files.ts'
 import type { EventLog } from '../events.ts'
 import { HttpFront } from '../front.ts'
@@ -61,7 +63,7 @@ export class StoreNode {
     this.#options = options
     const membership = { hasLeft: () => this.#left !== null, begin: () => this.#beginAgain() }
     const cluster = new ClusterOfNodes({ io, logger, plan, membership })
-    this.#clusterRoutes = shardedClusterRoutes(cluster, cluster)
+    this.#clusterRoutes = audited(shardedClusterRoutes(cluster, cluster), new Audit(io, logger))
   }
 
   /** @throws Error if a port or directory is in use, or the data is corrupt. */

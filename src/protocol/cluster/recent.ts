@@ -32,11 +32,28 @@ export interface Recent {
   /** Mean log sync latency in the last second that had a sync. */
   readonly syncUs: number | null
   readonly events: readonly LoggedEvent[]
+  /** The events of the audit trail, if an administrator asked with the word `audit`. */
+  readonly audit?: readonly LoggedEvent[]
+  /** Absent from older servers. */
+  readonly cache?: CacheCounts
   /** Unresponsive load balancers, as `host:port`. */
   readonly silentBalancers: readonly string[]
   /** The resharding plan (`Plan`); null if resharding was never requested. */
   readonly plan: Pick<Plan, 'number' | 'firsts' | 'base' | 'isHeld'> | null
 }
+
+/** Sums over the last `spanMs`. `reads` and `writes` count the latencies in `readUs` and `writeUs`. */
+export const CACHE_COUNTS = [
+  'spanMs',
+  'hits',
+  'misses',
+  'evictions',
+  'reads',
+  'readUs',
+  'writes',
+  'writeUs',
+] as const
+export type CacheCounts = Readonly<Record<(typeof CACHE_COUNTS)[number], number>>
 
 export type Requests = readonly [reads: number, writes: number, errors: number]
 
@@ -60,6 +77,16 @@ const orNull =
   (value) =>
     value === null || check(value)
 
+const areEvents = listOf(
+  shaped({
+    number: isCount,
+    atMs: Number.isFinite,
+    level: oneOf('info', 'warn', 'error'),
+    text: (value) => typeof value === 'string',
+  }),
+  EVENTS_MAX,
+)
+
 const SHAPE = {
   reigns: listOf(
     shaped({ term: isCount, leader: isName, firstMsAgo: isCount, lastMsAgo: isCount }),
@@ -69,15 +96,9 @@ const SHAPE = {
   countedMsAgo: isCount,
   refusals: listOf(isName, NAMES_MAX),
   syncUs: orNull(isCount),
-  events: listOf(
-    shaped({
-      number: isCount,
-      atMs: Number.isFinite,
-      level: oneOf('info', 'warn', 'error'),
-      text: (value) => typeof value === 'string',
-    }),
-    EVENTS_MAX,
-  ),
+  events: areEvents,
+  audit: optional(areEvents),
+  cache: optional(shaped(Object.fromEntries(CACHE_COUNTS.map((name) => [name, isCount])))),
   silentBalancers: listOf(isName, NAMES_MAX),
   plan: orNull(
     shaped({

@@ -4,7 +4,8 @@ import type { Credentials, Users, Verdict } from '../../auth/users.ts'
 import type { Timers } from '../../io/io.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { confined, denial, whyDenied } from '../service/permission.ts'
-import type { Stats } from '../service/stats.ts'
+import { actionOf } from './actions.ts'
+import type { Context } from './context.ts'
 
 const REVOKED = 'this user or password is not valid any more'
 /** The delay before rejecting a wrong password, and the failures that close the connection. */
@@ -43,6 +44,11 @@ export class Access {
   /** null before a login, and once it is revoked. Current only if `isKnown`. */
   get user(): User | null {
     return this.#user
+  }
+
+  /** The user of the last successful login, even if it was revoked since. */
+  get name(): string | null {
+    return this.#credentials?.user ?? null
   }
 
   /** Whether the client may get and set any key, so those requests need no permission check. */
@@ -91,12 +97,12 @@ export class Access {
   }
 
   /** @returns the request, restricted to the user's permissions, or the reply that denies it. */
-  permit(request: Request, stats: Stats): Request {
+  permit(request: Request, context: Pick<Context, 'deny'>): Request {
     const user = this.#user
     if (NEED_NO_LOGIN.includes(request.kind)) return request
     const why = user ? whyDenied(user, request) : REVOKED
     if (user && why === null) return confined(user, this.#owner, request)
-    stats.deniedCount++
+    context.deny(actionOf(request), why ?? REVOKED)
     return denial(request, why ?? REVOKED)
   }
 }

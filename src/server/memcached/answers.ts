@@ -1,7 +1,9 @@
 /** Answers requests about the server and its cluster. */
 import { errorPacket, STATUS } from '../../protocol/memcached/binary-replies.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
+import type { Actor } from '../service/audit.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import { auditedAction } from './actions.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import { Slot } from './slots.ts'
 
@@ -28,11 +30,23 @@ const COMPLETED = /^(done|removed) /
  * A leader may have been deposed without knowing it, and its successor may have changed the cluster
  * again. So a change is reported as complete only after a quorum has confirmed the leader's term.
  */
-export function answerAbout(request: AdminRequest, store: ClientStore, replies: ReplyQueue): void {
+export function answerAbout(
+  request: AdminRequest,
+  store: ClientStore,
+  replies: ReplyQueue,
+  actor: Actor,
+): void {
+  const action = auditedAction(request)
+  const audited = (reply: string): string => {
+    if (action !== null) store.audit.record(actor, action, reply || 'OK')
+    return reply
+  }
   const reply = answerAtOnce(request, store)
-  if (!COMPLETED.test(reply)) return replies.add(reply)
+  if (!COMPLETED.test(reply)) return replies.add(audited(reply))
   const slot = replies.push(new Slot(0))
-  store.confirmTerm((why) => replies.fill(slot, why === null ? reply : `waiting ${why}\r\nend\r\n`))
+  store.confirmTerm((why) =>
+    replies.fill(slot, audited(why === null ? reply : `waiting ${why}\r\nend\r\n`)),
+  )
 }
 
 function answerAtOnce(request: AdminRequest, store: ClientStore): string {

@@ -85,7 +85,7 @@ export class ConnectionWatches implements Subscriber {
   #fail(id: number, code: FollowFailure, why: string): null {
     const subscription = this.#subscriptions.get(id)
     if (subscription) this.#remove(subscription)
-    if (code === 'denied') this.#context.store.stats.deniedCount++
+    if (code === 'denied') this.#context.deny('follow', why.replace('access denied: ', ''))
     this.send(`FAILED ${id} ${code} ${why}\r\n`)
     return null
   }

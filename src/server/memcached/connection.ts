@@ -19,11 +19,13 @@ import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import { ClientState } from '../requests/writes.ts'
+import type { Actor } from '../service/audit.ts'
 import { BackupReply } from '../service/backup.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
+import { flushAction } from './actions.ts'
 import { answerAbout } from './answers.ts'
 import { Backlog } from './backlog.ts'
 import { ConnectionWatches } from './connection-watches.ts'
@@ -315,7 +317,22 @@ export class Connection implements StreamHandler, Context {
   /** Permissions are checked now, even if the request has to wait for earlier ones. */
   #nextRequest(): Request | null {
     const request = this.#decoder.next(this.#hasAllKeys() ? SETS_MAX : 1)
-    return request && this.#access ? this.#access.permit(request, this.store.stats) : request
+    return request && this.#access ? this.#access.permit(request, this) : request
+  }
+
+  get #actor(): Actor {
+    return { user: this.#access?.name ?? null, from: this.#stream.remote }
+  }
+
+  /** @returns a function that records the outcome of an action of the current user. */
+  #auditing(action: string): (outcome: string) => void {
+    const actor = this.#actor
+    return (outcome) => this.store.audit.record(actor, action, outcome)
+  }
+
+  deny(action: string, why: string): void {
+    this.store.stats.deniedCount++
+    this.store.audit.denied(this.#actor, action, why)
   }
 
   #hasAllKeys(): boolean {
@@ -417,15 +434,17 @@ export class Connection implements StreamHandler, Context {
       case 'quit':
         return this.#end()
       default:
-        return answerAbout(request, this.store, replies)
+        return answerAbout(request, this.store, replies, this.#actor)
     }
   }
 
   #sendBackup(): void {
     this.#backup = new BackupReply(this.#stream, this.#timers)
+    const audit = this.#auditing('backup')
     void this.#backup
       .send(() => this.store.openBackup())
-      .then(() => {
+      .then((outcome) => {
+        audit(outcome)
         this.#backup = null
         this.replies.isAnyUnsent = true
         this.replies.scheduleFlush()
@@ -439,7 +458,8 @@ export class Connection implements StreamHandler, Context {
     this.#access?.logIn(login, (verdict) => {
       if (verdict === 'wrong') {
         store.stats.add('auth_errors')
-        store.refusedLogin(this.#stream.remote)
+        const actor = { user: login.user, from: this.#stream.remote }
+        store.audit.refusedLogin(actor, store.users?.has(login.user) === true)
         this.#held = { kind: 'answer', line: '', bytes: encoder.login(login, false) }
         this.#access?.delayRefusal(this.#timers, (isLast) => {
           if (isLast) this.#dispatch(this.#decoder.close())
@@ -460,8 +480,10 @@ export class Connection implements StreamHandler, Context {
     if (!mayShutDown || !isValid) {
       const mode = 'CLIENT_ERROR invalid shutdown mode\r\n'
       const line = mayShutDown ? mode : 'SERVER_ERROR: shutdown not enabled\r\n'
+      this.store.audit.denied(this.#actor, 'shutdown', line.trimEnd())
       return this.replies.add(noreply ? '' : line)
     }
+    this.store.audit.record(this.#actor, 'shutdown', 'OK')
     this.#end()
     this.store.shutDown()
   }
@@ -562,6 +584,7 @@ export class Connection implements StreamHandler, Context {
     const kind = stats.kindOf(asked)
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
+    if (kind.verb === 'flush_all') slot.audit = this.#auditing(flushAction(asked))
     slot.hasPinnedReads = this.#isAnyReadWaiting()
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
@@ -594,6 +617,7 @@ export class Connection implements StreamHandler, Context {
     const { kind } = slot
     const { stats, localView } = this.store
     const line = replyLine(outcome)
+    slot.audit?.(line)
     if (outcome.kind === 'applied') stats.wrote(kind, line)
     // A numbered `gat` has no meta flags. A proxy's `mg` was counted when it was previewed.
     const isGat = kind.verb === 'get' && slot.meta?.flags.length === 0

@@ -17,6 +17,8 @@ export interface Context {
   readonly deadlines: Deadlines
   nowS(): number
   countMemory(): void
+  /** Counts and logs a denied request. */
+  deny(action: string, why: string): void
   /** Whether a fast-path get is waiting for its barrier. It is then the first request in flight. */
   isFastGetWaiting(): boolean
 }

@@ -42,6 +42,8 @@ export class WriteSlot extends Slot implements Waiter {
   /** Its number in the connection's `WriteOrder`. */
   number = 0
   hasPinnedReads = false
+  /** Records the reply in the audit trail; null for most writes. */
+  audit: ((line: string) => void) | null = null
   readonly kind: WriteKind
   readonly noreply: boolean
   readonly meta: MetaRequest | undefined
@@ -114,6 +116,7 @@ export class SetsSlot extends Slot implements Waiter {
 export class GetSlot extends Slot implements Reader {
   readonly pace: ClientState
   deadlineMs = 0
+  arrivedUs = 0
   key = ''
   readonly #owner: SlotOwner
 

@@ -155,7 +155,8 @@ export class Replica {
     this.#reads = new Reads({
       firstId,
       ask: (id) => raft.readIndex(id),
-      onServed: ({ pace }) => {
+      onServed: ({ pace, arrivedUs = 0 }) => {
+        this.metrics.read(arrivedUs)
         this.batching.clientAnswered(pace)
         options.onAnswered?.()
       },
@@ -250,6 +251,7 @@ export class Replica {
     const nowMs = this.batching.requestArrived(reader.pace)
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
+    reader.arrivedUs = this.metrics.at(nowMs)
     this.#reads.add(reader)
   }
 
@@ -258,7 +260,9 @@ export class Replica {
     if (this.raft.config.reads !== 'lease' || this.machine.appliedIndex < this.raft.log.commitIndex)
       return false
     const { clock } = this.#io
-    return this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
+    const holdsLease = this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
+    if (holdsLease) this.metrics.readTimes.add(0)
+    return holdsLease
   }
 
   /** Whether this server can be expected to apply a write soon after it is submitted. */
@@ -471,6 +475,7 @@ export class Replica {
         if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
         for (const read of ready.logReads) void this.#readLog(read)
         for (const to of ready.snapshots) this.#parts.snapshots.sendTo(to)
+        if (!this.#reads.isIdle) this.metrics.at(this.#nowMs)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
       if (!mayWait) this.#forwarder.sendForwards()

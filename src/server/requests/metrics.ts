@@ -1,4 +1,4 @@
-/** Write latencies and refusal counts. The clock is read per input or entry, not for each write. */
+/** Latencies and refusal counts. The clock is read per input or entry, not for each request. */
 import { Durations } from '../../io/durations.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { retryCode } from '../peers/refusals.ts'
@@ -10,6 +10,8 @@ export const RECENT_MS = 5_000
 
 export class RequestMetrics {
   readonly writeTimes = new Durations()
+  /** How long reads waited to be confirmed. Reads that arrive together count once. */
+  readonly readTimes = new Durations()
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }
   readonly #refusedAtMs = new Map<RefusalReason, number>()
   #nowMs = 0
@@ -36,6 +38,11 @@ export class RequestMetrics {
     else if (outcome.kind === 'unknown') this.refuse('outcome_unknown', count)
     else if (outcome.kind === 'notStored' && outcome.lacks) this.refuse(outcome.lacks, count)
     else this.refuse(knowsLeader ? 'other' : 'no_leader', count)
+  }
+
+  /** @param arrivedUs What `at` returned when the read arrived. */
+  read(arrivedUs: number): void {
+    this.readTimes.add(Math.max(0, (this.#nowUs - arrivedUs) | 0))
   }
 
   refuse(reason: RefusalReason, count = 1): void {

@@ -15,6 +15,8 @@ export interface Reader {
   readonly pace: ClientPace
   /** Set by `Replica.barrier`. */
   deadlineMs: number
+  /** Also set there, by `RequestMetrics.at`. */
+  arrivedUs?: number
   /** The key, if it is known and the only one: its memory is prefetched. */
   readonly key?: string
   /** If there are several keys, returns the next ones to read, at most a few hundred. */
@@ -40,7 +42,7 @@ export function readerOf(
   turn = 0,
   position?: Reader['position'],
 ): Reader {
-  return { pace, deadlineMs: 0, done, keys, turn, position }
+  return { pace, deadlineMs: 0, arrivedUs: 0, done, keys, turn, position }
 }
 
 /** Reads whose index is known but not applied here yet. */

@@ -91,21 +91,23 @@ export class BackupReply {
     this.#timers = timers
   }
 
-  /** Resolves when everything is written to the stream, or the client has disconnected. */
-  async send(open: () => Promise<Backup>): Promise<void> {
+  /** Resolves with the outcome when everything is written, or the client has disconnected. */
+  async send(open: () => Promise<Backup>): Promise<string> {
     let backup: Backup
     try {
       backup = await open()
     } catch (error) {
       this.#stream.write(`SERVER_ERROR no backup: ${firstLine(error)}\r\n`)
-      return
+      return `failed: ${firstLine(error)}`
     }
     const lateMs = STALL_MS + backup.bytes / BYTES_PER_MS_MIN
     const late = this.#timers.after(lateMs, () => this.#stream.destroy())
     try {
       await this.#sendFile(backup)
-    } catch {
+      return this.#isClosed ? 'failed: the connection closed' : `sent ${backup.bytes} bytes`
+    } catch (error) {
       this.#stream.destroy() // the client would mistake an error line for file contents
+      return `failed: ${firstLine(error)}`
     } finally {
       late.cancel()
       await backup.close().catch(() => {})

@@ -37,11 +37,11 @@ import type { ShardRouter } from '../shards/shards.ts'
 import { statusOfAll } from '../shards/topology/status.ts'
 import { Watches } from '../watch/watches.ts'
 import type { Admission } from './admission.ts'
+import { Audit } from './audit.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { ownConditions } from './own-conditions.ts'
-import { RefusedLogins } from './refused-logins.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -85,17 +85,17 @@ const LOADING = 'this server is loading a snapshot: try again, or ask another se
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
   readonly watches: Watches
+  readonly audit: Audit
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
   /** The configured limit, or a client's override, which lasts until the process exits. */
   memoryLimitBytes: number
   /** Provides `stats recent`; null if no history is recorded. */
-  recent: ((isAll: boolean) => Recent) | null = null
+  recent: ((isAll: boolean, withAudit: boolean) => Recent) | null = null
   readonly #options: ClientGatewayOptions
   readonly #startedMs: number
   readonly #backups: Backups
-  readonly #refusedLogins: RefusedLogins
   #verbosity = 0
   #overlapView: ReplicaView | null = null
   /** Requests that are waiting for a replica. */
@@ -107,7 +107,7 @@ export class ClientGateway implements ClientStore {
     this.#startedMs = io.clock.monotonicMs()
     this.memoryLimitBytes = memoryLimitBytes
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
-    this.#refusedLogins = new RefusedLogins(io.timers, logger)
+    this.audit = new Audit(io, logger)
     this.#backups = new Backups({
       disk: io.disk,
       barrier: (done) => this.barrier(readerOf(done)),
@@ -326,7 +326,8 @@ export class ClientGateway implements ClientStore {
   }
 
   statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
-    if (words[0] === 'recent' && this.recent) return recentReply(this.recent(words[1] === 'all'))
+    if (words[0] === 'recent' && this.recent)
+      return recentReply(this.recent(words[1] === 'all', words.includes('audit')))
     return statsReply(words, this.stats, this.#facts(prefix))
   }
 
@@ -437,10 +438,6 @@ export class ClientGateway implements ClientStore {
 
   get users(): Users | null {
     return this.#options.users ?? null
-  }
-
-  refusedLogin(from: Address): void {
-    this.#refusedLogins.add(from)
   }
 
   #facts(prefix: string): ServerFacts {

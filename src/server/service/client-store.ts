@@ -1,6 +1,5 @@
 /** The interface through which client connections use the server. See `ClientGateway`. */
 import type { Users } from '../../auth/users.ts'
-import type { Address } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
@@ -9,6 +8,7 @@ import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Watches } from '../watch/watches.ts'
+import type { Audit } from './audit.ts'
 import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
 
@@ -65,8 +65,7 @@ export interface ClientStore {
   /** Whether clients must log in as one of the `users`. */
   readonly needsAuth: boolean
   readonly users: Users | null
-  /** Records a login with a wrong password or an unknown user. */
-  refusedLogin(from: Address): void
+  readonly audit: Audit
   /** This and the administrative methods below return a reply whose last line is `end`. */
   answer(question: 'get-servers' | 'status'): string
   /**

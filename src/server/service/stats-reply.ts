@@ -130,8 +130,9 @@ export function statsReply(
   }
 }
 
-/** Whether the subcommand reveals other users' keys or connections, or changes the counters. */
-export function isAboutOthers([word]: readonly string[]): boolean {
+/** Whether the subcommand reveals other users' keys, connections or actions, or changes the counters. */
+export function isAboutOthers([word, ...rest]: readonly string[]): boolean {
+  if (word === 'recent') return rest.includes('audit')
   return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
 }
 

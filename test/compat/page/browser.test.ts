@@ -15,7 +15,11 @@ const KEY = '<img src=x onerror=alert(1)>/../é'
 const PATH = `/v1/keys/${encodeURIComponent(KEY)}`
 const VALUE = '{"html":"</textarea><script>alert(2)</script>","id":12345678901234567890}'
 const WELL = 'The cluster is healthy; reads and writes continue.'
+const CHANGING = ':is([data-change], #save, #delete, #ttl, #new-key):visible'
 const START_MS = 120_000
+
+const ttlOf = ({ headers }: Response) =>
+  (Date.parse(headers.get('expires') ?? '') - Date.now()) / 1_000
 
 const complaints: string[] = []
 let browser: Browser
@@ -77,7 +81,7 @@ describe('with users', () => {
     await logIn(page, 'rita')
     await openKey(page, KEY, KEY)
     expect(await value().isEditable()).toBe(false)
-    expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
+    expect(await page.locator(CHANGING).count()).toBe(0)
     expect(
       (await stage.ask('/v1/changes/reshard?count=2', { method: 'POST' }, 'rita')).status,
     ).toBe(403)
@@ -200,6 +204,90 @@ describe('with users', () => {
     await expectText(page, ':focus').toBe(KEY)
   })
 
+  test('a key is created, but an existing one is not replaced', async () => {
+    await press(page, 'New key…')
+    await page.getByLabel('Name').fill(KEY)
+    await page.getByLabel('Initial value').fill('frais é')
+    await page.getByLabel('Expires after').fill('900')
+    await press(page, 'Create')
+    await expectText(page, '#new-outcome').toBe('Not created. The key exists.')
+    await page.getByLabel('Name').fill('new/1')
+    await page.keyboard.press('Enter')
+    await expectText(page, '#key-rows th').toBe('new/1')
+    const reply = await stage.ask('/v1/keys/new/1')
+    expect([await reply.text(), ttlOf(reply)]).toEqual(['frais é', expect.closeTo(900, -2)])
+  })
+
+  test('the hit rate, evictions and latencies are shown', async () => {
+    await expectSoon(async () => {
+      await stage.ask('/v1/keys/new/2', { method: 'DELETE' })
+      await Promise.all(['1', '2'].map((name) => stage.ask(`/v1/keys/new/${name}`)))
+      return page.textContent('#cache')
+    }).toMatch(/^Hit rate\d\d\.\d %Evictions0\/sRead latency[\d.,]+ msWrite latency[\d.,]+ ms$/)
+  })
+
+  test('a TTL is changed and removed, which keeps the version', async () => {
+    const etag = (await stage.ask('/v1/keys/new/1')).headers.get('etag')
+    await openKey(page, 'new/', 'new/1')
+    await page.getByLabel('TTL in seconds').fill('5000')
+    await page.keyboard.press('Enter')
+    await expectText(page, '#facts').toMatch(/, in 8\d min/)
+    expect(ttlOf(await stage.ask('/v1/keys/new/1'))).toBeCloseTo(5_000, -2)
+    await page.getByLabel('TTL in seconds').fill('')
+    await press(page, 'Set TTL')
+    await expectText(page, '#facts').toContain('Expiresnever')
+    const { headers } = await stage.ask('/v1/keys/new/1')
+    expect([headers.get('etag'), headers.get('expires')]).toEqual([etag, null])
+  })
+
+  test('a key is deleted after confirmation, unless it has changed', async () => {
+    await stage.ask('/v1/keys/new/1', { method: 'PUT', body: 'theirs' })
+    page.once('dialog', (dialog) => dialog.accept())
+    await press(page, 'Delete…')
+    await expectText(page, '#outcome').toMatch(/^Not deleted\. Another client/)
+    await press(page, 'Read again')
+    await expectSoon(() => value().inputValue()).toBe('theirs')
+    page.once('dialog', (dialog) => dialog.dismiss())
+    await press(page, 'Delete…')
+    expect((await stage.ask('/v1/keys/new/1')).status).toBe(200)
+    page.once('dialog', (dialog) => dialog.accept())
+    await press(page, 'Delete…')
+    await expectText(page, '#key-note').toBe('Deleted new/1.')
+    expect(await page.locator('#key-rows tr').count()).toBe(0)
+    expect((await stage.ask('/v1/keys/new/1')).status).toBe(404)
+  })
+
+  test('an exact match is not listed again on a later page', async () => {
+    const listed = (key: string) => ({
+      key,
+      path: `/v1/keys/${key}`,
+      size: 0,
+      etag: '',
+      expiresAtMs: null,
+    })
+    const pages = [
+      { keys: Array.from({ length: 49 }, (_, at) => listed(`${at}`)), next: 'x' },
+      { keys: [listed(KEY), listed('last')], next: null },
+    ]
+    await page.route(/keys\?/, (route) => route.fulfill({ json: pages.shift() }))
+    await page.fill('#prefix', KEY)
+    await page.keyboard.press('Enter')
+    await expectText(page, '#key-note').toMatch(/^50 keys/)
+    await page.press('#more', 'Enter')
+    await expectText(page, '#key-rows th').toBe('last')
+  })
+
+  test('only an administrator sees the audit trail among the events', async () => {
+    await page.getByLabel('Search events').fill('audit rita')
+    await expectText(page, '#events').toMatch(
+      /user rita at \S+: POST \/v1\/changes\/reshard: denied/,
+    )
+    const overviewFor = async (user: string) =>
+      (await stage.ask('/v1/overview?history', {}, user)).text()
+    expect(await overviewFor('anna')).toContain('audit: ')
+    expect(await overviewFor('rita')).not.toContain('audit: ')
+  })
+
   test('similar-looking keys are distinguished, and the focus stays nearby after the last one', async () => {
     const listed = (key: string | null, name: string) => ({
       key,
@@ -285,6 +373,9 @@ describe('with users', () => {
     const flags = ['--lbport', `${stage.cluster.lbcport}`, '--auth-file', stage.authFile]
     const { stdout } = await runCli('store', ['hand-over', ...flags])
     expect(stdout).toMatch(/^server (\w+) has handed over to server (?!\1)\w+\n$/)
+    await page.getByLabel('Search events').fill('audit anna')
+    await expectText(page, '#events').toMatch(/POST \/v1\/changes\/hand-over\S+: done: /)
+    await expectText(page, '#events').toMatch(/: hand-over \w+: /)
   })
 
   test('a change that the browser resends gets the same reply', async () => {
@@ -316,6 +407,8 @@ describe('with users', () => {
     )
     await expectText(page, `${row} .lane`).toMatch(/led from [^,]* to [^,]*, does not answer/)
     await expectText(page, `${row} [data-title=Memory]`).toBe('–')
+    await expectText(page, '#reasons').toContain('dead after')
+    expect(await page.textContent(`${row} .role`)).toBe('unresponsive')
     await expectText(page, `#servers tr:not(${row}) .lane`).toContain('leader since')
     await expectText(page, '#source').not.toContain(id)
     await expectText(page, `${row} :focus`).toBe('Remove…')
@@ -362,7 +455,7 @@ test(
     await expectText(page, '#who').toMatch(/^Read-only/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
-    expect(await page.locator('[data-change]:visible, #save:visible').count()).toBe(0)
+    expect(await page.locator(CHANGING).count()).toBe(0)
     expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
     const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })
     expect(headers.get('location')).toMatch(/^http:\/\/127\.0\.0\.1:/)

@@ -110,7 +110,7 @@ describe('a login', () => {
     served = await Served.start({
       login: {
         users,
-        refused: ({ host }) => void refused.push(host),
+        audit: { refusedLogin: ({ from }) => void refused.push(from.host), denied: () => {} },
       },
     })
   })
@@ -181,7 +181,9 @@ test('limits users to their role and their own keys', async () => {
     'reader read * x',
     `own write a/* ${cheapHash('x')}`,
   )
-  const served = await Served.start({ login: { users, refused: () => {} } })
+  const served = await Served.start({
+    login: { users, audit: { refusedLogin: () => {}, denied: () => {} } },
+  })
   onTestFinished(() => served.stop())
   const as = (user: string, method: string, path: string, body = '') => {
     const headers = { Authorization: `Basic ${btoa(`${user}:x`)}` }

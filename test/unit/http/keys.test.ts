@@ -26,6 +26,22 @@ beforeEach(() => {
 
 const codeOf = (body: string) => JSON.parse(body).error
 
+test('touch changes or removes the expiry of an existing key, and nothing else', async () => {
+  expect((await ask('POST', `${path}?touch=60`)).status).toBe(404)
+  const { etag } = (await ask('PUT', path, { body: 'hello' })).headers
+  expect((await ask('POST', `${path}?touch=60`)).status).toBe(204)
+  const { body, headers } = await ask('GET', path)
+  expect([body, headers.etag]).toEqual(['hello', etag])
+  expect(Date.parse(headers.expires ?? '')).toBe(START_MS + 60_000)
+  expect((await ask('POST', `${path}?touch=0`)).status).toBe(204)
+  expect((await ask('GET', path)).headers.expires).toBeUndefined()
+  for (const query of ['touch', 'touch=-1', 'touch=1&incr=1']) {
+    expect((await ask('POST', `${path}?${query}`)).status).toBe(400)
+  }
+  const conditional = await ask('POST', `${path}?touch=1`, { headers: { 'If-Match': etag } })
+  expect(conditional.status).toBe(400)
+})
+
 describe('PUT and GET', () => {
   test('a value comes back with its version, and as bytes', async () => {
     const put = await ask('PUT', path, { body: 'hello' })

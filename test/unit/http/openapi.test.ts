@@ -41,7 +41,7 @@ const unasked = (): never => {
 const parts = { io, events, pageFiles: new Map(), clusterFor: unasked, observed: unasked }
 routes.push(
   ...pageRoutes(parts, { id: unasked, servers: unasked, ownEvents: unasked }),
-  ...changeRoutes({ ...parts, plan: unasked, log: unasked }),
+  ...changeRoutes({ ...parts, plan: unasked, audit: store.audit }),
 )
 
 test('routes', () => {

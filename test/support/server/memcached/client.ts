@@ -3,7 +3,7 @@
  * manual clock, and a single-replica store whose reads and writes wait until they are completed.
  */
 import type { Users } from '../../../../src/auth/users.ts'
-import type { Address, Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
+import type { Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
 import { createNodeIo } from '../../../../src/io/node-js.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
@@ -16,11 +16,13 @@ import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts
 import type { OverlapView, ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
+import { Audit } from '../../../../src/server/service/audit.ts'
 import type { Backup } from '../../../../src/server/service/backup.ts'
 import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
 import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { Watches } from '../../../../src/server/watch/watches.ts'
+import { ManualTimers } from '../../io/manual-timers.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'
 
 export const START_MS = 1_795_167_038_000
@@ -49,6 +51,13 @@ export class ReplicaStore implements ClientStore {
   readonly log: string[] = []
   /** Descriptions of all other calls. */
   readonly calls: string[] = []
+  /** The messages of the audit trail. */
+  readonly audited: string[] = []
+  readonly #note = (_: object, message: string) => void this.audited.push(message)
+  readonly audit = new Audit(
+    { clock: createNodeIo().clock, timers: new ManualTimers() },
+    { info: this.#note, warn: this.#note, error: this.#note },
+  )
   mayShutDown = false
   /** Whether reads are served without confirmation. */
   isLeased = false
@@ -188,10 +197,6 @@ export class ReplicaStore implements ClientStore {
 
   get needsAuth(): boolean {
     return this.users !== null
-  }
-
-  refusedLogin({ host, port }: Address): void {
-    this.calls.push(`refused ${host}:${port}`)
   }
 
   answer(question: string): string {

@@ -7,6 +7,7 @@ import { usersOf } from '../../../support/auth/users.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
 import { Served } from '../../../support/http/served.ts'
 import { io } from '../../../support/processes.ts'
+import { ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const host = '127.0.0.1'
 
@@ -36,15 +37,18 @@ test.each([
 ])('%s the leader is asked for it: %s', async (when, error) => {
   const servers = withLogin(io, null)
   const asked = [{ host, port: await startLeader(when === 'before') }]
+  const { audit, audited } = new ReplicaStore()
   const served = await Served.start({
-    login: { users: usersOf('anna:x'), refused() {} },
+    login: { users: usersOf('anna:x'), audit },
     routes: changeRoutes({
       clusterFor: () => ({ asked, whom: 'server', io: servers, servers }),
-      ...{ observed: () => Promise.reject(), plan: () => null, log() {} },
+      ...{ observed: () => Promise.reject(), plan: () => null, audit },
     }),
   })
   onTestFinished(() => served.stop())
   const headers = { authorization: `Basic ${btoa('anna:x')}` }
   const { body } = await served.ask('POST', '/v1/changes/stop-move', { headers })
   expect(JSON.parse(body).error).toBe(error)
+  const outcome = error === 'busy' ? 'refused' : 'outcome unknown'
+  expect(audited.at(-1)).toMatch(new RegExp(`^audit: user anna at .*: POST \\S+: ${outcome}: `))
 })

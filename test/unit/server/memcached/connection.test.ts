@@ -736,7 +736,9 @@ describe('authentication', () => {
     expect(client.settle()).toBe(`${REFUSED}CLIENT_ERROR unauthenticated\r\nSTORED\r\n`)
     expect(client.isPaused).toBe(false)
     expect(client.say('set k 0 0 1\r\nx\r\n')).toBe('STORED\r\n')
-    expect(client.store.calls).toEqual(['refused client:1'])
+    expect(client.store.audited).toEqual([
+      'audit: user me at client:1: login: denied: wrong user or password',
+    ])
   })
 
   test('after a few wrong passwords the connection closes, and a correct one is not accepted', () => {
@@ -750,7 +752,8 @@ describe('authentication', () => {
     }
     expect(text).toBe(REFUSED.repeat(5))
     expect(client.isDestroyed).toBe(true)
-    expect(client.store.calls).toHaveLength(5)
+    expect(client.store.audited).toHaveLength(5)
+    expect(client.store.stats.counts.auth_errors).toBe(5)
     expect(client.say(auth('me pass word'))).toBe('')
   })
 

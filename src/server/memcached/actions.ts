@@ -1,0 +1,70 @@
+/** Describes memcached requests for the audit trail, without their values. Pure. */
+import { parseCommand } from '../../protocol/commands/commands.ts'
+import { isOpen } from '../../protocol/commands/session-lines.ts'
+import { verbAt } from '../../protocol/commands/table.ts'
+import type { Request } from '../../protocol/memcached/requests.ts'
+
+/** @returns the command of a request that changes or copies the cluster; otherwise null. */
+export function auditedAction(request: Request): string | null {
+  switch (request.kind) {
+    case 'write':
+      return verbAt(request.command) === 'flush_all' ? flushAction(request.command) : null
+    case 'backup':
+    case 'shutdown':
+      return request.kind
+    case 'memoryLimit':
+      return `cache_memlimit ${request.limitBytes / 2 ** 20}`
+    case 'remove':
+      return `remove-server ${request.server}${request.isForced ? ' anyway' : ''}`
+    case 'transferLeadership':
+      return `hand-over ${request.server}`
+    case 'itemSizeMax':
+      return `item-size-max ${request.bytes}`
+    case 'readMode':
+      return `read-mode ${request.mode}`
+    case 'eviction':
+      return request.words[0] === 'version' ? null : `eviction ${request.words.join(' ')}`
+    case 'recordBackup':
+      return request.words.length === 0 ? null : `record-backup ${request.words.join(' ')}`
+    case 'moveServer':
+      return `move-server ${request.server} ${request.shard}`
+    case 'reshard':
+      return `shard-count ${request.wanted}`
+    default:
+      return null
+  }
+}
+
+export function flushAction(command: Buffer): string {
+  const [, exptime] = command.toString('latin1').trimEnd().split(' ')
+  return exptime === '0' ? 'flush_all' : `flush_all ${exptime}`
+}
+
+/** Describes any request, by its command and its first key. */
+export function actionOf(request: Request): string {
+  const audited = auditedAction(request)
+  if (audited !== null) return audited
+  switch (request.kind) {
+    case 'get':
+    case 'getLocal':
+    case 'gat':
+      return `${request.kind === 'gat' ? 'gat' : 'get'} ${request.keys[0]}`
+    case 'metaGet':
+      return `mg ${request.get.meta.key}`
+    case 'metaDebug':
+      return `me ${request.key}`
+    case 'packetGet':
+      return `get ${request.packet.key}`
+    case 'packetTouch':
+      return `touch ${request.packet.key}`
+    case 'sets':
+      return `set ${parseCommand(request.commands).key}`
+    case 'write':
+      if (isOpen(request.command)) return 'session'
+      return `${verbAt(request.command)} ${parseCommand(request.command).key}`
+    case 'stats':
+      return ['stats', ...request.words].join(' ')
+    default:
+      return request.kind
+  }
+}

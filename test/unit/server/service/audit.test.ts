@@ -1,0 +1,117 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { EventLog, eventRoute } from '../../../../src/http/events.ts'
+import { Audit } from '../../../../src/server/service/audit.ts'
+import { usersOf } from '../../../support/auth/users.ts'
+import { Served } from '../../../support/http/served.ts'
+import { ManualTimers } from '../../../support/io/manual-timers.ts'
+import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
+
+const ANNA = { user: 'anna', from: { host: 'a', port: 1 } }
+const USERS = ['users 2', 'anna admin * secret', 'rita read * secret']
+
+function start() {
+  const timers = new ManualTimers()
+  let nowMs = 0
+  const clock = { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs }
+  const lines: string[] = []
+  const note = (_: object, line: string) => void lines.push(line)
+  const events = new EventLog({ info: note, warn: note, error: note }, clock)
+  const linesAfter = (ms: number) => {
+    nowMs += ms
+    timers.advance(ms)
+    return lines.splice(0)
+  }
+  return { audit: new Audit({ clock, timers }, events), events, timers, linesAfter }
+}
+
+function connect(login: string): ConnectionHarness {
+  const store = new ReplicaStore()
+  store.users = usersOf(...USERS)
+  const client = new ConnectionHarness(store)
+  client.say(`set auth 0 0 ${login.length}\r\n${login}\r\n`)
+  return client
+}
+
+test('denials are logged at a bounded rate, and the rest are counted', () => {
+  const { audit, timers, linesAfter } = start()
+  for (let count = 0; count < 1_000; count++) audit.denied(ANNA, 'get k', 'no')
+  audit.record(ANNA, 'flush_all', 'OK')
+  expect(linesAfter(9_999)).toEqual([
+    ...Array(5).fill('audit: user anna at a:1: get k: denied: no'),
+    'audit: user anna at a:1: flush_all: OK',
+  ])
+  expect(linesAfter(1)).toEqual(['audit: further denials in the last 10 s: 995'])
+  expect(timers.waitingCount).toBe(0)
+  audit.denied(ANNA, 'get k', 'no')
+  expect(linesAfter(10_000)).toHaveLength(1)
+})
+
+test('a change that is polled is logged when it starts and ends, and once a minute', () => {
+  const { audit, linesAfter } = start()
+  const poll = (port: number, reply: string) =>
+    audit.record({ ...ANNA, from: { host: 'a', port } }, 'shard-count 2', `${reply}\r\nend\r\n`)
+  for (let port = 1; port < 100; port++) poll(port, `waiting ${port}`)
+  expect(linesAfter(60_000)).toEqual(['audit: user anna at a:1: shard-count 2: waiting 1'])
+  for (const reply of ['waiting', 'waiting', 'done']) poll(2, reply)
+  expect(linesAfter(0).map((line) => line.split(': ').at(-1))).toEqual(['waiting', 'done'])
+})
+
+test("a client's text is escaped and shortened", () => {
+  const { audit, linesAfter } = start()
+  audit.denied(ANNA, `get \x1b[2J\n${'k'.repeat(1_000)}`, 'no')
+  expect(linesAfter(0)[0]).toMatch(/: get \\x1b\[2J\\nk{291}\.\.\.: denied: no$/)
+})
+
+test('flushes, backups and changes are logged with their outcome; other requests are not', async () => {
+  const client = connect('anna secret')
+  client.say('set k 0 0 1\r\nv\r\nget k\r\nstatus\r\neviction version 1\r\n')
+  client.say('flush_all noreply\r\n')
+  client.receive('flush_all 60\r\n')
+  client.store.finishWrite({ kind: 'unknown', why: 'no reply' })
+  client.say('cache_memlimit 64 noreply\r\n')
+  client.say('remove-server a\r\nhand-over b\r\nread-mode lease\r\nshard-count 2\r\nbackup\r\n')
+  await expect.poll(() => client.store.audited.length).toBe(8)
+  expect(client.store.audited.map((line) => line.split('user anna at client:1: ')[1])).toEqual([
+    'flush_all: OK',
+    'flush_all 60: SERVER_ERROR outcome unknown: no reply',
+    'cache_memlimit 64: OK',
+    ...['remove-server a', 'hand-over b', 'read-mode lease', 'shard-count 2'].map((action) =>
+      expect.stringMatching(`^${action}: \\w`),
+    ),
+    'backup: failed: none',
+  ])
+})
+
+test('denials show no value or password, and only an administrator reads the trail', () => {
+  const client = connect('rita secret')
+  client.say('set k 0 0 6\r\nsecret\r\nflush_all\r\nstats recent all audit\r\n')
+  expect(client.store.audited).toEqual(
+    ['set k', 'flush_all', 'stats recent all audit'].map((action) =>
+      expect.stringContaining(`user rita at client:1: ${action}: denied: this requires the role`),
+    ),
+  )
+  expect(connect('secret anna').store.audited).toEqual([
+    'audit: anonymous at client:1: login: denied: wrong user or password',
+  ])
+})
+
+test('HTTP denials are among the events of administrators only', async () => {
+  const { audit, events } = start()
+  const served = await Served.start({
+    login: { users: usersOf(...USERS), audit },
+    routes: [eventRoute(events), { method: 'PUT', path: '/v1/keys/{key}', handle: () => {} }],
+  })
+  onTestFinished(() => served.stop())
+  const as = (user: string) => ({ headers: { Authorization: `Basic ${btoa(`${user}:secret`)}` } })
+  await served.ask('PUT', '/v1/keys/k?ttl=1', { ...as('rita'), body: 'secret' })
+  events.info({}, 'other')
+  const textsFor = async (user: string) => {
+    const { body } = await served.ask('GET', '/v1/events', as(user))
+    return JSON.parse(body).events.map(({ text }: { text: string }) => text)
+  }
+  expect(await textsFor('rita')).toEqual(['other'])
+  expect(await textsFor('anna')).toEqual([
+    expect.stringMatching(/^audit: user rita at 127.0.0.1:\d+: PUT \/v1\/keys\/k: denied: this/),
+    'other',
+  ])
+})
