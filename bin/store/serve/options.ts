@@ -228,10 +228,6 @@ function parseInterface(word: string): Interface {
 function parseKeep(text: string, before: readonly string[] = []): string[] {
   const words = text.split(/[,\s]+/).filter(Boolean)
   if (words.length === 0) throw new InvalidArgumentError('a prefix is like session:.')
-  // A pattern would match no key, and so leave the sessions unprotected.
-  if (words.some((word) => word.endsWith('*'))) {
-    throw new InvalidArgumentError('a prefix is not a pattern: remove the *.')
-  }
   const texts = [...before, ...words]
   try {
     parsePrefixList(texts)

@@ -46,6 +46,10 @@ export function whyNoPrefixList(words: readonly string[]): string | null {
  * @throws Error if the list is invalid.
  */
 export function parsePrefixList(texts: readonly string[]): PrefixList {
+  // A pattern would match no key, and so leave the sessions unprotected.
+  if (texts.some((text) => text.endsWith('*'))) {
+    throw new Error('a prefix is not a pattern: remove the *')
+  }
   const list = listOfWords([...new Set(texts)].map((text) => escapeKey(bytesOf(text))))
   const why = whyNoPrefixList(list)
   if (why !== null) throw new Error(why)

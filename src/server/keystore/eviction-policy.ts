@@ -25,7 +25,8 @@ const HINTS_MAX = 4096
 
 /** The table is split by the upper hash bits, so that resizing a part takes little time. */
 const PART_BITS = 8
-const PART_HASHES = 2 ** (32 - PART_BITS)
+/** Scatters neighbouring hashes. Snapshots and migrations add them in order, and would form runs. */
+const FIBONACCI = 0x9e3779b1
 const SLOTS_MIN = 8
 const LOAD_AFTER_RESIZE = 0.6
 const LOAD_MAX = 0.8
@@ -195,7 +196,7 @@ function readsOf(word: number): number {
 /** The offset of the first slot with this hash and flag, or else of the empty slot for the hash. */
 function find(slots: Uint32Array, hash: number, flag: number): number {
   const { length } = slots
-  let slot = 2 * Math.floor(((hash & (PART_HASHES - 1)) / PART_HASHES) * (length / 2))
+  let slot = 2 * Math.floor(((Math.imul(hash, FIBONACCI) >>> 2) / 2 ** 30) * (length / 2))
   for (;;) {
     const word = slots[slot + 1] as number
     if (word === 0 || (slots[slot] === hash && (word & flag) !== 0)) return slot

@@ -87,6 +87,16 @@ test('the policy offers each entry once, also if hashes collide', () => {
   expect(policy.chooseVictim(new Set())).toBeNull()
 })
 
+test('neighbouring hashes are spread over the table, because snapshots are in hash order', () => {
+  // The hand visits the slots in order. In one run of slots, each insertion would scan all of it.
+  const policy = new EvictionPolicy()
+  for (let hash = 0; hash < 500; hash++) policy.add(hash)
+  const chosen = new Set<number>()
+  while (chosen.size < 20) chosen.add(policy.chooseVictim(chosen) ?? 0)
+  const hashes = [...chosen]
+  expect(hashes).not.toEqual(hashes.toSorted((a, b) => a - b))
+})
+
 test('a scan of unread keys displaces no key that is read, and repeated reads make one hint', () => {
   const policy = new EvictionPolicy()
   const hot = Array.from({ length: 300 }, (_, at) => hashOf(`hot${at}`))
@@ -110,6 +120,7 @@ test('prefix lists are escaped, and invalid ones are explained', () => {
   expect(parsePrefixList(['none'])).toEqual([])
   expect(parsePrefixList(['a b', '100%', 'é', 'é'])).toEqual(['a%20b', '100%25', '%C3%A9'])
   expect(() => parsePrefixList(['all', 'a'])).toThrow('cannot be combined')
+  expect(() => parsePrefixList(['session:*'])).toThrow('not a pattern')
   expect(() => parsePrefixList([''])).toThrow('cannot be empty')
   expect(() => parsePrefixList(['x'.repeat(1_001)])).toThrow('at most 32 prefixes and 1000 bytes')
 })
