@@ -116,7 +116,7 @@ function corruptionError(directory: string, what: string): Error {
 /** Elects this server, and commits its current address, protocol version and settings. */
 export async function lead(
   { clock, timers }: Io,
-  { raft, admin }: Replica,
+  { raft, admin, proposer }: Replica,
   self: ServerAddress,
   { itemSizeMax, evicts, keep }: StandaloneSettings,
 ): Promise<void> {
@@ -129,6 +129,9 @@ export async function lead(
       await sleep(timers, POLL_MS)
     }
   }
+  // Under the previous settings, a lower limit would evict items that the new ones protect.
+  const { memoryLimitBytes } = proposer
+  proposer.memoryLimitBytes = Number.POSITIVE_INFINITY
   admin.campaign()
   await complete(() => ({ isDone: raft.role === 'leader', why: 'the election has not ended' }))
   await complete(() => {
@@ -145,4 +148,5 @@ export async function lead(
   const evictable = isEvicting(before) ? before.evict : parsePrefixList(['all'])
   const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
   await complete(() => admin.changeEviction(lists))
+  proposer.memoryLimitBytes = memoryLimitBytes
 }

@@ -1,6 +1,8 @@
 /** Eviction and expiry in a simulated cluster with little memory. */
 import { expect, test, vi } from 'vitest'
+import type { Replica } from '../../src/server/replica/replica.ts'
 import { Gossip } from '../../src/server/shards/topology/gossip.ts'
+import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { digestOf } from './checkers.ts'
 import type { ServerProcess, Settings } from './cluster.ts'
 import { Operator } from './diagnosis.ts'
@@ -23,6 +25,28 @@ async function start(settings: Partial<Settings> = {}, shards = 1, servers = 3 *
   )
   await cluster.pass(500)
   return cluster
+}
+
+/** One server as under `store serve`. `restart` gives it another limit and other settings. */
+async function startStandalone(memoryBytes: number, evicts: boolean) {
+  const limits = { memoryBytes, diskReserveBytes: 0 }
+  const standalone = { evicts, keep: [] as string[] }
+  const prepare = ({ servers }: SmallCluster) => {
+    for (const each of servers) {
+      each.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
+    }
+  }
+  const cluster = new SmallCluster(prepare, { limits }, 1, 1, 1)
+  const server = cluster.servers[0] as ServerProcess
+  const started = () => cluster.world.runUntil(cluster.world.nowMs + 5_000, () => !!server.server)
+  await started()
+  const restart = async (memoryBytes: number, settings: Partial<typeof standalone>) => {
+    Object.assign(limits, { memoryBytes })
+    Object.assign(standalone, settings)
+    server.kill(10)
+    await started()
+  }
+  return { cluster, server, restart }
 }
 
 function keys(prefix: string, count: number): string[] {
@@ -132,6 +156,36 @@ test('a lower memory limit evicts without further writes', async () => {
   cluster.leader?.server?.gateway.setMemoryLimit(LIMIT / 10)
   await cluster.pass(500)
   for (const { replica } of cluster.servers) expect(replica?.machine.items.count).toBe(20)
+})
+
+test.each([
+  ['--keep', { keep: ['session:'] }],
+  ['-M', { evicts: false }],
+])('a restart with less memory and %s evicts nothing under the old settings', async (_, next) => {
+  const { cluster, server, restart } = await startStandalone(LIMIT, true)
+  const sessions = keys('session:', 100)
+  await store(cluster, server, sessions)
+  await cluster.pass(1_000)
+  await restart(LIMIT / 10, next)
+  await cluster.pass(1_000)
+  expect(await hits(cluster, server, sessions)).toBe(sessions.length)
+})
+
+test('a large, full store searches for expired items in bounded steps', async () => {
+  const { cluster, server } = await startStandalone(Number.POSITIVE_INFINITY, false)
+  const { machine, raft, proposer } = server.replica as Replica
+  const item = { flags: 0, casUnique: 1, marks: 0, value: Buffer.alloc(0) }
+  for (let at = 0; at < 120_000; at++) {
+    machine.restoreItem(`${at}`, { ...item, expiresAtMs: at % 20 === 0 ? raft.logTimeMs : 0 })
+  }
+  server.server?.gateway.setMemoryLimit(machine.items.bytes)
+  const search = vi.spyOn(machine.items, 'findExpired')
+  // Imports do not wait, so the part of the search that is left must not count as free memory.
+  const fits = Array.from({ length: 10 }, () => proposer.hasRoomFor(Buffer.alloc(500_000), 1))
+  expect(search.mock.results.reduce((sum, { value }) => sum + value, 0)).toBeLessThan(40_000)
+  expect(fits).not.toContain(true)
+  search.mockRestore()
+  expect(await store(cluster, server, keys('new', 300), { depth: 300 })).toEqual(['STORED'])
 })
 
 test.each([

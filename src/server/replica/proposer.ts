@@ -180,7 +180,10 @@ export class Proposer {
    * cannot wait for the entries in flight, so it may exceed the limit by their size.
    */
   hasRoomFor(loads: Buffer, count: number): boolean {
-    return this.#fitOf(loads, count) !== 'never'
+    const fit = this.#fitOf(loads, count)
+    if (fit !== 'soon') return fit === 'now'
+    // The search for expired items may be unfinished, and may find none.
+    return this.#parts.machine.items.keptBytes + costBound(loads, count) <= this.#limitBytes
   }
 
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */

@@ -30,7 +30,7 @@ const AHEAD_BYTES_MAX = 64 * 1024
 const STEP_BYTES = 256 * 1024
 /** The most victims in one log line. */
 const LINE_VICTIMS_MAX = 128
-/** The most items that one search for expired items examines. */
+/** The most items that searches for expired items examine in one turn, however many writes wait. */
 const EXAMINED_MAX = 32_768
 /** If eviction is possible, the search ends once it has examined this many per expired item. */
 const EXAMINED_PER_EXPIRED = 64
@@ -52,6 +52,8 @@ export class Reclaimer {
   readonly #chosen = new Set<number>()
   readonly #sweeping = new Set<number>()
   #nextBucket = 0
+  /** How many items were examined at this log time, which stands still during a turn. */
+  #examined = { timeMs: 0, count: 0 }
 
   /** @param propose Proposes one command; returns null if Raft refuses it. */
   constructor(parts: Parts, propose: (line: Buffer) => EntryId | null) {
@@ -122,16 +124,19 @@ export class Reclaimer {
     const timeMs = raft.logTimeMs
     const buckets: number[] = []
     const keys = configProtocol(raft.config) < SINCE.eviction ? ([] as string[]) : null
-    let [bytes, examinedCount, expiredCount] = [0, 0, 0]
+    if (this.#examined.timeMs !== timeMs) this.#examined = { timeMs, count: 0 }
+    const examined = this.#examined
+    const firstCount = examined.count
+    let [bytes, expiredCount] = [0, 0]
     let isSwept = false
-    while (this.#pendingBytes + bytes < goalBytes && examinedCount < EXAMINED_MAX) {
-      if (mayEvict && examinedCount > EXAMINED_PER_EXPIRED * (expiredCount + 1)) break
+    while (this.#pendingBytes + bytes < goalBytes && examined.count < EXAMINED_MAX) {
+      if (mayEvict && examined.count - firstCount > EXAMINED_PER_EXPIRED * (expiredCount + 1)) break
       const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, this.#sweeping)
       isSwept = bucket === null
       if (bucket === null) break
       this.#nextBucket = (bucket + 1) % BUCKETS
       const countBefore = expiredCount
-      examinedCount += items.findExpired(bucket, timeMs, (found, size) => {
+      examined.count += items.findExpired(bucket, timeMs, (found, size) => {
         bytes += size
         expiredCount++
         keys?.push(found.key)
