@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { type Disk, sleep } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { commandsIn, parseCommand } from '../../src/protocol/commands/commands.ts'
-import { evictLine, victimsIn } from '../../src/protocol/commands/removal-lines.ts'
+import { victimsIn } from '../../src/protocol/commands/removal-lines.ts'
 import { withoutNumber } from '../../src/protocol/commands/session-lines.ts'
 import { hasVerb, isStoreVerb, verbAt } from '../../src/protocol/commands/table.ts'
 import { printable } from '../../src/protocol/printable.ts'
@@ -117,15 +117,14 @@ async function followLog(
   }
 }
 
-function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
+export function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
   // The body of a configuration is not made of commands.
-  const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(partsOf)
-  return bodies.flatMap((body) => (full ? fullLine(entry, body) : writeLine(entry, body)) ?? [])
+  const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(numberApart)
+  return bodies.flatMap((body) => (full ? fullLines(entry, body) : writeLine(entry, body)) ?? [])
 }
 
-/** An idempotent write's sequence number and each victim of an eviction get their own lines. */
-function partsOf(body: Buffer): Buffer[] {
-  if (hasVerb(body, 'evict')) return victimsIn(body).map((victim) => evictLine([victim]))
+/** Splits off an idempotent write's sequence number, which is printed on its own line. */
+function numberApart(body: Buffer): Buffer[] {
   const command = withoutNumber(body)
   const number = body.subarray(0, body.length - command.length)
   return number.length === 0 ? [body] : [number, command]
@@ -138,9 +137,15 @@ function writeLine({ index }: LogEntry, body: Buffer): string | null {
   return `${index} ${printableKey(command.key)} ${printable(command.value)}`
 }
 
-function fullLine({ index, term, timeMs }: LogEntry, body: Buffer): string {
+function fullLines({ index, term, timeMs }: LogEntry, body: Buffer): string[] {
+  const head = `${index} ${term} ${isoTime(timeMs)}`
+  if (hasVerb(body, 'evict')) {
+    return victimsIn(body).map(({ key, casUnique, expiresAtMs }) => {
+      return `${head} evict ${printableKey(key)} ${casUnique} ${expiresAtMs}`
+    })
+  }
   const lineEnd = body.indexOf('\r\n')
   const line = printable(body.subarray(0, lineEnd))
   const value = isStoreVerb(verbAt(body)) ? ` ${printable(body.subarray(lineEnd + 2, -2))}` : ''
-  return `${index} ${term} ${isoTime(timeMs)} ${line}${value}`
+  return [`${head} ${line}${value}`]
 }
