@@ -12,9 +12,11 @@ import {
 import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import { printWarning } from '../lib/credentials/secret-file.ts'
 import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
+import { warningAboutPrefixes } from '../lib/prefix-warning.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
@@ -86,6 +88,8 @@ function prefixSetting(name: keyof EvictionLists): Setting {
     isOptional: true,
     change: async (cluster, texts, timeoutMs) => {
       const list = parsePrefixList(texts)
+      const warning = warningAboutPrefixes(texts)
+      if (warning !== null) printWarning(warning)
       await changeEviction(cluster, name, list, timeoutMs, printProgress)
       return statOfList(list)
     },

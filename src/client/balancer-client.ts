@@ -7,6 +7,8 @@ import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 /** The kind of process to query. Servers answer the same queries on their client port. */
 export type ProcessKind = 'load balancer' | 'server'
 
+/** The default port of `store serve`. */
+const SERVE_PORT = 11_211
 const TIMEOUT_MS = 3_000
 const ANSWER_BYTES_MAX = 1024 * 1024
 
@@ -25,12 +27,19 @@ export function ask(
   signal?: AbortSignal,
 ): Promise<string[]> {
   const where = `${whom} ${addressText(address)}`
-  const [start, port] = whom === 'server' ? ['addsrv', 7001] : ['addlb', 5002]
+  const [start, port] =
+    whom === 'server'
+      ? ['store addsrv', 7001]
+      : ['store addlb, or a local store with store up or store serve', 5002]
   /**
    * Load balancers and servers also have a peer port, which is easily confused with the client
    * port.
    */
   const portHint = `is that its port for clients (${port} by default)?`
+  const startHint =
+    whom === 'server' && address.port === SERVE_PORT
+      ? 'is it running? start one with: store serve'
+      : `is it running, and ${portHint} start one with: ${start}`
   return new Promise((resolve, reject) => {
     let text = ''
     const fail = (why: string, advice = '') =>
@@ -73,10 +82,7 @@ export function ask(
           return end(Object.assign(named, { cause: error }))
         }
         const code = error && 'code' in error ? String(error.code) : 'closed'
-        fail(
-          `can't be reached (${code})`,
-          `: is it running, and ${portHint} start one with: store ${start}`,
-        )
+        fail(`can't be reached (${code})`, `: ${startHint}`)
       },
     })
     stream.write(`${command}\r\n`)

@@ -1,6 +1,6 @@
 /** `store backup`: writes all items of a running cluster to a file, a pipe or a directory. */
 
-import { basename, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { explain } from '../../../src/admin/explain.ts'
@@ -8,7 +8,6 @@ import { describeSpan } from '../../../src/admin/format.ts'
 import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
-import { cantWrite } from '../../client/outcome.ts'
 import { type Backup, takeBackup } from '../../lib/backup.ts'
 import { copyToOutput, PIPE } from '../../lib/backup-pipe.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
@@ -19,6 +18,7 @@ import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { BackupDirectory } from './directory.ts'
 import { runSchedule } from './schedule.ts'
+import { checkTarget } from './target.ts'
 
 interface BackupFlags extends ClusterFlags {
   readonly force?: boolean
@@ -92,9 +92,7 @@ function parseInterval(text: string): number {
 }
 
 async function backUpToFile(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
-  const names = await io.disk.list(dirname(path)).catch(cantWrite(path))
-  const isThere = names.includes(basename(path))
-  if (isThere && !isForced) throw new Error(`${path} is there already: add --force to replace it`)
+  await checkTarget(io.disk, path, isForced)
   const startMs = io.clock.monotonicMs()
   process.stdout.write(describe(await takeBackup(cluster, path)))
   await record(cluster, startMs)

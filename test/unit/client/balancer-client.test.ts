@@ -21,3 +21,16 @@ test('a refused client gets the reason', async () => {
     'load balancer lb:5002 answered ERROR Too many open connections',
   )
 })
+
+test.each([
+  ['load balancer', 5002, /\(5002 by default\)\? .*store addlb, or .*store up or store serve$/],
+  ['server', 7002, /\(7001 by default\)\? start one with: store addsrv$/],
+  ['server', 11_211, /is it running\? start one with: store serve$/],
+] as const)('an unreachable %s on port %i names the command to run', async (whom, port, hint) => {
+  const connect = (_: unknown, handler: StreamHandler) => {
+    queueMicrotask(() => handler.onClose(new Error('refused')))
+    return { write: () => true, destroy() {} } as unknown as Stream
+  }
+  const io = { timers: new ManualTimers(), network: { connect } } as unknown as Io
+  await expect(ask(io, { host: 'h', port }, 'status', whom, 1_000)).rejects.toThrow(hint)
+})
