@@ -94,8 +94,9 @@ export class Watch implements AsyncIterableIterator<WatchEvent> {
   async next(): Promise<IteratorResult<WatchEvent>> {
     while (!this.isEnded) {
       const event = this.#view.take()
+      // Also without an event: a delete may have cancelled the backlog that paused a subscription.
+      for (const subscription of this.#subscriptions.values()) this.#acknowledge(subscription)
       if (event) {
-        for (const subscription of this.#subscriptions.values()) this.#acknowledge(subscription)
         this.#countMemory()
         return { done: false, value: event }
       }

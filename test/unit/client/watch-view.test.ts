@@ -1,7 +1,12 @@
 import { expect, test } from 'vitest'
 import type { WatchedItem } from '../../../src/client/api.ts'
+import type { Link, Receiver } from '../../../src/client/watch/link.ts'
 import { View } from '../../../src/client/watch/view.ts'
+import { Watch } from '../../../src/client/watch/watch.ts'
 import { WatchMemory } from '../../../src/client/watch/watcher.ts'
+import type { Io } from '../../../src/io/io.ts'
+import { WINDOW_BYTES } from '../../../src/protocol/memcached/follow.ts'
+import { ManualTimers } from '../../support/io/manual-timers.ts'
 
 const ITEM: WatchedItem = {
   value: Buffer.from('a'),
@@ -38,4 +43,29 @@ test('beyond the memory limit, only watches above their share have to end', () =
   expect(memory.allows(900)).toBe(true)
   memory.bytes++
   expect([memory.allows(900), memory.allows(100)]).toEqual([false, true])
+})
+
+test("a paused shard resumes when a delete cancels another shard's backlog", async () => {
+  const io = { clock: { monotonicMs: () => 0 }, timers: new ManualTimers() } as unknown as Io
+  const ignore = () => true
+  const watch = new Watch(io, { key: '', isPrefix: true }, 5_000, {
+    ...{ onUnassigned: ignore, onUseless: ignore, onProgress: ignore },
+    ...{ onResized: ignore, onEnded: ignore },
+  })
+  const receivers: Receiver[] = []
+  const sent: string[] = []
+  for (const hash of [0, 1]) {
+    const link = {
+      add: (each: Receiver) => receivers.push(each),
+      send: (line: string) => sent.push(line),
+    }
+    watch.assign(link as unknown as Link, [[hash, hash]])
+  }
+  const large = { ...ITEM, value: Buffer.alloc(WINDOW_BYTES) }
+  receivers[0]?.onState('a', large)
+  receivers[1]?.onState('b', large)
+  await watch.next()
+  receivers[1]?.onState('b', null)
+  void watch.next()
+  expect(sent).toContainEqual(expect.stringMatching(/^follow-ack 1 /))
 })
