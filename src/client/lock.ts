@@ -37,6 +37,11 @@ export interface LockContext {
   readonly call: <T>(request: Request) => Promise<T>
 }
 
+interface LeaseContext extends LockContext {
+  /** Whether the client has released its locks for good. A later request would reconnect it. */
+  isClosed: boolean
+}
+
 export interface LockTask {
   readonly name: string
   readonly expiresInS: number
@@ -46,13 +51,13 @@ export interface LockTask {
 }
 
 export class Locker {
-  readonly #context: LockContext
+  readonly #context: LeaseContext
   readonly #closing = new AbortController()
   readonly #waiting = new Set<Promise<unknown>>()
   readonly #held = new Set<Lease>()
 
   constructor(context: LockContext) {
-    this.#context = context
+    this.#context = { ...context, isClosed: false }
   }
 
   async lock({ name, expiresInS, timeoutMs, signal }: LockTask): Promise<Lock> {
@@ -82,6 +87,7 @@ export class Locker {
     this.#closing.abort()
     await Promise.allSettled(this.#waiting)
     await Promise.allSettled([...this.#held].map((lease) => lease.release()))
+    this.#context.isClosed = true
   }
 
   async #acquire(name: string, expiresInS: number, stop: AbortSignal): Promise<Lock> {
@@ -147,7 +153,7 @@ interface Grant {
 /** A lock that is held. */
 class Lease implements Lock {
   readonly token: bigint
-  readonly #context: LockContext
+  readonly #context: LeaseContext
   readonly #grant: Grant
   readonly #ended = new AbortController()
   #deadlineMs = 0
@@ -156,7 +162,7 @@ class Lease implements Lock {
   #watch: Watch | null = null
   #releasing: Promise<boolean> | null = null
 
-  constructor(context: LockContext, grant: Grant) {
+  constructor(context: LeaseContext, grant: Grant) {
     this.#context = context
     this.#grant = grant
     this.token = grant.token
@@ -170,6 +176,7 @@ class Lease implements Lock {
 
   readonly release = (): Promise<boolean> => {
     this.#end('it was released')
+    if (this.#context.isClosed) this.#releasing ??= Promise.resolve(false)
     this.#releasing ??= this.#context.call(deleteIfRequest(this.#grant.name, this.token)).then(
       (outcome) => outcome === 'deleted',
       (error) => {

@@ -90,6 +90,31 @@ test('a wait ends by timeout, signal or close, and close releases the locks', as
   expect([...cluster.network.streams].filter(({ host }) => host.name === 'c')).toEqual([])
 })
 
+test('releasing a lost lock after close opens no connection', async () => {
+  const cluster = await started()
+  const program = new ProgramIo(cluster.world, cluster, 'c')
+  const client = await within(cluster, 5_000, connect('lb:5002', { io: program.io }))
+  const lock = await within(cluster, 1_000, client.lock('l'))
+  await within(cluster, 1_000, client.delete('l'))
+  await cluster.pass(500)
+  await within(cluster, 1_000, client.close())
+  expect(await within(cluster, 10_000, lock.release())).toBe(false)
+  expect(program.openTimers.size).toBe(0)
+  expect([...cluster.network.streams].filter(({ host }) => host.name === 'c')).toEqual([])
+})
+
+test('a lock is renewed while the memory is full', async () => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const lock = await within(cluster, 1_000, client.lock('l', { expiresInS: 2 }))
+  await within(cluster, 1_000, client.set('big', 'v'.repeat(30_000)))
+  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(20_000)
+  await cluster.pass(5_000)
+  const refused = within(cluster, 10_000, client.set('more', 'v'))
+  await expect(refused).rejects.toMatchObject({ code: 'noRoom' })
+  expect(lock.signal.aborted).toBe(false)
+})
+
 test('a held lock is not evicted, also after a restart and a migration', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 2)
   await cluster.settle()
