@@ -1,9 +1,10 @@
 /** Runs `client lock`, which holds a lock for as long as a command runs. */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import type { Client, Lock } from '../../src/client/api.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
+import { HAS_TERMINAL } from '../lib/signals.ts'
 import { EXIT } from './outcome.ts'
 
 export interface LockFlags {
@@ -17,7 +18,10 @@ const NOT_FOUND = 127
 const SIGNALED = 128
 /** A command gets this fraction of the lease to end, which is less than the lock has left. */
 const GRACE_SHARE = 0.1
-const RELAYED = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+/** These would end this program, and could leave the command running without the lock. */
+const RELAYED = ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGHUP', 'SIGUSR2'] as const
+/** A terminal sends these to the command too, and many programs skip their cleanup at a second. */
+const FROM_KEYBOARD = ['SIGINT', 'SIGQUIT']
 
 export const LOCK_HELP = `
 Waits for the lock, runs the command with the fencing token in $RAFTCACHED_LOCK_TOKEN, and
@@ -47,27 +51,38 @@ export async function runLock(
   const status = await runUnder(lock, command, 1_000 * GRACE_SHARE * expires)
   const wasLost = lock.signal.aborted
   // A lock that cannot be released expires.
-  await lock.release().catch((error: Error) => warn(error.message))
-  return wasLost ? EXIT.unknown : status
+  const wasHeld = await lock.release().catch((error: Error) => warn(error.message))
+  if (!wasLost && wasHeld === false) warn(`lock ${name} was lost while the command ran`)
+  return wasLost || wasHeld === false ? EXIT.unknown : status
 }
 
 function runUnder(lock: Lock, command: readonly string[], graceMs: number): Promise<number> {
   const [program = '', ...args] = command
   const env = { ...process.env, RAFTCACHED_LOCK_TOKEN: String(lock.token) }
-  const child = spawn(program, args, { stdio: 'inherit', env })
+  const cannotRun = ({ code }: NodeJS.ErrnoException) => {
+    warn(`cannot run ${program} (${code})`)
+    return code === 'ENOENT' ? NOT_FOUND : NOT_EXECUTABLE
+  }
+  let child: ChildProcess
+  try {
+    child = spawn(program, args, { stdio: 'inherit', env })
+  } catch (error) {
+    return Promise.resolve(cannotRun(error as Error)) // Node emits only some errors as events
+  }
   const stop = () => {
     warn(`${(lock.signal.reason as Error).message}; stopping ${program}`)
     child.kill('SIGTERM')
     setTimeout(() => child.kill('SIGKILL'), graceMs).unref()
   }
-  const relay = (signal: NodeJS.Signals) => void child.kill(signal)
+  const relay = (signal: NodeJS.Signals) => {
+    if (!(HAS_TERMINAL && FROM_KEYBOARD.includes(signal))) child.kill(signal)
+  }
   lock.signal.addEventListener('abort', stop)
   for (const signal of RELAYED) process.on(signal, relay)
   return new Promise<number>((resolve) => {
-    child.on('error', ({ code }: NodeJS.ErrnoException) => {
-      if (child.pid !== undefined) return // a signal could not be sent; the command still runs
-      warn(`cannot run ${program} (${code})`)
-      resolve(code === 'ENOENT' ? NOT_FOUND : NOT_EXECUTABLE)
+    child.on('error', (error) => {
+      // Otherwise a signal could not be sent, and the command still runs.
+      if (child.pid === undefined) resolve(cannotRun(error))
     })
     child.on('exit', (code, signal) => {
       resolve(signal ? SIGNALED + constants.signals[signal] : (code ?? EXIT.unknown))

@@ -7,6 +7,7 @@ export type StopSignal = (typeof STOP_SIGNALS)[number]
 
 /** The standard streams that are terminals. Read at startup, because they may disappear. */
 const terminals = [0, 1, 2].filter((fd) => isatty(fd))
+export const HAS_TERMINAL = terminals.length > 0
 
 /**
  * Calls `stop` for each termination signal. SIGHUP counts only for a process started on a terminal.
@@ -14,7 +15,7 @@ const terminals = [0, 1, 2].filter((fd) => isatty(fd))
  */
 export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): void } {
   const listener = (signal: StopSignal) => {
-    if (signal !== 'SIGHUP' || terminals.length > 0) stop(signal)
+    if (signal !== 'SIGHUP' || HAS_TERMINAL) stop(signal)
   }
   for (const signal of STOP_SIGNALS) process.on(signal, listener)
   return {
