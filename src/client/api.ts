@@ -280,7 +280,7 @@ export interface Client {
   ttl(key: string, options?: CallOptions): Promise<number | null>
   /**
    * Yields each key with a prefix once, in no particular order. A key that is created or deleted
-   * meanwhile may be yielded or not. The servers scan all keys and send the matching items.
+   * meanwhile may be yielded or not. The servers scan all keys, whatever the prefix.
    */
   keys(options?: KeysOptions): AsyncIterableIterator<string>
   /**

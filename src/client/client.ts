@@ -259,7 +259,7 @@ class ShardsClient implements Client {
     // Plain JavaScript may pass the prefix itself; ignoring it would list all keys.
     const prefix = typeof options === 'string' ? options : (options.prefix ?? '')
     const timeoutMs = checkedTimeout('keys', options.timeoutMs, this.#timeoutMs)
-    const start = () => this.#watcher.watch(targetOf({ prefix }))
+    const start = () => this.#watcher.watch({ ...targetOf({ prefix }), isKeysOnly: true })
     yield* listKeys(start, this.#io.timers, timeoutMs, options.signal)
   }
 

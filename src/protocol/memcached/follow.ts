@@ -13,6 +13,8 @@ import { hashOf } from '../key-hash.ts'
 export interface WatchTarget {
   readonly key: string
   readonly isPrefix: boolean
+  /** For listing a prefix: all items are reported as empty, and expiry only once they are swept. */
+  readonly isKeysOnly?: boolean
 }
 
 export type FollowRequest = { readonly kind: 'follow'; readonly id: number } & (
@@ -83,8 +85,8 @@ export function rangeWords(ranges: readonly HashRange[]): string[] {
   return words
 }
 
-export function formatTarget({ key, isPrefix }: WatchTarget): string {
-  return `${isPrefix ? 'prefix' : 'key'}=${encodeKey(key)}`
+export function formatTarget({ key, isPrefix, isKeysOnly }: WatchTarget): string {
+  return `${isKeysOnly ? 'keys' : isPrefix ? 'prefix' : 'key'}=${encodeKey(key)}`
 }
 
 /** Parses `follow`, `follow-ack` or `unfollow`. @returns null if the line is malformed. */
@@ -96,10 +98,11 @@ export function parseFollow(words: readonly string[]): FollowRequest | null {
   if (verb === 'follow-ack') {
     return NUMBER.test(first) ? { ...head, action: 'ack', bytes: Number(first) } : null
   }
-  const isPrefix = first.startsWith('prefix=')
+  const isKeysOnly = first.startsWith('keys=')
+  const isPrefix = isKeysOnly || first.startsWith('prefix=')
   const key = decodeKey(first.slice(first.indexOf('=') + 1))
   const isTarget = isPrefix || (first.startsWith('key=') && key !== '')
   if (!isTarget || key.length > KEY_BYTES_MAX) return null
   const ranges = second === undefined ? [ALL_HASHES] : parseRanges(second)
-  return ranges && { ...head, action: 'start', target: { key, isPrefix }, ranges }
+  return ranges && { ...head, action: 'start', target: { key, isPrefix, isKeysOnly }, ranges }
 }

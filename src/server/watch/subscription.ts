@@ -53,6 +53,14 @@ export interface Cursor {
 
 type Ranges = readonly HashRange[]
 
+const EMPTY_ITEM: Item = {
+  value: Buffer.alloc(0),
+  flags: 0,
+  casUnique: 0,
+  expiresAtMs: 0,
+  marks: 0,
+}
+
 export class Subscription {
   readonly id: number
   readonly topic: Topic<Subscription>
@@ -194,7 +202,8 @@ export class Subscription {
   }
 
   /** @returns false, with no effect, if the client has to catch up first. */
-  #sendState(key: string, item: Item | undefined, items: WatchedItems): boolean {
+  #sendState(key: string, stored: Item | undefined, items: WatchedItems): boolean {
+    const item = stored && this.topic.isKeysOnly ? EMPTY_ITEM : stored
     if (!this.#hasRoom(changeBytes(key, item?.value.length))) return false
     this.#send(key, item, items)
     return true

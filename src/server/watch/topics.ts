@@ -4,22 +4,24 @@
  * length, and is never turned into a string.
  */
 import { hashOf, hashOfBytes } from '../../protocol/key-hash.ts'
-import type { WatchTarget } from '../../protocol/memcached/follow.ts'
+import { formatTarget, type WatchTarget } from '../../protocol/memcached/follow.ts'
 import type { ItemKey } from '../keystore/item-key.ts'
 
 /** A watched key or prefix, shared by all of its subscriptions. */
 export class Topic<S> implements WatchTarget {
   readonly key: string
   readonly isPrefix: boolean
+  readonly isKeysOnly: boolean
   readonly subscriptions = new Set<S>()
   /** The expiry times of the items that were sent. Expiry changes no item, so no write reports it. */
   readonly #expiries = new Map<string, number>()
   /** A lower bound of those times. */
   #nextExpiryMs = Number.POSITIVE_INFINITY
 
-  constructor({ key, isPrefix }: WatchTarget) {
+  constructor({ key, isPrefix, isKeysOnly = false }: WatchTarget) {
     this.key = key
     this.isPrefix = isPrefix
+    this.isKeysOnly = isKeysOnly
   }
 
   matches(key: string): boolean {
@@ -67,9 +69,7 @@ export class Topics<S> implements Iterable<Topic<S>> {
   open(target: WatchTarget): Topic<S> {
     const hash = hashOf(target.key) | 0
     const bucket = this.#byHash.get(hash) ?? []
-    const known = bucket.find(({ key, isPrefix }) => {
-      return key === target.key && isPrefix === target.isPrefix
-    })
+    const known = bucket.find((each) => formatTarget(each) === formatTarget(target))
     if (known) return known
     const topic = new Topic<S>(target)
     this.#byHash.set(hash, [...bucket, topic])

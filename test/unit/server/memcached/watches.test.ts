@@ -113,6 +113,14 @@ test('a watch that waits for memory is not reported as current', () => {
   expect([exchange('', 1_000).length, heartbeats.count]).toEqual([3, count + 1])
 })
 
+test('a watch of keys alone sends no values, and tracks no expiry times', () => {
+  const { exchange, set } = setUp({ expiringKeys: 0 })
+  set('k', 'v'.repeat(300_000), 60)
+  const scan = [`RESET 1 ${ALL}`, 'VALUE k 0 0 0', 'PUT 1 0', 'SYNCED 1']
+  expect([exchange('follow 1 keys=k'), exchange('', 250)]).toEqual([scan, []])
+  expect(exchange('follow 2 prefix=k')).toContain('VALUE k 0 300000 1')
+})
+
 test('the numbers of watches and of expiring keys are limited', () => {
   const { exchange, set } = setUp({ subscriptions: 2, prefixSubscriptions: 1, expiringKeys: 1 })
   const busy = (id: number) => [expect.stringMatching(`^FAILED ${id} busy`)]
