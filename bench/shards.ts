@@ -72,7 +72,7 @@ async function measure(copies: number): Promise<Result> {
     programs.start('store', process.execPath, (data) => [
       ...[commandPath('store'), 'up', '-n', SERVERS, '-k', copies, '--data', data],
       ...['--cport', cport, '--sport', cport + SERVERS, '--hport', 0, '--lbhport', 0],
-      ...['--lbcport', balancer.port, '--lbsport', balancer.port + 1],
+      ...['--lbcport', balancer.port, '--lbsport', balancer.port + 1, '--proxy', 0],
     ])
     const status = await programs.ready(`${SERVERS} servers with ${copies} copies`, async () => {
       const status = await fetchStatus(io, [balancer])

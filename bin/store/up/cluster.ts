@@ -13,7 +13,6 @@ import { isatty } from 'node:tty'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
-import { isFreePort } from '../../../src/io/http.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { PROXY_PORT } from '../../../src/proxy/defaults.ts'
@@ -26,7 +25,7 @@ import { proxyArguments } from '../../lib/proxy-process.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { describeStatus } from '../../lib/status-screen.ts'
 import type { UpOptions } from './options.ts'
-import { pagePortOf } from './page-address.ts'
+import { mayOfferProxy, pagePortOf } from './page-address.ts'
 import { layoutOf, votersMaxOf } from './shard-plan.ts'
 import { type MemberOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
@@ -51,8 +50,7 @@ const POLL_MS = 1_000
 export { MEMBER_NODE_FLAGS } from '../../lib/fork-member.ts'
 
 export async function up(plain: Io, command: string, flags: UpOptions): Promise<void> {
-  const isOffered =
-    flags.proxy === undefined && (await isFreePort({ host: flags.cip, port: PROXY_PORT }))
+  const isOffered = flags.proxy === undefined && (await mayOfferProxy(flags))
   const options = isOffered ? { ...flags, proxy: PROXY_PORT } : flags
   layoutOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)

@@ -1,7 +1,8 @@
-/** Determines the port of the web page of `store up`. */
+/** Determines the ports of `store up` that it uses only if they are free: page and proxy. */
 
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
+import { PROXY_PORT } from '../../../src/proxy/defaults.ts'
 import type { UpOptions } from './options.ts'
 
 /**
@@ -17,4 +18,19 @@ export async function pagePortOf(
     if (port !== 0 && (await isFreePort({ host, port }))) return port
   }
   return null
+}
+
+type Ports = Pick<
+  UpOptions,
+  'cip' | 'servers' | 'cport' | 'sport' | 'hport' | 'lbcport' | 'lbhport'
+>
+
+/** Whether the proxy's default port is free, and the proxy would take no port from a member. */
+export async function mayOfferProxy(options: Ports): Promise<boolean> {
+  const { cip: host, servers, cport, sport, hport = cport + PORT_STEP, lbcport, lbhport } = options
+  const isOwn = (port: number) =>
+    [lbcport, lbhport].includes(port) ||
+    [cport, sport, hport].some((first) => port >= first && port < first + servers)
+  if (isOwn(PROXY_PORT) || isOwn(PROXY_PORT + PORT_STEP)) return false
+  return isFreePort({ host, port: PROXY_PORT })
 }
