@@ -156,7 +156,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
 
   onDrain(): void {
     this.countMemory()
-    this.#relay?.resume()
+    this.#resumeRelay()
     this.#pipeline?.advance()
     this.#takeRequests()
   }
@@ -166,6 +166,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     this.#replies.isClosed = true
     this.#cancelWait?.()
     this.#endRelay()
+    if (this.#pipeline) this.#pipeline.isAbandoned = true
     this.#pipeline?.advance()
     this.#finishIfDone()
   }
@@ -213,7 +214,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     if (isIdle || this.budget.isStalled(nowMs, this.#activeMs, isSending)) return this.destroy()
     if (this.budget.isAnyCounted) this.countMemory()
     this.budget.check()
-    this.#relay?.resume()
+    this.#resumeRelay()
   }
 
   drain(): Promise<void> {
@@ -457,7 +458,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       onData: (chunk) => {
         if (packet) text += chunk.toString('latin1')
         else replies.writePart([chunk])
-        return replies.hasRoom() && this.budget.hasRoomForReply(0)
+        return this.#mayRelay()
       },
       onEnd: (failure, isAnyRelayed) => {
         this.#endRelay()
@@ -470,6 +471,14 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         replies.fill(slot, isDenied ? encoder.failure({ packet }, error) : rest)
       },
     })
+  }
+
+  #mayRelay(): boolean {
+    return this.#replies.hasRoom() && this.budget.hasRoomForReply(0)
+  }
+
+  #resumeRelay(): void {
+    if (this.#relay && this.#mayRelay()) this.#relay.resume()
   }
 
   #endRelay(): void {

@@ -55,11 +55,13 @@ const WINDOW = { initial: 256, max: 1_024 } as const
 const NOT_STORED = 'SERVER_ERROR not stored'
 const UNKNOWN = 'SERVER_ERROR outcome unknown'
 const NOT_READ = 'SERVER_ERROR no leader confirmed the read'
-const NO_MEMORY_FOR_VALUE = 'SERVER_ERROR out of memory writing get response'
+const NO_MEMORY_FOR_VALUE = `${UNKNOWN}: the proxy has no memory for the value: read it again`
 
 export class Pipeline implements OperationOwner {
   /** Whether the context is checking it. */
   isWatched = false
+  /** Whether the client is gone. Then only requests that change something are still sent. */
+  isAbandoned = false
   readonly #context: PipelineContext
   readonly #pool: Pool
   readonly #owner: PipelineOwner
@@ -172,7 +174,8 @@ export class Pipeline implements OperationOwner {
     const isBusy = this.#weight > 0
     if (isBusy && (isWrite !== this.#isWriting || this.#isExclusive)) return false
     if (isBusy && (mapVersion !== this.#mapVersion || this.#weight >= this.#window)) return false
-    if (operation.isObsolete) return this.#settle(operation, 'END')
+    const isUseless = this.isAbandoned && !isWrite && !operation.mayChange
+    if (isUseless || operation.isObsolete) return this.#settle(operation, 'END')
     if ((!isWrite || operation.isLoggedRead) && !this.#owner.wantsValues()) return false
     const neededBytes = operation.isDropped && !isWrite ? operation.dataBytes : 0
     if (neededBytes > 0 && !this.#mayHold(operation, neededBytes)) return false
@@ -250,7 +253,7 @@ export class Pipeline implements OperationOwner {
 
   onFragment(operation: Operation, fragment: Fragment): void {
     operation.dataBytes += fragment.length
-    if (operation.isDropped) return
+    if (operation.isDropped || this.isAbandoned) return
     const { dataBytes, heldBytes } = operation
     if (dataBytes > heldBytes && !this.#mayHold(operation, dataBytes)) {
       operation.isDropped = true
@@ -261,6 +264,7 @@ export class Pipeline implements OperationOwner {
   }
 
   #mayHold(operation: Operation, bytes: number): boolean {
+    if (operation.isWrite && !operation.isLoggedRead) return true // its data is only a number
     const isNext = operation === this.#first && operation.weight === 1
     const total = this.#heldBytes - operation.heldBytes + bytes
     return this.#owner.mayHold(total, isNext, operation.isWrite)

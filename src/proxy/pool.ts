@@ -4,11 +4,13 @@ import { type Login, LoginError, withLogin } from '../client/login.ts'
 import { ownerOfHash } from '../client/placing.ts'
 import { type Io, TLS_WANTED } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import type { ShardStatus } from '../protocol/cluster/status.ts'
 import { IDS_PER_SHARD } from '../protocol/commands/session-lines.ts'
 import { Route, type RouteOwner } from './route.ts'
 
 export interface PoolOwner {
   readonly directory: Directory
+  readonly shards: readonly Pick<ShardStatus, 'ranges'>[]
   refreshSoon(position: ShardPosition): void
   onReplies(): void
   /** A server refused the pool's login. The pool is closed. */
@@ -45,9 +47,9 @@ export class Pool implements RouteOwner {
     return [...this.#routes.values()].reduce((sum, { linkCount }) => sum + linkCount, 0)
   }
 
-  /** The shard that owns a hash according to the directory. Requests without a key go to shard 0. */
+  /** The shard that owns a hash. Requests without a key go to shard 0. */
   shardOf(hash: number | null): number {
-    const { shards } = this.#owner.directory
+    const { shards } = this.#owner
     return hash === null || shards.length < 2 ? 0 : ownerOfHash(hash, shards)
   }
 

@@ -22,7 +22,7 @@ const LF = 10
 const SPACE = 32
 const ZERO = 48
 const NINE = 57
-const [A, D, E, L, V] = Buffer.from('ADELV')
+const [A, D, E, L, S, V] = Buffer.from('ADELSV')
 
 export class ReplyFramer {
   readonly #handler: ReplyHandler
@@ -94,7 +94,7 @@ export class ReplyFramer {
 function lineOf(bytes: Buffer, start: number, end: number): string {
   if (bytes[end - 1] === D) {
     if (end - start === 3 && bytes[start] === E) return 'END'
-    if (end - start === 6 && bytes[end - 2] === E) return 'STORED'
+    if (end - start === 6 && bytes[start] === S) return 'STORED'
   }
   return bytes.toString('latin1', start, end)
 }

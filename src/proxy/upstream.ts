@@ -44,6 +44,8 @@ export class Upstream implements PipelineContext, PoolOwner {
   readonly requestTimeoutMs: number
   readonly metrics = new ProxyMetrics()
   readonly directory: Directory
+  /** Changes only together with `mapVersion`, unlike the directory's, which follows every reply. */
+  shards: PoolOwner['shards'] = []
   mapVersion = 0
   /** Whether the servers require a login; null until the first probe has ended. */
   needsAuth: boolean | null = null
@@ -67,7 +69,6 @@ export class Upstream implements PipelineContext, PoolOwner {
   #refreshAtMs = 0
   #refreshFailureCount = 0
   #refreshError: string | null = null
-  #map = '[]'
   #isClosed = false
 
   constructor({ io, logger, balancers, servers, requestTimeoutMs }: UpstreamOptions) {
@@ -165,9 +166,11 @@ export class Upstream implements PipelineContext, PoolOwner {
     this.#refreshFromMs = nowMs + pauseMs
     this.#refreshAtMs = hasLeader ? nowMs + REFRESH_INTERVAL_MS : this.#refreshFromMs
     this.#alarm.schedule(this.#refreshAtMs, nowMs)
-    const map = JSON.stringify(directory.shards.map(({ ranges }) => ranges))
-    if (map !== this.#map) this.mapVersion++
-    this.#map = map
+    const [before, after] = [this.shards, directory.shards].map((shards) =>
+      JSON.stringify(shards.map(({ ranges }) => ranges)),
+    )
+    if (before !== after) this.mapVersion++
+    this.shards = directory.shards
     for (const pool of [...this.#pools.values()]) pool.followDirectory()
   }
 

@@ -2,12 +2,16 @@
 import { expect, test } from 'vitest'
 import type { Stream } from '../../../src/io/io.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
+import { Operation } from '../../../src/proxy/operation.ts'
+import { Pipeline } from '../../../src/proxy/pipeline.ts'
 import type { ProxyOptions } from '../../../src/proxy/proxy.ts'
+import { asLoggedRead } from '../../../src/proxy/text-operations.ts'
+import { Upstream } from '../../../src/proxy/upstream.ts'
 import { accountsOf, usersOf } from '../../support/auth/users.ts'
 import { longTest } from '../../support/long.ts'
 import { longWord, replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
 import { chosenSeeds, within } from '../calls/in-sim.ts'
-import { CLIENT_PORT, type Process, type ServerProcess } from '../cluster.ts'
+import { BALANCER_CLIENT_PORT, CLIENT_PORT, type Process, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { ProxyProcess } from './process.ts'
@@ -58,6 +62,16 @@ async function start(
   return { cluster, process, connect: (to: Process = process) => new Client(cluster, to) }
 }
 
+/** The half of a proxy that talks to the cluster. @param hosts Its load balancers. */
+function upstreamOf({ world, network }: SmallCluster, ...hosts: string[]): Upstream {
+  const io = new Host(world, network, 'upstream').boot()
+  const logger = { debug() {}, info() {}, warn() {}, error() {} }
+  const balancers = hosts.map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
+  const upstream = new Upstream({ io, logger, balancers, servers: [], requestTimeoutMs: 5_000 })
+  upstream.start()
+  return upstream
+}
+
 const set = (key: string, value: string) => `set ${key} 0 0 ${value.length}\r\n${value}\r\n`
 const MANY_KEYS = Array.from({ length: 3_000 }, (_, at) => `key-${at % 40}`)
 const LONG_VALUE = 'VALUE a 0 1\r\nEND\r\n'.repeat(5_000)
@@ -73,6 +87,7 @@ const TEXT = [
   'ms m 2 q T100 Pproxy\r\nhi\r\nms m 2 ME k O1\r\nho\r\nmg m v f s\r\nmg none v q\r\nmg none k\r\n',
   'md m I q\r\nmg m v\r\nmg m v\r\nmg new N30 v\r\nmg new N30 v\r\nmg m T0 t\r\nmd none q\r\n',
   'ma count N0 J5 v\r\nma count q v\r\nma count MD D2 v\r\nms YSBi 1 b k\r\nx\r\nmg YSBi b k v\r\n',
+  'ms ED 1 k\r\nx\r\nms ED 1 ME k\r\ny\r\nmg none OED\r\n', // as long as STORED, and with its ending
   'me none\r\nbogus\r\nget\r\nset a\r\nversion\r\nverbosity 1 noreply\r\nverbosity 1\r\nmn\r\n',
   'stats sizes\r\nstats bogus\r\nlru_crawler mgdump all\r\nshutdown\r\nquit\r\n',
 ].join('')
@@ -203,6 +218,74 @@ test('a stopping proxy answers the requests in flight, even across a failover', 
   await within(cluster, 1_000, Promise.resolve(stopped))
   await cluster.pass(10)
   expect(process.proxy?.upstreamCount).toBe(0)
+})
+
+test('a relayed reply waits for a client that does not read', async () => {
+  const { cluster, process, connect } = await start(1)
+  const client = connect()
+  for (const key of 'abcd') await client.ask(set(key, 'x'.repeat(900_000)))
+  client.stream.pause()
+  client.stream.write('backup\r\n')
+  await cluster.pass(3_000)
+  const { bytesWritten } = process.proxy?.metrics.stats ?? {}
+  expect(bytesWritten).toBeGreaterThan(1_000_000)
+  await cluster.pass(5_000)
+  expect(process.proxy?.metrics.stats.bytesWritten).toBe(bytesWritten)
+  client.stream.resume()
+  expect((await client.ask('mn\r\n', 'MN\r\n')).length).toBeGreaterThan(3_600_000)
+})
+
+test('the writes of a client that has disconnected are applied, and its reads skipped', async () => {
+  const { cluster, connect } = await start(1)
+  const [gone, other] = [connect(), connect()]
+  expect(await other.ask(set('n', '0'))).toBe('STORED\r\n')
+  cluster.leader?.kill(60_000)
+  gone.stream.write('incr n 1\r\nget n\r\n'.repeat(50))
+  await cluster.pass(10)
+  gone.stream.destroy()
+  await cluster.pass(6_000)
+  expect(await other.ask('incr n 0\r\n')).toBe('50\r\n')
+  const [, gets] = /cmd_get (\d+)/.exec(await other.ask('stats\r\n', 'END\r\n')) ?? []
+  expect(Number(gets)).toBeLessThan(10)
+})
+
+test('a write that was applied is not reported as refused when reply memory is full', async () => {
+  const { cluster, connect } = await start(1)
+  expect(await connect().ask(set('n', '1'))).toBe('STORED\r\n')
+  const upstream = upstreamOf(cluster, 'lb')
+  const replies: string[] = []
+  const pipeline = new Pipeline(upstream, upstream.poolOf(null), {
+    onSettled: ({ data }, line) => void replies.push(`${line}/${data}`),
+    wantsValues: () => true,
+    mayHold: () => false,
+    onHeld: () => {},
+  })
+  const nowMs = upstream.io.clock.monotonicMs()
+  pipeline.add(new Operation('ma n v\r\n', 0, true), nowMs)
+  pipeline.add(asLoggedRead(new Operation('gat 100 n\r\n', 0, false)), nowMs)
+  await cluster.pass(2_000)
+  expect(replies).toEqual(['VA 1/2\r\n', expect.stringMatching(/^SERVER_ERROR outcome unknown/)])
+})
+
+test('keys are not routed differently without a new map version', async () => {
+  const { cluster, connect } = await start(2)
+  const status = await connect().ask('status\r\n', 'end\r\n')
+  const leaderless = status.replaceAll(/"leader":"[^"]*"/g, '"leader":null')
+  // One load balancer knows no leader, so the query goes on to one that does not answer.
+  for (const [host, reply] of Object.entries({ leaderless, silent: '' })) {
+    const { network } = new Host(cluster.world, cluster.network, host).boot()
+    void network.listen({ host, port: BALANCER_CLIENT_PORT }, (stream) => {
+      stream.handle({ onData: () => void (reply && stream.write(reply)), onEnd() {}, onClose() {} })
+    })
+  }
+  const upstream = upstreamOf(cluster, 'leaderless', 'silent')
+  const states = new Set<string>()
+  for (let step = 0; step < 20; step++) {
+    const shard = upstream.poolOf(null).shardOf(0xffff_fff0)
+    states.add(`version ${upstream.mapVersion}: shard ${shard}`)
+    await cluster.pass(100)
+  }
+  expect([...states]).toEqual(['version 0: shard 0', 'version 1: shard 1'])
 })
 
 longTest('clients see no error while the number of shards changes', async () => {
