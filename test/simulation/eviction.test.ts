@@ -171,6 +171,14 @@ test.each([
   expect(await hits(cluster, server, sessions)).toBe(sessions.length)
 })
 
+test('an idle server evicts down to a much lower limit without waiting for heartbeats', async () => {
+  const { cluster, server, restart } = await startStandalone(20 * LIMIT, true)
+  await store(cluster, server, keys('page', 15 * CAPACITY), { depth: 500 })
+  await restart(LIMIT, {})
+  await cluster.pass(STANDALONE_TIMING.heartbeatMs + 200)
+  expect(server.replica?.machine.items.bytes).toBeLessThanOrEqual(LIMIT)
+})
+
 test('a large, full store searches for expired items in bounded steps', async () => {
   const { cluster, server } = await startStandalone(Number.POSITIVE_INFINITY, false)
   const { machine, raft, proposer } = server.replica as Replica

@@ -442,7 +442,6 @@ export class Replica {
       const tickMs = this.#nowMs
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
-      if (this.machine.items.evictable) this.#maintainEviction(tickMs)
       const nowMs = this.#nowMs
       this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)
@@ -478,6 +477,8 @@ export class Replica {
         if (!this.#reads.isIdle) this.metrics.at(this.#nowMs)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
+      // After applying, so that one step of evictions leads to the next on an idle server.
+      if (this.machine.items.evictable) this.#maintainEviction(nowMs)
       if (!mayWait) this.#forwarder.sendForwards()
       this.#forwardServer.sendResults()
       this.#leaderReads.send(nowMs)
