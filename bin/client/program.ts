@@ -71,8 +71,12 @@ Examples:
       run(flags, async () => {
         const [unknown] = command.args
         if (unknown !== undefined) {
-          const hint = 'put flags after the command; see client --help'
-          throw new UsageError(`no such command: ${unknown}; ${hint}`)
+          const isCommand = command.parent?.commands.some((each) => each.name() === unknown)
+          throw new UsageError(
+            isCommand
+              ? `put flags after the command, as in: client ${unknown} --server HOST:PORT`
+              : `no such command: ${unknown}; see client --help`,
+          )
         }
         const isJson = flags.json === true
         const single = commandOf(flags)

@@ -5,7 +5,7 @@
  * detects a truncated stream just as it detects a truncated file.
  */
 import { createReadStream, fstatSync, fsyncSync, writeFileSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { asError, type Disk, type DiskFile } from '../../src/io/io.ts'
 import { cantWrite } from '../client/outcome.ts'
@@ -78,8 +78,15 @@ export function inputDisk(
 }
 
 /** Calls `use` with a path that can be read repeatedly: for PIPE, a copy of standard input. */
-export function withBackupFile<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
-  if (path !== PIPE) return use(path)
+export async function withBackupFile<T>(
+  path: string,
+  use: (path: string) => Promise<T>,
+): Promise<T> {
+  if (path !== PIPE) {
+    const isDirectory = (await stat(path).catch(() => null))?.isDirectory()
+    if (isDirectory) throw new Error(`${path} is a directory: name one backup file`)
+    return use(path)
+  }
   return withTemporaryDirectory('restore', async (directory) => {
     const copy = join(directory, 'backup')
     await writeFile(copy, inputChunks()).catch((error) => {

@@ -83,7 +83,7 @@ function printLog(directory: string, flags: LogFlags): Promise<void> {
     if (log.beginning) {
       const { index } = log.beginning.base
       process.stderr.write(
-        `store log: entries up to ${index} are not in the log; run store verify for details\n`,
+        `store log: the log starts at entry ${index + 1}; for earlier writes, print the snapshot with store keystore\n`,
       )
     }
     if (flags.follow) await followLog(disk, logDirectory, log, out, flags)

@@ -196,7 +196,8 @@ const DEFINITIONS = {
   backupOverdue: {
     ...WARNING,
     summary: 'A scheduled backup is overdue',
-    advice: 'Check that store backup --every is running, and read its log.',
+    advice:
+      'Check that store backup --every is running, and read its log. To retire the schedule, take one backup without --every.',
   },
   certificateExpiring: { ...WARNING, summary: 'A TLS certificate expires soon', advice: RENEW },
   balancerUnreachable: {

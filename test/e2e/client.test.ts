@@ -308,6 +308,10 @@ describe('the exit status', () => {
     ]) {
       expect([args, (await client(args)).code]).toEqual([args, 2])
     }
+    expect(await client(['--timeout', '900', 'get', 'k'])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('client: put flags after the command'),
+    })
   })
 
   test('is 3 if the request definitely failed', async () => {

@@ -1,7 +1,8 @@
 /** A backup that is read from a stream, whose length is not known. */
+import { tmpdir } from 'node:os'
 import { gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { INPUT_NAME, inputDisk } from '../../../../bin/lib/backup-pipe.ts'
+import { INPUT_NAME, inputDisk, withBackupFile } from '../../../../bin/lib/backup-pipe.ts'
 import {
   KeystoreCorruptError,
   readKeystore,
@@ -55,4 +56,8 @@ test('an impossible length is rejected without reading that much', async () => {
 
 test('a compressed backup is named as such', async () => {
   await expect(keysIn(gzipSync(FILE))).rejects.toThrow('pipe it through gzip -d first')
+})
+
+test('a directory, such as that of --to, is not taken for a backup', async () => {
+  await expect(withBackupFile(tmpdir(), async () => {})).rejects.toThrow('name one backup file')
 })
