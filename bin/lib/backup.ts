@@ -89,10 +89,8 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
     await disk.rename(isOnly ? only.path : joined, path).catch(cantWrite(path))
     await disk.syncDirectory(directory).catch(cantWrite(path))
     return backup
-  } catch (error) {
-    await removeAll()
-    throw error
   } finally {
+    await removeAll()
     removal.cancel()
   }
 }

@@ -32,11 +32,12 @@ function reply(file: Buffer): string {
 }
 
 /** A load balancer that says this, and who takes a backup by it. */
-async function play(said: ClusterStatus) {
+async function play(said: ClusterStatus, later = said) {
   const cluster = new FakeCluster()
   const disk = new MemoryDisk()
   await disk.makeDirectory('backups')
-  cluster.node(LB.port, () => `${JSON.stringify(said)}\r\nend\r\n`)
+  const answers = [said]
+  cluster.node(LB.port, () => `${JSON.stringify(answers.shift() ?? later)}\r\nend\r\n`)
   const io = { ...cluster.io, disk }
   const take = (): Promise<Backup> =>
     cluster.run(takeBackup({ io, servers: io, whom: 'load balancer', asked: [LB] }, PATH))
@@ -148,6 +149,18 @@ describe('with several shards', () => {
       /^shard 1: server 10.0.0.1:7004: the received snapshot is from cluster c1, not c1-1; server 10.0.0.1:7003: the received snapshot is corrupt: /,
     )
     expect(await disk.list('backups')).toEqual([])
+  })
+
+  test('if a shard ends during the backup, the remaining one supplies all keys', async () => {
+    const joined = members.map((each) => ({ ...each, cluster: 'c1' }))
+    const { server, take, disk } = await play(
+      status({ members, shards }),
+      status({ members: joined }),
+    )
+    for (const at of [1, 2, 3, 4]) server(at, await fileOf('c1', { index: 0, count: 1 }))
+    const { parts } = await take()
+    expect(parts.map(({ header }) => header.clusterId)).toEqual(['c1'])
+    expect(await disk.list('backups')).toEqual(['monday'])
   })
 
   test('if one shard fails while another is in progress, only the failed one is named', async () => {
