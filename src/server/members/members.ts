@@ -163,10 +163,6 @@ export class Members {
     return this.#healthOf(id).isLive
   }
 
-  get liveCount(): number {
-    return this.#raft.config.members.filter(({ id }) => this.isLive(id)).length
-  }
-
   /** Members whose process runs, although it may be too busy loading data to answer the leader. */
   get runningCount(): number {
     const registered = this.#registeredNow().filter(({ silentMs }) => silentMs < SILENT_MS)

@@ -5,12 +5,9 @@
 import type { Address, Timer } from '../../io/io.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
 import { bootstrapState, type Plan, type ShardState } from '../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { MEMBERS_MAX } from '../members/membership.ts'
 import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
-import { WHY_OLDER } from '../peers/refusals.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { CrossShardRouter } from '../replica/replica.ts'
 import type { Waiter } from '../requests/writes.ts'
@@ -60,7 +57,7 @@ export class ShardRouter implements CrossShardRouter {
   readonly #readsForOthers: ReadsForOthers
   readonly #destinations: Destinations
   readonly #migrator: Migrator
-  readonly #rebalancer: Rebalancer
+  readonly rebalancer: Rebalancer
   readonly #retirement = new Retirement()
   #plan: Plan | null = null
   /** This group's status in the plan. Without a plan, all groups are the original ones. */
@@ -94,7 +91,7 @@ export class ShardRouter implements CrossShardRouter {
     const { group } = options
     this.#migrator = new Migrator({
       ...{ io, self: self.id, replica, group, send, flush },
-      isReadyForKeys: (to) => this.#rebalancer.isReadyForKeys(to),
+      isReadyForKeys: (to) => this.rebalancer.isReadyForKeys(to),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
       ended: () => this.#ended,
@@ -103,7 +100,7 @@ export class ShardRouter implements CrossShardRouter {
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
       },
     })
-    this.#rebalancer = new Rebalancer({
+    this.rebalancer = new Rebalancer({
       ...{ clock: io.clock, self: self.id, replica, send, flush, own: place.index },
       gossip: this.gossip,
       plan: () => this.#plan,
@@ -130,7 +127,6 @@ export class ShardRouter implements CrossShardRouter {
       ...routing,
       gossip: this.gossip,
       states: () => this.states,
-      hasOlder: () => this.#hasOlder,
       onPolled: () => this.#retry(),
     })
     const view = (shard: number) => destinations.viewOf(shard)
@@ -169,16 +165,9 @@ export class ShardRouter implements CrossShardRouter {
   }
 
   #poll(): void {
-    if (this.#hasOlder) return
     // First, because a busy migration would take every chance to change the configuration.
-    this.#rebalancer.poll()
+    this.rebalancer.poll()
     this.#migrator.poll()
-  }
-
-  /** Whether some members of this shard may still run the earlier version that bootstrapped it. */
-  get #hasOlder(): boolean {
-    const { config } = this.#options.replica.raft
-    return config.shard !== undefined && configProtocol(config) < SINCE.shards
   }
 
   /** Each shard's own report of its hash ranges; null if unknown. */
@@ -234,12 +223,7 @@ export class ShardRouter implements CrossShardRouter {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
     if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
-    if (this.#hasOlder) return { isDone: false, isRefused: true, why: WHY_OLDER }
-    return this.#rebalancer.reassign(server, shard)
-  }
-
-  get rebalancer(): Rebalancer {
-    return this.#rebalancer
+    return this.rebalancer.reassign(server, shard)
   }
 
   get isAnyWaiting(): boolean {

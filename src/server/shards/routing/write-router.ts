@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/commands/session-lines.ts'
 import { hashOfBytes } from '../../../protocol/key-hash.ts'
 import type { WriteOutcome } from '../../peers/peer-messages.ts'
-import { WHY_OLDER, whyNotOpen } from '../../peers/refusals.ts'
+import { whyNotOpen } from '../../peers/refusals.ts'
 import { type ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
 import { newestPlan } from '../migration/planner.ts'
 import type { Gossip } from '../topology/gossip.ts'
@@ -22,8 +22,6 @@ import { HeldWrites } from './held-writes.ts'
 interface WriteRouterOptions extends RouterOptions {
   readonly gossip: Gossip
   readonly states: () => readonly (ShardState | null)[]
-  /** Whether some members of this shard may run a version that cannot flush all shards. */
-  readonly hasOlder: () => boolean
   readonly onPolled: () => void
 }
 
@@ -200,7 +198,6 @@ export class WriteRouter {
 
   #flushAll(command: Buffer, waiter: Waiter, deadlineMs: number): void {
     const { client } = waiter
-    if (this.#options.hasOlder()) return waiter.done({ kind: 'notStored', why: WHY_OLDER })
     const done = (outcome: WriteOutcome) => {
       client.isFlushing = false
       waiter.done(outcome)
