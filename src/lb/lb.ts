@@ -34,6 +34,7 @@ import {
   decodeToBalancer,
   digestOf,
   encodeDatagram,
+  expandAck,
   type Report,
   SERVERS_MAX,
   type ToBalancer,
@@ -174,9 +175,13 @@ export class Balancer {
     const { server } = this.#options
     await this.#clients.listen()
     this.#socket = await this.transport.bindDatagrams(server, (bytes, from) => {
-      const message = decodeToBalancer(bytes)
+      const decoded = decodeToBalancer(bytes)
+      if (!decoded) return this.transport.dropped.add('foreign', from)
+      const message =
+        decoded.type === 'lbAck'
+          ? expandAck(decoded, this.#shards.reportOf(decoded.server.id))
+          : decoded
       if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from), message, from)
-      else this.transport.dropped.add('foreign', from)
     })
     this.#arm()
   }

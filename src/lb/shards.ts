@@ -264,7 +264,7 @@ export class ShardCoordinators {
     if (record && !hasMembers) servers.push({ id: '', zone: '' })
     const leader = coordinator.leader(nowMs)
     // A shard that is being retired cannot migrate its keys with only one server.
-    const isRetiring = shard >= (this.#plan?.wanted ?? this.count)
+    const isRetiring = !this.#plan?.isHeld && shard >= (this.#plan?.wanted ?? this.count)
     if (isRetiring) return { servers, sizeMax: leader && !leader.isSingle ? 2 : 0 }
     const exists = record?.formedBy === null && this.#plan?.groups[shard] !== null
     const isDown =
@@ -329,6 +329,11 @@ export class ShardCoordinators {
       this.#plan !== null ||
       coordinators.every((each) => each.bootstrap.chooseBootstrapper(nowMs) !== null)
     return coordinators.flatMap((coordinator) => coordinator.tick(nowMs, mayForm))
+  }
+
+  /** The last report of a server. */
+  reportOf(id: string): Report | undefined {
+    return this.#coordinators.flatMap(({ registry }) => registry.get(id) ?? [])[0]?.report
   }
 
   /** The last report that came from an address. */

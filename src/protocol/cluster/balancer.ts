@@ -10,7 +10,7 @@
  *                  <-   registered        the cluster ID and the known servers
  *                  <-   form              bootstrap the cluster
  *                  <-   lbHeartbeat       sent to the leader
- *     lbHeartbeatResp ->
+ *     lbHeartbeatResp ->                  or the shorter lbAck, if both are of this version
  *                  <-   status            sent when the leader is unresponsive
  *     statusResp   ->
  *                  <-   campaign          start an election
@@ -132,6 +132,23 @@ export function withDetails(report: Report, before: Report): Report {
   return { ...report, ...details, ...(!hasLedSince && { members: undefined }) }
 }
 
+/** A leader's answer to a heartbeat: the fields of its report that change between registrations. */
+export interface Ack {
+  readonly type: 'lbAck'
+  readonly server: Partial<Report> & Pick<Report, 'id'>
+}
+
+export function ackOf(report: Report): Ack {
+  const fields = Object.keys(ACK).map((name) => [name, report[name as keyof Report]])
+  return { type: 'lbAck', server: Object.fromEntries(fields) }
+}
+
+/** Completes an `Ack` from the last report; null if that came from another process. */
+export function expandAck({ server }: Ack, known: Report | undefined): ToBalancer | null {
+  if (!known || known.life !== server.life) return null
+  return { type: 'lbHeartbeatResp', server: { ...known, ...ackOf(server as Report).server } }
+}
+
 /** The part of a `Plan` (shard-map.ts) that load balancers need. */
 export interface ReshardingPlan {
   /** The plan with the highest number wins. */
@@ -141,6 +158,8 @@ export interface ReshardingPlan {
   /** The group ID of each shard; null for a shard that is not bootstrapped yet. */
   readonly groups: readonly (string | null)[]
   readonly ended: readonly string[]
+  /** An operator has paused migration. */
+  readonly isHeld?: boolean | undefined
 }
 
 export interface MemberNote extends ServerAddress, Noted {
@@ -253,13 +272,12 @@ const RESHARDING_PLAN: Shape = {
   wanted: isShardCount,
   groups: listOf(isNameOrNull, SHARDS_MAX, 1),
   ended: listOf(isName, ENDED_MAX),
+  isHeld: optional(isBoolean),
 }
 
-const REPORT: Shape = {
-  ...ADDRESS,
-  cluster: isNameOrNull,
+const ACK: Shape = {
+  id: isName,
   role: oneOf('follower', 'preCandidate', 'candidate', 'leader'),
-  voter: isBoolean,
   term: isCount,
   leader: isNameOrNull,
   lastTerm: isCount,
@@ -267,12 +285,19 @@ const REPORT: Shape = {
   commitIndex: isCount,
   appliedIndex: isCount,
   life: optional(isName),
-  others: optional(listOf(isName, INCARNATIONS_MAX)),
   runsMs: optional(isCount),
+  requestCount: isCount,
+}
+
+const REPORT: Shape = {
+  ...ADDRESS,
+  ...ACK,
+  cluster: isNameOrNull,
+  voter: isBoolean,
+  others: optional(listOf(isName, INCARNATIONS_MAX)),
   directory: optional(isText),
   waits: optional(isText),
   isLoading: optional(isBoolean),
-  requestCount: isCount,
   hport: optional(isPort),
   zone: optional(isText),
   access: optional(isClientAccess),
@@ -303,6 +328,7 @@ const TO_BALANCER: Readonly<Record<string, Shape>> = {
     digest: optional(isCount),
   },
   lbHeartbeatResp: { server: shaped(REPORT) },
+  lbAck: { server: shaped(ACK) },
   statusResp: { server: shaped(REPORT) },
 }
 
@@ -347,7 +373,7 @@ const TO_SERVER: Readonly<Record<string, Shape>> = {
   campaign: {},
 }
 
-export function encodeDatagram(message: ToBalancer | ToServer): Buffer {
+export function encodeDatagram(message: ToBalancer | Ack | ToServer): Buffer {
   return Buffer.from(JSON.stringify(message))
 }
 
@@ -356,8 +382,8 @@ export function datagramsFor(protocol: number, message: Buffer): Buffer[] {
   return protocol >= SINCE.smallDatagrams ? inParts(message) : [message]
 }
 
-export function decodeToBalancer(bytes: Buffer): ToBalancer | null {
-  return decode(parseObject(bytes.toString()), TO_BALANCER) as ToBalancer | null
+export function decodeToBalancer(bytes: Buffer): ToBalancer | Ack | null {
+  return decode(parseObject(bytes.toString()), TO_BALANCER) as ToBalancer | Ack | null
 }
 
 /** @param object The datagram, as returned by `parseObject`. */

@@ -10,6 +10,8 @@
 import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import {
+  type Ack,
+  ackOf,
   BALANCERS_MAX,
   briefOf,
   digestOf,
@@ -41,7 +43,7 @@ export interface BalancerLinkOptions {
   readonly directory?: string
   readonly report: () => Report
   /** @param protocol The load balancer's version; 0 if it is unknown. */
-  readonly send: (message: ToBalancer, to: Address, protocol: number) => void
+  readonly send: (message: ToBalancer | Ack, to: Address, protocol: number) => void
   /** This server must bootstrap the cluster or a shard. */
   readonly onForm: (cluster: string, how: BootstrapParams) => void
   /** The cluster exists; a server without a cluster joins it. */
@@ -220,8 +222,9 @@ export class BalancerLink {
       case 'lbHeartbeat':
       case 'status': {
         const { protocol = 0 } = message
-        const isBrief = message.type === 'lbHeartbeat' && protocol >= SINCE.smallDatagrams
-        const server = isBrief ? briefOf(this.#report()) : this.#report()
+        const server = this.#report()
+        const mayAck = message.type === 'lbHeartbeat' && protocol >= SINCE.smallDatagrams
+        if (mayAck && server.role === 'leader') return send(ackOf(server), from, protocol)
         return send({ type: `${message.type}Resp`, server }, from, protocol)
       }
       case 'campaign':

@@ -25,6 +25,7 @@ import {
   TlsError,
 } from '../../io/io.ts'
 import {
+  type Ack,
   datagramsFor,
   decodeToServer,
   encodeDatagram,
@@ -300,7 +301,7 @@ export class Peers {
     }
   }
 
-  sendToBalancer(message: ToBalancer, to: Address, protocol = 0): void {
+  sendToBalancer(message: ToBalancer | Ack, to: Address, protocol = 0): void {
     const bytes = encodeDatagram(message)
     for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
   }

@@ -146,6 +146,6 @@ function peerStatus({ raft, members, options }: Parts, id: string): Standing {
   }
 }
 
-function divisionOf({ number, firsts, groups, ended }: Plan): ReshardingPlan {
-  return { number, wanted: firsts.length, groups, ended }
+function divisionOf({ number, firsts, groups, ended, isHeld }: Plan): ReshardingPlan {
+  return { number, wanted: firsts.length, groups, ended, ...(isHeld && { isHeld }) }
 }

@@ -110,3 +110,19 @@ test.each(chosenSeeds(1))(
     expect([readCount > 100, flushCount > 5]).toEqual([true, true])
   },
 )
+
+test('a view does not pair a flush with hash ranges that the shard may have lost before it', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 2, 4)
+  await cluster.pass(5_000)
+  const { id: to = '', shards } = cluster.leaderOf(0)?.server ?? {}
+  const view = shards?.gossip.views[1]
+  if (!shards || !view?.leader) throw new Error('shard 1 has no leader')
+  const beacon = { type: 'beacon', from: view.leader, to, asks: false, wants: 0 } as const
+  // This server relays its view, and the receiver confirms a flush for the ranges in it.
+  const viewAfter = (stateIndex: number) => {
+    shards.gossip.receiveBeacon({ ...beacon, summary: { ...view, stateIndex, flush: 7 } })
+    return shards.gossip.views[1]
+  }
+  expect(viewAfter(view.stateIndex + 1)).toMatchObject({ state: view.state, flush: 0 })
+  expect(viewAfter(view.stateIndex)).toMatchObject({ state: view.state, flush: 7 })
+})

@@ -1,6 +1,8 @@
 /** Servers go to the shards that need them, and never at the cost of their own. */
 import { expect, test } from 'vitest'
+import { layoutOf } from '../../../src/protocol/cluster/layout.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
+import { planned } from '../../../src/server/shards/migration/planner.ts'
 import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
@@ -51,6 +53,33 @@ test('eight servers become shards of 3, 3 and 2, and only five move', async () =
   expect(sizesOf(cluster, 3).sort()).toEqual([2, 3, 3])
   expect(cluster.servers.filter(({ id }) => !ids.includes(id))).toHaveLength(5)
   expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.placement).toBe(undefined)
+})
+
+/** Two shards, after the removal of shard 1 was cancelled before any key had moved. */
+async function cancelledShrink(serverCount: number): Promise<SmallCluster> {
+  const cluster = await clusterOf(2, serverCount)
+  const leader = leaderOf(cluster, 0)
+  const { raft, admin } = leader?.replica ?? {}
+  if (!raft?.config.shard) throw new Error('shard 0 has no leader')
+  const group = leader?.server?.group ?? ''
+  const shrink = planned(raft.config.shard, layoutOf(1, 2), group, 0)
+  admin?.changeConfig({ ...raft.config, shard: planned(shrink, null, group, 0) })
+  await cluster.pass(500)
+  return cluster
+}
+
+test('a shard whose removal was cancelled gets a new server', async () => {
+  const cluster = await cancelledShrink(6)
+  followersOf(cluster, 1)[0].swapDisk(3_200)
+  await cluster.pass(4_500)
+  expect(sizesOf(cluster, 2)).toEqual([3, 3])
+})
+
+longTest('a shard whose removal was cancelled gets a spare', async () => {
+  const cluster = await cancelledShrink(7)
+  followersOf(cluster, 1)[0].retire()
+  await cluster.pass(17_000)
+  expect(sizesOf(cluster, 2)).toEqual([3, 3])
 })
 
 test('no server is sent to a shard without a leader, not even a new one', async () => {

@@ -7,6 +7,7 @@ import type { Address, Io, Timer } from '../../../src/io/io.ts'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import { type Action, Coordinator } from '../../../src/lb/coordinator.ts'
 import {
+  type Ack,
   decodeToBalancer,
   decodeToServer,
   encodeDatagram,
@@ -160,7 +161,7 @@ export class BalancerHost {
 
   receive(bytes: Buffer, from: Address): void {
     const message = decodeToBalancer(bytes)
-    if (!message) throw new Error(`not understood: ${bytes}`)
+    if (!message || message.type === 'lbAck') throw new Error(`not understood: ${bytes}`)
     if (this.#isRunning) {
       this.#perform(this.#coordinator.receive(this.#network.nowMs, message, from))
     }
@@ -273,7 +274,7 @@ export class ServerHost {
     })
   }
 
-  #send(message: ToBalancer, to: Address): void {
+  #send(message: ToBalancer | Ack, to: Address): void {
     const bytes = encodeDatagram(message)
     const from = { host: this.host, port: 2 }
     this.#network.deliver(() => this.#network.balancers.get(to.host)?.receive(bytes, from))

@@ -117,7 +117,7 @@ export class Rebalancer {
         return { id, zone: zones.get(id) ?? sip, isVoter, isFixed: (leader ?? id) === id }
       })
       // A shard that is being retired needs only enough servers to migrate its keys.
-      if (plan && shard >= plan.firsts.length)
+      if (plan && !plan.isHeld && shard >= plan.firsts.length)
         return { servers, sizeMax: leader ? this.#sizeMin : 0 }
       return { servers, sizeMax: this.#canAdmit(shard) ? state?.serversMin : 0 }
     })

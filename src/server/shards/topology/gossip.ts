@@ -71,8 +71,7 @@ export class Gossip {
   #eviction: EvictionSettings | undefined
   /** Whether this server was the leader at the last `changed`. */
   #isLeader = false
-  /** Rotates through the shards that are asked about others. */
-  #turn = 0
+  #tickCount = 0
   /** The migration's last `progressMark`, and when it was first seen. */
   #progress = { mark: '', atMs: 0 }
 
@@ -185,13 +184,17 @@ export class Gossip {
 
   receiveBeacon({ from, summary, asks, wants }: Beacon): void {
     const { table, onLeaders } = this.#options
-    const { group, term, leader, configIndex, stateIndex, flush } = summary
+    const { group, term, leader, configIndex, stateIndex } = summary
     const shard = shardOfGroup(group)
     if (shard >= SHARDS_MAX) return
     this.markAlive(from)
     this.#isOlder.set(from, false)
     const known = this.#knownView(shard)
-    if (known?.group === group) table.learn({ ...known, term, leader, flush }, from)
+    if (known?.group === group) {
+      // A view confirms its flush for its ranges (flush-all.ts), so they must not predate the flush.
+      const { flush } = known.stateIndex >= stateIndex ? summary : known
+      table.learn({ ...known, term, leader, flush }, from)
+    }
     if (this.#knownView(shard) !== known) onLeaders()
     const isCurrent = [known, this.#direct[shard]].every((view) => {
       return (
@@ -280,9 +283,14 @@ export class Gossip {
     this.stalledMs()
     this.#adoptEviction(undefined)
     // A server that does not know this one as a member sends beacons only on request.
-    for (const id of receivers) this.#send(id, !this.isLive(id, 1.25 * intervalMs))
+    // A probe of a silent server is twice as long as a beacon, so a large cluster skips every other.
+    const mayProbe = intervalMs < most || this.#tickCount % 2 === 1
+    for (const id of receivers) {
+      if (mayProbe || this.#isOlder.has(id)) this.#send(id, !this.isLive(id, 1.25 * intervalMs))
+    }
     this.#askThirdParty()
     this.#requested.clear()
+    this.#tickCount++
   }
 
   /** Another server may reach a shard that this one cannot, or know its new members. */
@@ -299,7 +307,7 @@ export class Gossip {
       const id = view?.leader ?? view?.members.find((each) => this.isLive(each.id))?.id
       return id === undefined || id === self || this.#requested.has(shard) ? [] : [id]
     })
-    const source = sources[this.#turn++ % Math.max(1, sources.length)]
+    const source = sources[this.#tickCount % Math.max(1, sources.length)]
     if (source !== undefined) this.#send(source, false, wants)
   }
 

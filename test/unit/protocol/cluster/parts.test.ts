@@ -3,8 +3,10 @@ import { expect, test } from 'vitest'
 import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import { seal, subkeyOf } from '../../../../src/auth/seal.ts'
 import {
+  ackOf,
   briefOf,
   encodeDatagram,
+  expandAck,
   type Report,
   withDetails,
 } from '../../../../src/protocol/cluster/balancer.ts'
@@ -89,4 +91,13 @@ test("a brief report keeps the same process's details, and a leader's members fo
   expect(after({ lastIndex: 7 })).toMatchObject({ lastIndex: 7, zone, ranges, members })
   expect(after({ role: 'follower' })).toMatchObject({ zone, members: undefined })
   expect(after({ life: 'another' }).zone).toBe(undefined)
+})
+
+test('an ack is short whatever the host names, and updates only the report of its process', () => {
+  const next = { ...REPORT, commitIndex: 1e12 + 1, runsMs: 1e11 + 100 }
+  const ack = ackOf(next)
+  expect(encodeDatagram(ack).length).toBeLessThan(300)
+  expect(expandAck(ack, REPORT)).toEqual({ type: 'lbHeartbeatResp', server: next })
+  expect(expandAck(ack, { ...REPORT, life: 'another' })).toBe(null)
+  expect(expandAck(ack, undefined)).toBe(null)
 })

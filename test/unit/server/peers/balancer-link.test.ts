@@ -1,7 +1,12 @@
 /** A server that reports to two load balancers. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
-import type { Registration, Report, ToBalancer } from '../../../../src/protocol/cluster/balancer.ts'
+import type {
+  Ack,
+  Registration,
+  Report,
+  ToBalancer,
+} from '../../../../src/protocol/cluster/balancer.ts'
 import { BalancerLink } from '../../../../src/server/peers/balancer-link.ts'
 
 const REPORT: Report = {
@@ -17,7 +22,7 @@ function known(id: string, cip: string, silentMs: number): Registration {
 
 function start(report = REPORT) {
   let nowMs = 0
-  const sent: { to: string; message: ToBalancer }[] = []
+  const sent: { to: string; message: ToBalancer | Ack }[] = []
   const said: string[] = []
   const servers: string[] = []
   const say = (_: object, text: string) => void said.push(text)
