@@ -1,9 +1,10 @@
 /** Answers requests about the server and its cluster. */
-import { errorPacket, STATUS } from '../../protocol/memcached/binary-replies.ts'
+import { discoveryReply } from '../../protocol/memcached/discovery.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { Actor } from '../service/audit.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { auditedAction } from './actions.ts'
+import { encoderOf } from './reply-encoders.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import { Slot } from './slots.ts'
 
@@ -11,7 +12,6 @@ type Kind =
   | 'verbosity'
   | 'memoryLimit'
   | 'cluster'
-  | 'discovery'
   | 'remove'
   | 'transferLeadership'
   | 'itemSizeMax'
@@ -49,6 +49,18 @@ export function answerAbout(
   )
 }
 
+/** @param localHost The address that the client connected to. */
+export function answerDiscovery(
+  request: Extract<Request, { readonly kind: 'discovery' }>,
+  store: ClientStore,
+  localHost: string | undefined,
+): string {
+  const found = store.discover(localHost)
+  return typeof found === 'string'
+    ? encoderOf(request).failure(request, { code: 'notRead', message: found })
+    : discoveryReply(found.version, found.nodes, request.packet)
+}
+
 function answerAtOnce(request: AdminRequest, store: ClientStore): string {
   switch (request.kind) {
     case 'verbosity':
@@ -59,10 +71,6 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
       return request.noreply ? '' : 'OK\r\n'
     case 'cluster':
       return store.answer(request.question)
-    case 'discovery':
-      return request.packet
-        ? errorPacket(request.packet, STATUS.unknownCommand, 'Unknown command')
-        : 'ERROR\r\n'
     case 'remove':
       return store.remove(request.server, request.isForced)
     case 'transferLeadership':

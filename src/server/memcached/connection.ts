@@ -26,7 +26,7 @@ import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { flushAction } from './actions.ts'
-import { answerAbout } from './answers.ts'
+import { answerAbout, answerDiscovery } from './answers.ts'
 import { Backlog } from './backlog.ts'
 import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
@@ -433,6 +433,8 @@ export class Connection implements StreamHandler, Context {
         return this.#shutDown(request.isValid, request.noreply)
       case 'quit':
         return this.#end()
+      case 'discovery':
+        return replies.add(answerDiscovery(request, this.store, this.#stream.localHost))
       default:
         return answerAbout(request, this.store, replies, this.#actor)
     }

@@ -41,6 +41,7 @@ import { Audit } from './audit.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
+import { type Discovered, MemberList } from './member-list.ts'
 import { ownConditions } from './own-conditions.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
@@ -97,6 +98,7 @@ export class ClientGateway implements ClientStore {
   readonly #startedMs: number
   readonly #backups: Backups
   #verbosity = 0
+  readonly #memberList = new MemberList()
   #overlapView: ReplicaView | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
@@ -475,6 +477,17 @@ export class ClientGateway implements ClientStore {
       connectionCount: this.#options.connectionCount(),
       connections: () => this.#options.connections(nowMs),
     }
+  }
+
+  discover(localHost: string | undefined): Discovered | string {
+    const { members, shards = [] } = this.#status()
+    if (!this.replica) return this.#options.whyNoReplica()
+    // Clients would drop the servers that are missing from a partial list.
+    const isPartial = shards.some((shard) => shard.group !== null && shard.members.length === 0)
+    if (members.length === 0 || isPartial) {
+      return 'this server does not know all members yet: try again, or ask another server'
+    }
+    return this.#memberList.report(members, this.unixMs, localHost)
   }
 
   answer(question: 'get-servers' | 'status'): string {

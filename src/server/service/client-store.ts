@@ -10,6 +10,7 @@ import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Watches } from '../watch/watches.ts'
 import type { Audit } from './audit.ts'
 import type { Backup } from './backup.ts'
+import type { Discovered } from './member-list.ts'
 import type { Stats } from './stats.ts'
 
 /** The parts of a long reply. The iterator's return value is the last line. */
@@ -67,6 +68,8 @@ export interface ClientStore {
   readonly users: Users | null
   readonly audit: Audit
   /** This and the administrative methods below return a reply whose last line is `end`. */
+  /** The members of all shards for `config get cluster`, or why they are not known. */
+  discover(localHost: string | undefined): Discovered | string
   answer(question: 'get-servers' | 'status'): string
   /**
    * Removes a server from the cluster, now or as soon as possible.

@@ -199,6 +199,10 @@ export class ReplicaStore implements ClientStore {
     return this.users !== null
   }
 
+  discover(): string {
+    return 'there is no cluster'
+  }
+
   answer(question: string): string {
     return `${question}\r\nend\r\n`
   }
