@@ -668,8 +668,8 @@ export const CANARIES: readonly Canary[] = [
       ],
       [
         'server/memcached/connection.js',
-        'const line = replyLine(outcome);\n        if (',
-        "const line = slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome);\n        if (",
+        'const line = replyLine(outcome);\n        slot.audit',
+        "const line = slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome);\n        slot.audit",
       ],
     ],
   },
