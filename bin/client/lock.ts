@@ -50,8 +50,9 @@ export async function runLock(
   if (!lock) return EXIT.no
   const status = await runUnder(lock, command, 1_000 * GRACE_SHARE * expires)
   const wasLost = lock.signal.aborted
-  // A lock that cannot be released expires.
-  const wasHeld = await lock.release().catch((error: Error) => warn(error.message))
+  const wasHeld = await lock.release().catch((error: Error) => {
+    return warn(`lock ${name} could not be released, and will expire: ${error.message}`)
+  })
   if (!wasLost && wasHeld === false) warn(`lock ${name} was lost while the command ran`)
   return wasLost || wasHeld === false ? EXIT.unknown : status
 }
