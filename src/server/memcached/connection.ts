@@ -142,7 +142,7 @@ export class Connection implements StreamHandler, Context {
     this.#takeRequests()
     this.replies.isBuffering = false
     this.#held &&= withOwnBytes(this.#held)
-    this.#decoder.settle(this.budget.awaitedBytes === this.#decoder.awaitedBytes)
+    this.#settleDecoder()
     this.replies.writeBuffered()
     this.flush()
   }
@@ -266,6 +266,7 @@ export class Connection implements StreamHandler, Context {
       this.#end()
     }
     const mayReceive = isAllTaken ? this.#mayReceive() : this.#mayReadAhead()
+    if (!replies.isBuffering) this.#settleDecoder() // the backlog may have given it chunks
     const isMore = this.#held !== null || budget.awaitedBytes > 0 || !mayReceive
     if (isMore || budget.isAnyCounted) this.countMemory()
     const shouldPause = !mayReceive || !this.#hasRoom()
@@ -275,6 +276,10 @@ export class Connection implements StreamHandler, Context {
       else this.#stream.resume()
       if (this.#isEnded) replies.scheduleFlush()
     }
+  }
+
+  #settleDecoder(): void {
+    this.#decoder.settle(this.budget.awaitedBytes === this.#decoder.awaitedBytes)
   }
 
   /** Passes the oldest chunk to the decoder. @returns false if there is none. */

@@ -1,5 +1,6 @@
 /** Reads and writes that overlap on one connection, and the deadlines of requests that wait. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Loan } from '../../../../src/protocol/buffer-pool.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
 import { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 import { Crowd, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
@@ -128,6 +129,17 @@ describe('the memory for pinned reads', () => {
     expect(client.bufferedBytes).toBeLessThan(2 * MIB)
     expect(client.replies()).toMatch(new RegExp(`^${NOT_READ}.*outgrew.*\r\nSTORED\r\n$`))
   })
+})
+
+test('an idle connection holds no pooled buffers after input that was received ahead', () => {
+  const [take, release] = [vi.spyOn(Loan, 'take'), vi.spyOn(Loan.prototype, 'release')]
+  onTestFinished(() => void vi.restoreAllMocks())
+  const client = new ConnectionHarness()
+  client.receive(`get k\r\n${set('1')}`)
+  const sets = setOf('big', 20 * KIB).repeat(10)
+  for (let at = 0; at < sets.length; at += 16 * KIB) client.receive(sets.slice(at, at + 16 * KIB))
+  expect(client.settle()).toBe(`END\r\n${'STORED\r\n'.repeat(11)}`)
+  expect(release).toHaveBeenCalledTimes(take.mock.calls.length)
 })
 
 describe('behind a request that has timed out', () => {
