@@ -1,18 +1,18 @@
 /**
  * Replaces memcached for tests that start their own server. It starts a three-server cluster with
- * equivalent flags, and relays the requested port (-p) or Unix socket (-s) to the leader or a
- * follower (TESTED_ROLE). It exits when that server does, or on a signal.
+ * equivalent flags, and relays the requested port (-p) or Unix socket (-s) to the leader, a
+ * follower or a proxy (TESTED_ROLE). It exits when that process does, or on a signal.
  */
 import net from 'node:net'
-import { OwnCluster, socketOf } from './servers.ts'
+import { OWN_ROLES, OwnCluster } from './servers.ts'
 
 /** Maps memcached's flags to ours. */
 const FLAGS: Readonly<Record<string, string>> = { '-A': '--enable-shutdown' }
 
 const args = process.argv.slice(2)
 const path = valueAfter('-s')
-const role = process.env.TESTED_ROLE === 'follower' ? 'follower' : 'leader'
-const cluster = new OwnCluster()
+const role = OWN_ROLES.find((known) => known === process.env.TESTED_ROLE) ?? 'leader'
+const cluster = new OwnCluster([role])
 let ending: Promise<void> | null = null
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, end)
@@ -29,7 +29,7 @@ async function prepare(): Promise<net.NetConnectOpts> {
     const flags = args.flatMap((flag) => FLAGS[flag] ?? [])
     const address = await cluster.prepare(role, { flags })
     cluster.tested?.process?.once('exit', end)
-    return path && cluster.tested ? { path: socketOf(cluster.tested) } : address
+    return path && cluster.tested ? { path: cluster.tested.socket } : address
   } catch (error) {
     process.stderr.write(`${error instanceof Error ? error.message : error}\n`)
     return end()

@@ -1,8 +1,8 @@
 /**
- * npm run test:memcached -- DIR [--only getset] [--server HOST:PORT]
+ * npm run test:memcached -- DIR [--only getset] [--role proxy] [--server HOST:PORT]
  *
  * Runs the tests in t/ of memcached's sources (DIR; no build needed) and libmemcached's
- * memccapable, against the leader and then a follower, each with no items and reset counters.
+ * memccapable, against the leader, a follower and a proxy, each with no items and reset counters.
  * suite.ts lists which tests run, which may fail, and why the others are skipped.
  *
  * Exits with 1 on an unexpected failure, an incomplete test, a dead server, or a test that suite.ts
@@ -11,16 +11,24 @@
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { Command, InvalidArgumentError } from 'commander'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { memccapable, type Program, perlTest, writeBuildDirectory } from './programs.ts'
 import { type Row, renderFailures, renderTable } from './report.ts'
 import { run } from './run.ts'
-import { type Address, GivenServer, OwnCluster, type Role, type Servers } from './servers.ts'
+import {
+  type Address,
+  GivenServer,
+  OWN_ROLES,
+  OwnCluster,
+  type Role,
+  type Servers,
+} from './servers.ts'
 import { NOT_RUN, notRunPattern, RUN } from './suite.ts'
 import { isGood, judge, type Verdict } from './verdict.ts'
 
 interface Flags {
   readonly server?: Address
+  readonly role?: Role
   readonly only: readonly string[]
 }
 
@@ -40,8 +48,9 @@ const command = new Command('test:memcached')
     collect,
     [],
   )
+  .addOption(new Option('--role <role>', 'test only this process').choices(OWN_ROLES))
   .parse()
-const { server, only } = command.opts<Flags>()
+const { server, only, role: onlyRole } = command.opts<Flags>()
 const testDirectory = resolve(command.args[0] ?? '', 't')
 const names = findTests()
 const programs = [...RUN.map((file) => perlTest(file, testDirectory)), memccapable].filter(isWanted)
@@ -56,7 +65,7 @@ const ending = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.once(signal, () => ending.abort())
 }
-const own = server ? null : new OwnCluster()
+const own = server ? null : new OwnCluster(onlyRole ? [onlyRole] : OWN_ROLES)
 const servers: Servers = own ?? new GivenServer(server as Address)
 const rows: Row[] = []
 try {
@@ -118,7 +127,7 @@ async function runAt(program: Program, role: Role): Promise<Verdict> {
   const verdict = judge(
     program.parse(outcome.lines),
     { problem: problem ?? outcome.problem, remark },
-    program.mayFail,
+    { ...program.mayFail, ...(role === 'proxy' && program.mayFailAtProxy) },
   )
   if (!isGood(verdict)) {
     writeFileSync(join(workDirectory, `${program.name}.${role}.txt`), outcome.lines.join('\n'))

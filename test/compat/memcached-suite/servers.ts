@@ -2,24 +2,29 @@
  * The servers under test: an existing server, or a three-server cluster that restarts when a test
  * needs other flags or a server has died.
  */
-import { spawnSync } from 'node:child_process'
+import { type ChildProcess, spawnSync } from 'node:child_process'
 import net from 'node:net'
+import { join } from 'node:path'
 import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
-import { commandPath } from '../../support/processes.ts'
+import { commandPath, kill } from '../../support/processes.ts'
+import { type ProxyProcess, startProxy } from '../../support/proxy.ts'
 import type { Wants } from './suite.ts'
 
 const SERVER_COUNT = 3
 const ANSWER_MS = 5_000
 /** Generous, because startup is slow on a busy machine. */
 const START_MS = 60_000
+/** Flags about client connections, which the proxy gets too. Each takes a value. */
+const PROXY_FLAGS = ['--max-connections', '--idle-timeout']
 
 export interface Address {
   readonly host: string
   readonly port: number
 }
 
-export type Role = 'leader' | 'follower' | 'server'
+export const OWN_ROLES = ['leader', 'follower', 'proxy'] as const
+export type Role = (typeof OWN_ROLES)[number] | 'server'
 
 export interface Servers {
   readonly roles: readonly Role[]
@@ -60,34 +65,46 @@ export class GivenServer implements Servers {
 }
 
 export class OwnCluster implements Servers {
-  readonly roles = ['leader', 'follower'] as const
+  readonly roles: readonly Role[]
   #cluster: TestCluster | null = null
+  #proxy: ProxyProcess | null = null
   /** The flags and setup request of the running cluster. */
   #wanted = ''
   #leader: ServerProcess | null = null
-  /** The server that was prepared last. */
-  tested: ServerProcess | null = null
+  /** The process that was prepared last, and its Unix socket. */
+  tested: { readonly process: ChildProcess | null; readonly socket: string } | null = null
   /** The output of all servers, including those of earlier clusters. */
   log = ''
+
+  constructor(roles: readonly Role[]) {
+    this.roles = roles
+  }
 
   async prepare(role: Role, wants: Wants): Promise<Address> {
     const cluster = await this.#clusterFor(wants)
     const leader = await cluster.leader()
     const others = cluster.servers.filter((server) => server !== leader)
-    const server = role === 'leader' ? leader : (others[0] ?? leader)
+    const server = role === 'follower' ? (others[0] ?? leader) : leader
     await reset(addressOf(server))
     this.#leader = leader
-    this.tested = server
-    return addressOf(server)
+    this.tested = { process: server.process, socket: socketOf(server) }
+    if (role !== 'proxy') return addressOf(server)
+    const socket = join(cluster.directory, 'proxy.socket')
+    const flags = (wants.flags ?? []).flatMap((flag, at, all) =>
+      PROXY_FLAGS.includes(flag) ? all.slice(at, at + 2) : [],
+    )
+    this.#proxy ??= await startProxy(cluster, '--socket', socket, ...flags)
+    this.tested = { process: this.#proxy.process, socket }
+    return { host: '127.0.0.1', port: this.#proxy.port }
   }
 
   async check(): Promise<Aftermath> {
     const cluster = this.#cluster
     if (!cluster) return HEALTHY
-    const dead = cluster.servers.filter(({ process }) => hasEnded(process))
+    const dead = [...cluster.servers, this.#proxy].filter((one) => one && hasEnded(one.process))
     if (dead.length > 0) {
       await this.stop()
-      return { problem: `servers died: ${dead.length}`, remark: null }
+      return { problem: `processes died: ${dead.length}`, remark: null }
     }
     const leader = await cluster.leader().catch(() => null)
     if (leader === null) return { problem: 'the cluster has no leader', remark: null }
@@ -99,6 +116,8 @@ export class OwnCluster implements Servers {
     const cluster = this.#cluster
     this.#cluster = null
     if (!cluster) return
+    await kill(this.#proxy?.process ?? null)
+    this.#proxy = null
     await cluster.stop()
     this.log += cluster.log
   }
@@ -127,7 +146,7 @@ function addressOf({ place, cport }: ServerProcess): Address {
 }
 
 /** The path of the server's Unix socket. */
-export function socketOf({ directory }: ServerProcess): string {
+function socketOf({ directory }: ServerProcess): string {
   return `${directory}.socket`
 }
 

@@ -25,6 +25,8 @@ export interface TestFile extends Wants {
   readonly seconds?: number
   /** Reasons for expected failures, keyed by subtest name, `#number` or a diagnostic line. */
   readonly mayFail?: Readonly<Record<string, string>>
+  /** Further expected failures through a proxy. */
+  readonly mayFailAtProxy?: Readonly<Record<string, string>>
 }
 
 const NO_SLABS = 'counters of slab classes: items are not kept in slabs here'
@@ -35,6 +37,7 @@ const GONE = 'what is expired or flushed is not there to be found and counted'
 const LOGS_IN_BOTH = 'clients log in with either protocol here'
 const ONLY_PLAIN = 'PLAIN is the only way to log in, any other a wrong one that counts'
 const NO_DISABLE_FLUSH = 'starts a server that refuses flush_all (-F): there is no such setting'
+const OF_SERVER = 'statistics describe a server, not the proxy'
 const ON_LOOPBACK = 'wants a server that listens on 0.0.0.0: this one listens on loopback'
 
 export const RUN: readonly TestFile[] = [
@@ -114,11 +117,16 @@ export const RUN: readonly TestFile[] = [
   },
   { name: 'dash-M', flags: ['--memory-limit', '2m'] },
   { name: 'idle-timeout', flags: ['--idle-timeout', '3'] },
-  { name: 'maxconns', flags: ['--max-connections', '1000'] },
+  {
+    name: 'maxconns',
+    flags: ['--max-connections', '1000'],
+    mayFailAtProxy: { 'rejected connections were observed.': OF_SERVER },
+  },
   {
     name: 'stats',
     flags: ['--max-connections', '1024'],
     setup: 'item-size-max 1024',
+    mayFailAtProxy: { '#80': OF_SERVER },
     mayFail: {
       '#81': 'evictions are off: nothing is evicted here',
       'expected count of stats values': 'counters of slabs and LRUs are left out here',
@@ -127,7 +135,12 @@ export const RUN: readonly TestFile[] = [
       'after flush and a get, get_flushed is 1': GONE,
     },
   },
-  { name: 'shutdown', startsServers: true, seconds: 120 },
+  {
+    name: 'shutdown',
+    startsServers: true,
+    seconds: 120,
+    mayFailAtProxy: { 'server failed to stop': 'the proxy refuses shutdown' },
+  },
   { name: 'unixsocket', startsServers: true, help: '--unix-socket', seconds: 120 },
 ]
 
