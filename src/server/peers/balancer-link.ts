@@ -222,10 +222,10 @@ export class BalancerLink {
       case 'lbHeartbeat':
       case 'status': {
         const { protocol = 0 } = message
-        const server = this.#report()
+        const report = this.#report()
         const mayAck = message.type === 'lbHeartbeat' && protocol >= SINCE.smallDatagrams
-        if (mayAck && server.role === 'leader') return send(ackOf(server), from, protocol)
-        return send({ type: `${message.type}Resp`, server }, from, protocol)
+        if (mayAck && report.role === 'leader') return send(ackOf(report), from, protocol)
+        return send({ type: `${message.type}Resp`, server: report }, from, protocol)
       }
       case 'campaign':
         return this.#options.onCampaign()
