@@ -19,6 +19,7 @@ const FOLDER = 'docs/images'
 const KEYS = 200_000
 const VALUE = JSON.stringify({ name: 'Ada', plan: 'pro', note: 'x'.repeat(200) })
 const WAIT_MS = 120_000
+const LOGIN_MS = 20_000
 
 endOnSignals()
 const browser = await startBrowser()
@@ -48,6 +49,19 @@ async function load(): Promise<void> {
   }
 }
 
+/** A page can reach only the servers that the load balancer knew when it served the page. */
+async function open(page: Page): Promise<void> {
+  const attempt = async () => {
+    await page.goto(stage.urlOf(null))
+    const addresses = (await page.getAttribute('body', 'data-addresses')) ?? ''
+    if (addresses.split(' ').length < stage.running.length) return false
+    await logIn(page, 'anna')
+    await page.getByText('anna: admin').waitFor({ timeout: LOGIN_MS })
+    return true
+  }
+  await eventually('a login', attempt, WAIT_MS)
+}
+
 async function take(page: Page, name: string, shows: RegExp): Promise<void> {
   await page.getByText(shows).first().waitFor()
   for (const colorScheme of ['light', 'dark'] as const) {
@@ -61,10 +75,9 @@ async function take(page: Page, name: string, shows: RegExp): Promise<void> {
 try {
   mkdirSync(FOLDER, { recursive: true })
   void load()
-  const page = await browser.newPage({ viewport: { width: 1280, height: 760 } })
+  const page = await browser.newPage({ viewport: { width: 1280, height: 820 } })
   page.setDefaultTimeout(WAIT_MS)
-  await page.goto(stage.urlOf(null))
-  await logIn(page, 'anna')
+  await open(page)
   await delay(20_000) // for the chart
   await page.getByLabel('Keys that begin with').fill('user:10')
   await page.getByRole('button', { name: 'Find' }).click()
@@ -82,11 +95,14 @@ try {
   for (let first = 0; first < KEYS; first += 500) {
     await Promise.all([use(next, first, 500, 1), delay(60)])
   }
-  await page.reload()
-  await logIn(page, 'anna')
+  await open(page)
   const reshard = () => stage.ask('/v1/changes/reshard?count=2', { method: 'POST' })
   await eventually('a move', async () => (await reshard()).ok, WAIT_MS)
-  await take(page, 'moving', /[23]\d\.\d % of all keys/)
+  await take(page, 'moving', /\b([1-3]?\d|4[0-4])\.\d % of all keys/)
+} catch (error) {
+  const [page] = browser.contexts().flatMap((context) => context.pages())
+  say(`the page shows:\n${await page?.innerText('body')}`)
+  throw error
 } finally {
   await end()
 }
