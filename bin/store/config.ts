@@ -16,7 +16,6 @@ import { printWarning } from '../lib/credentials/secret-file.ts'
 import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
-import { warningAboutPrefixes } from '../lib/prefix-warning.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
@@ -88,8 +87,8 @@ function prefixSetting(name: keyof EvictionLists): Setting {
     isOptional: true,
     change: async (cluster, texts, timeoutMs) => {
       const list = parsePrefixList(texts)
-      const warning = warningAboutPrefixes(texts)
-      if (warning !== null) printWarning(warning)
+      const joined = texts.find((text) => text.includes(','))
+      if (joined) printWarning(`"${joined}" is one prefix: separate several with spaces`)
       await changeEviction(cluster, name, list, timeoutMs, printProgress)
       return statOfList(list)
     },

@@ -43,7 +43,9 @@ async function leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, Serv
 
 test('the eviction lists are printed only while they are set', { timeout: 60_000 }, async () => {
   const print = async (...args: string[]) => (await config(...args, ...balancer())).stdout
-  expect(await print('keep', 'a,b', 'é:')).toBe('keep: a,b é:\n')
+  const { stdout, stderr } = await config('keep', 'a,b', 'é:', ...balancer())
+  expect(stdout).toBe('keep: a,b é:\n')
+  expect(stderr).toContain('warning: "a,b" is one prefix')
   expect(await print()).toMatch(/^item-size: .*\nreads: .*\nkeep: a,b é:\n$/)
   expect(await print('keep', 'none')).toBe('keep: none\n')
 })

@@ -13,7 +13,6 @@ import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { VERSION } from '../../lib/environment.ts'
 import { io } from '../../lib/io.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
-import { warningAboutPrefixes } from '../../lib/prefix-warning.ts'
 import {
   connectionsFor,
   createLogger,
@@ -95,8 +94,6 @@ async function serve(flags: ServeFlags): Promise<string> {
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
-  const warning = warningAboutPrefixes(flags.keep ?? [])
-  if (warning !== null) logger.warn({}, `--keep ${warning}`)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
   const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
