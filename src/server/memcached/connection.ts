@@ -624,11 +624,11 @@ export class Connection implements StreamHandler, Context {
     const { kind } = slot
     const { stats, localView } = this.store
     const line = replyLine(outcome)
+    slot.audit?.(line)
     if (outcome.kind === 'applied') stats.wrote(kind, line)
     // A numbered `gat` has no meta flags. A proxy's `mg` was counted when it was previewed.
     const isGat = kind.verb === 'get' && slot.meta?.flags.length === 0
     if (isGat && outcome.kind === 'applied') stats.touched(kind.key, line === 'VALUE')
-    slot.audit?.(line)
     // A touch counts as an access.
     if (line === 'TOUCHED' || line === 'VALUE')
       localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
