@@ -96,8 +96,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/peers/balancer-link.js',
-        'const server = this.#report();',
-        'const server = this.#report(); if (server.isLoading) return;',
+        'const isNew = server.cluster === null',
+        'if (server.isLoading) return; const isNew = server.cluster === null',
       ],
     ],
   },
