@@ -98,7 +98,10 @@ function headlineOfShards(
     leaderless.length === 0
       ? 'each has a leader'
       : `no leader in ${leaderless.length === 1 ? 'shard' : 'shards'} ${names}`
-  const lines = wrapped(`cluster ${cluster}: ${shards.length} shards, ${state}`, look.columns)
+  const lines = wrapped(
+    `cluster ${cluster}: ${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${state}`,
+    look.columns,
+  )
   return lines.map((line) => look.paint(leaderless.length > 0 ? 'red' : 'bold', line))
 }
 

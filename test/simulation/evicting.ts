@@ -18,6 +18,8 @@ export class Evicting {
   readonly #lists: EvictionLists
   /** By group and log index. */
   readonly #digests = new Map<string, number>()
+  /** Each as `KEY CAS_UNIQUE`. */
+  readonly #victims = new Set<string>()
 
   /** @param lists The most that is ever evicted, and the least that is ever kept. */
   constructor(world: World, servers: readonly ServerProcess[], lists: EvictionLists) {
@@ -29,6 +31,10 @@ export class Evicting {
 
   readonly mayVanish = (key: string): boolean =>
     !this.#lists.keep.some((prefix) => key.startsWith(prefix))
+
+  /** Whether the key is evictable, and some log has chosen this version of it. */
+  readonly wasEvicted = (key: string, casUnique: string): boolean =>
+    this.mayVanish(key) && this.#victims.has(`${key} ${casUnique}`)
 
   /** The most items that any running server has evicted. */
   get evictedCount(): number {
@@ -52,7 +58,11 @@ export class Evicting {
 
   /** Call after each applied entry. */
   checkReplicas(group: string, machine: StateMachine, entry: AppliedEntry): void {
-    if (!entry.memory.subarray(entry.bodyStart, entry.end).includes('evict ')) return
+    const body = entry.memory.subarray(entry.bodyStart, entry.end)
+    if (!body.includes('evict ')) return
+    for (const [, line = ''] of body.toString('latin1').matchAll(/^evict( .*)/gm)) {
+      for (const [, victim = ''] of line.matchAll(/ (\S+ \d+) \d+/g)) this.#victims.add(victim)
+    }
     const position = `${group} at ${entry.index}`
     const digest = digestOf(machine)
     if ((this.#digests.get(position) ?? digest) !== digest) {

@@ -54,6 +54,8 @@ export class Ownership {
   /** Number of batches imported. */
   importedCount = 0
   onImported = (_source: string, _target: string, _isFirst: boolean) => {}
+  /** A target may evict an item before the rest of its batch has arrived. */
+  wasEvicted = (_key: string, _casUnique: string) => false
   readonly #trace: (line: () => string) => void
 
   constructor(trace: (line: () => string) => void = () => {}) {
@@ -87,7 +89,7 @@ export class Ownership {
       if (!taken[source].isTaken) continue
       this.importedCount++
       this.onImported(source, origin, before !== undefined && rangesOf(before.state).length === 0)
-      if (index === machine.appliedIndex) checkArrived(batch, machine)
+      if (index === machine.appliedIndex) checkArrived(batch, machine, this.wasEvicted)
     }
     if (outgoing && outgoing.id !== before?.state.moves?.gift?.id) {
       const items = itemsIn(machine, outgoing.range)
@@ -192,7 +194,11 @@ function itemsIn(machine: StateMachine, range: HashRange): Batch['items'] {
   )
 }
 
-function checkArrived(batch: Batch, machine: StateMachine): void {
+function checkArrived(
+  batch: Batch,
+  machine: StateMachine,
+  wasEvicted: Ownership['wasEvicted'],
+): void {
   const wrong = (what: string) =>
     fail('imported items equal exported items', `batch ${batch.id}: ${what}`)
   if (machine.appliedSequence < batch.place) fail('CAS uniques only grow', `batch ${batch.id}`)
@@ -202,7 +208,8 @@ function checkArrived(batch: Batch, machine: StateMachine): void {
     const before = left.get(key)
     if (before?.text !== text || leftMs > before.leftMs) wrong(`${key} is another one`)
   }
-  for (const [key, { leftMs }] of left) {
-    if (!came.has(key) && leftMs > MORTAL_MS) wrong(`${key} is missing`)
+  for (const [key, { text, leftMs }] of left) {
+    if (came.has(key) || wasEvicted(key, text.split(' ')[1] ?? '')) continue
+    if (leftMs > MORTAL_MS) wrong(`${key} is missing`)
   }
 }

@@ -378,6 +378,7 @@ class Simulation {
 
   /** Reads and writes more evictable keys than fit, until the faults stop. */
   #useCache(evicting: Evicting): void {
+    this.#ownership.wasEvicted = evicting.mayVanish
     const world = this.#world
     const options = { prefix: 'c:', valueBytesMax: 300, mayVanish: evicting.mayVanish }
     const keys = new KnownKeys(world, this.#network, this.#servers, options)

@@ -96,6 +96,7 @@ export class MovingRun {
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
     const lists = { evict: ['all'], keep: ['k2', 'k3', 'k4'] }
     this.#evicting = seed % EVICTION_EVERY === 0 ? new Evicting(world, this.#servers, lists) : null
+    if (this.#evicting) this.#ownership.wasEvicted = this.#evicting.wasEvicted
     const mayVanish = this.#evicting?.mayVanish
     this.#keys = new KnownKeys(world, network, this.#servers, { mayVanish })
     this.#watchers = hasWatchers(seed)
