@@ -23,9 +23,9 @@ Run it:
   completion              print a shell completion script
 
 Use it:
-  client                  open an interactive prompt
   client get, gets, read, set, write, add, replace, append, prepend, cas, incr,
-         decr, delete, touch, flush, stats, status, iset, iget, import, export
+         decr, delete, touch, flush, stats, status, watch, lock, import, export,
+         iset, iget       without a command, client opens a prompt
 
   -V, --version           print the version
   -h, --help              print help; for one command: raftcached up --help

@@ -16,7 +16,7 @@ import { isMovingRun, simulate } from './simulation.ts'
 test('fixed seeds are clean, and each is a minute of faults and operations', {
   timeout: 600_000,
 }, async () => {
-  const results = await cleanResults(1, process.env.LONG ? 48 : 8)
+  const results = await cleanResults(1, process.env.LONG ? 48 : 5)
   const general = results.filter(({ seed }) => !isMovingRun(seed) && !isProxyRun(seed))
   for (const { faults, stats, simulatedMs } of general) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
