@@ -87,7 +87,8 @@ export class Programs {
   /** Stops the processes and removes their directories. */
   readonly stop = atEnd(async () => {
     await Promise.all([...this.#children.values()].map((child) => kill(child, this.#endSignal)))
-    rmSync(this.directory, { recursive: true, force: true })
+    // A child that Redis forked to rewrite its log can outlive it briefly, and create files.
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 10 })
   })
 
   #logOf(name: string): string {

@@ -17,7 +17,7 @@ export async function startRedis(): Promise<System> {
   const path = findProgram('redis-server')
   if (path === null) throw new UnavailableError('redis-server is not installed')
   const firstPort = await freePorts(NAMES.length)
-  const programs = new Programs()
+  const programs = new Programs('SIGTERM')
   try {
     for (const [k, name] of NAMES.entries()) {
       programs.start(name, path, (directory) => [
