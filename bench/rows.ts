@@ -58,15 +58,15 @@ export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((k
   ),
 ])
 
-/** The rows of a run without `--rows`. Small values come first: large ones leave snapshots behind. */
+/** The rows of a run without `--rows`, from the simplest requests to the most varied. */
 export const DEFAULT_ROWS: readonly Row[] = [
+  ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
   row('mix 50x16', { ...MIX, inFlight: 16, against: ['redis'] }),
   row('write 50x16', { inFlight: 16, against: ['etcd', 'redis'] }),
   row('mix 1x64', { ...ONE_CONNECTION, kind: 'mix' }),
   row('even 1x64', { ...ONE_CONNECTION, kind: 'even' }),
   row('write 50 proxy', { against: ['proxy', 'twemproxy'] }),
   row('read 50 proxy', { kind: 'read', against: ['proxy', 'twemproxy'] }),
-  ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
 ]
 
 export const ROWS: readonly Row[] = [
