@@ -139,7 +139,10 @@ export const RUN: readonly TestFile[] = [
     name: 'shutdown',
     startsServers: true,
     seconds: 120,
-    mayFailAtProxy: { 'server failed to stop': 'the proxy refuses shutdown' },
+    mayFailAtProxy: {
+      'server failed to stop': 'the proxy refuses shutdown',
+      'rejected invalid shutdown mode': 'the proxy refuses shutdown',
+    },
   },
   { name: 'unixsocket', startsServers: true, help: '--unix-socket', seconds: 120 },
 ]
