@@ -157,6 +157,8 @@ const SNAPSHOT_INTERVAL_BYTES_MIN = 16 * 1024 * 1024
 /** Until then, spare segments are kept within this multiple of the live bytes plus this constant. */
 const KEPT_RATIO = 1.5
 const KEPT_BYTES = 20 * 1024 * 1024
+/** A larger store keeps none: its snapshots are rare, and it would keep too much. */
+const KEEPING_STORE_BYTES_MAX = 64 * 1024 * 1024
 /** Bytes of unused memory that may be freed per byte written or released. */
 const GIVE_BACK_FACTOR = 2
 /** Additional bytes that may be freed per change, regardless of its size. */
@@ -527,6 +529,7 @@ export class Arena extends Records {
    * a full garbage collection. @returns how much memory may stay allocated for the next one.
    */
   #keptForSnapshot(): number {
+    if (this.#viewBytes > KEEPING_STORE_BYTES_MAX) return 0
     if (this.#bytesSinceView >= Math.max(this.#viewBytes, SNAPSHOT_INTERVAL_BYTES_MIN)) return 0
     const liveBytes = this.#sealedBytes - this.#sealedDeadBytes
     return KEPT_RATIO * liveBytes + KEPT_BYTES + Math.max(0, this.#viewBytes - this.#bytesSinceView)

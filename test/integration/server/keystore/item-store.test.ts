@@ -422,6 +422,17 @@ describe('memory', () => {
     expect(store.heldBytes).toBeLessThan(1.5 * full)
   })
 
+  test('for writes during a snapshot is not kept by a large store', () => {
+    const store = new ItemStore()
+    const value = Buffer.alloc(65_536)
+    fill(store, 2_000, value)
+    const view = store.view()
+    fill(store, 2_000, value)
+    view.close()
+    fill(store, 900, value)
+    expect(store.heldBytes).toBeLessThan(1.5 * store.bytes + 24 * MIB)
+  })
+
   test('for writes during a snapshot is kept for the next one, but not forever', () => {
     const store = new ItemStore()
     const random = seededRandom(3)
