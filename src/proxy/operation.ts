@@ -11,7 +11,7 @@ export type Data = string | readonly Fragment[]
 export interface Lane {
   /** The operation that was sent last. */
   last: Operation | null
-  /** Whether the shard owes an answer, and since when. */
+  /** Whether a reply from the shard is outstanding, and since when. */
   isWaiting: boolean
   sinceMs: number
 }

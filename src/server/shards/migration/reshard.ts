@@ -200,9 +200,10 @@ function whyIncomplete(plan: Plan | null, shards: Known): string | null {
     if (width > 0) return withWaits(`${percent} % of all keys are left to move, from shard ${ways}`)
     if (groups.includes(null)) return withWaits('no keys are left to move')
   }
-  const busy = there.map((shard) => shards[shard]?.state).find((state) => state?.moves?.gift)
-  if (busy && isEnding(busy)) return withWaits(`shard ${busy.index} is answering its last requests`)
-  if (busy) return withWaits('the last batch is in flight')
+  const source = there.map((shard) => shards[shard]?.state).find((state) => state?.moves?.gift)
+  if (source && isEnding(source))
+    return withWaits(`shard ${source.index} is answering its last requests`)
+  if (source) return withWaits('the last batch is in flight')
   // A shard follows the previous plan until it has logged this one.
   const unconfirmed = there.find((shard) => (movesIn(shard)?.plan?.number ?? 0) < number)
   if (unconfirmed !== undefined)
