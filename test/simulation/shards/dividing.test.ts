@@ -2,11 +2,12 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
+import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
-import { DATA, type ServerProcess } from '../cluster.ts'
+import { CLIENT_PORT, DATA, type ServerProcess } from '../cluster.ts'
 import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard } from './dividing.ts'
+import { Keys, leaderOf, reshard, untilFair } from './dividing.ts'
 
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -227,6 +228,30 @@ test('the first plan is lost when only the load balancer has received it', async
   cluster.world.after(500, () => network.cuts.clear())
   await recoverFirst(cluster, survivor)
   expect(servers.map(({ shard }) => shard).sort()).toEqual([0, 0, 0, 1, 1, 1])
+  expect(await reshard(cluster, 3)).toBe('done')
+})
+
+test('the first shard is lost with its plan, and recovered with the shard count of that plan', async () => {
+  const cluster = await clusterOf(2)
+  const own = cluster.servers.filter(({ shard }) => shard === 0)
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  const lost = { group: survivor.group ?? '', count: 3, isSingle: false }
+  for (const from of own) {
+    for (const to of cluster.servers.filter(({ shard }) => shard === 1)) {
+      cluster.network.cuts.add(`${from.host.name}>${to.host.name}`)
+    }
+  }
+  survivor.server?.gateway.reshard(3)
+  await cluster.pass(400)
+  for (const server of own) server.swapDisk(server === survivor ? 1e8 : 2_000)
+  const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
+  const recovering = recoverLost(survivor.host.boot(), lost, { directory: DATA, address })
+  await cluster.pass(1_000)
+  await recovering
+  cluster.network.cuts.clear()
+  survivor.kill(0)
+  await cluster.pass(20_000)
+  await untilFair(cluster, 2)
   expect(await reshard(cluster, 3)).toBe('done')
 })
 

@@ -109,7 +109,8 @@ export function nextStep(input: MigrationSituation): Step | null {
   if (heard) return change(heard, own, moves.isUnsure ? [] : foreignRanges(moves))
   if (moves.isUnsure) {
     const recovered = recoveredOwnership(situation)
-    return recovered && change(recovered, own, foreignRanges(recovered))
+    const count = recovered?.plan?.groups.length ?? own.count
+    return recovered && change(recovered, { ...own, count }, foreignRanges(recovered))
   }
   const updated = own.index === 0 && plan && updatedPlan(plan, situation)
   if (updated && updated !== plan) return withPlan(moves, updated, own)

@@ -131,16 +131,16 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
     ...{ epoch, since: epoch, returned: null, had: [ALL_HASHES], gift: null, taken },
     ranges: difference([ALL_HASHES], held),
     firstPlace: moves.firstPlace + Math.max(0, highest - place),
-    plan: own.index === 0 ? planAfterGap(own, group) : moves.plan,
+    plan: own.index === 0 ? planAfterGap(own, [self, ...answers.keys()]) : moves.plan,
     isUnsure: undefined,
   }
 }
 
-/** Returns a plan that supersedes all lost plans. If none survived, it keeps the current shards. */
-function planAfterGap(own: ShardState, group: string): Plan | null {
+/** Returns a plan that supersedes all lost plans. If none survived, it keeps `groups`. */
+function planAfterGap(own: ShardState, groups: readonly string[]): Plan | null {
   if (own.count === 1 && !own.moves?.plan) return null
   const plan = own.moves?.plan ?? {
-    ...{ number: 0, firsts: equalBoundaries(own.count), groups: groupsOf(own, group) },
+    ...{ number: 0, firsts: equalBoundaries(groups.length), groups },
     ...{ ended: [], flush: 0, isHeld: false, settings: {} },
   }
   return { ...plan, number: plan.number + PLAN_GAP }
@@ -151,9 +151,15 @@ function answersTo({ own, group, others }: Situation): Map<string, MigrationStat
   const answers = new Map<string, MigrationState>()
   for (const [shard, origin] of groupsOf(own, group).entries()) {
     if (origin === null || shard === own.index) continue
-    const their = others[shard]?.state?.moves
-    if (!their?.heard?.groups.includes(group) || (their.isUnsure && shard < own.index)) return null
-    answers.set(origin, their)
+    const other = others[shard]
+    const their = other?.state?.moves
+    if (!other || !their?.heard?.groups.includes(group)) return null
+    if (their.isUnsure && shard < own.index) return null
+    answers.set(originOf(other.group), their)
+    // `store recover --lost` may have taken its count from a plan that no surviving log has. The
+    // shards that such a plan added own no keys, and may not exist.
+    const isOriginal = !own.moves?.plan && !their.isUnsure && originOf(other.group) === origin
+    if (isOriginal && shard + 1 === other.state?.count) break
   }
   return answers
 }

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { overlap, widthOf } from '../../../../../src/protocol/cluster/hash-ranges.ts'
 import {
+  bootstrapState,
   groupIdOf,
   migrationStateOf,
   rangesOf,
@@ -71,6 +72,28 @@ test.each([0, 5])(
     expect(widthOf(pair.states.flatMap(rangesOf))).toBe(2 ** 32)
   },
 )
+
+test.each([
+  { name: 'an original shard', second: 'c-1', count: 2, groups: ['c', 'c-1'] },
+  { name: 'an added shard', second: 'c-1-aaaa', count: 3, groups: ['c', 'c-1-aaaa', 'c-2-bbbb'] },
+])('a recovery that finds no plan, and $name, names only groups that exist', (each) => {
+  const known = (group: string, position: ShardState) => {
+    const state = bootstrapState(group, position)
+    const moves = { ...migrationStateOf(state), heard: { groups: ['c.1-ab'], place: 0 } }
+    const rest = { leader: 'x', members: VOTERS, stateIndex: 1, flush: 0 }
+    return { group, state: { ...state, moves }, ...rest }
+  }
+  const own = { index: 0, count: 3 }
+  const second = known(each.second, { index: 1, count: each.count })
+  const step = nextStep({
+    own: { ...own, moves: { ...migrationStateOf(own), ranges: [], isUnsure: true } },
+    others: [null, second, known('c-2-bbbb', { index: 2, count: 3 })],
+    ...{ group: 'c.1-ab', settings: {}, itemCount: 0, itemBytes: 0, place: 0, wallMs: 0 },
+    ...{ batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true, mayMigrateTo: () => true },
+  })
+  const { count, groups } = each
+  expect(step).toMatchObject({ state: { count, moves: { plan: { groups } } } })
+})
 
 test('a migration older than the last one is not accepted again', () => {
   const own = { index: 1, count: 2 }
