@@ -53,7 +53,7 @@ const HELD_PART = 1 / 8
 const ANNOUNCE_MS = 1_000
 /** A duplicate process exits after this time, even if it could not record that on disk. */
 const DOUBT_MS = 1_000
-/** The longest that new requests are held while the server drains for reassignment. */
+/** How long new requests are held while the server drains for a reassignment that may not come. */
 const HOLD_MS = 1_000
 const DRAIN_POLL_MS = 5
 const LOADING = 'is starting: it is loading its data'
@@ -472,7 +472,8 @@ export class Member {
   /**
    * Holds new requests, and calls `done` once those in flight are answered. The server resumes
    * serving unless it is then released or asked again.
-   * @param mustGo Call `done` after the timeout too: a retired shard may have no quorum to answer.
+   * @param mustGo After `HOLD_MS`, wait only for requests to other shards, which have deadlines: a
+   *   retired shard may have no quorum to answer.
    */
   #drain(done: () => void, mustGo = false): void {
     const { io, gateway } = this.#options
@@ -489,15 +490,16 @@ export class Member {
     const { io, gateway } = this.#options
     if (this.#isStopped || !this.#holding) return
     const { untilMs, done, mustGo } = this.#holding
-    const isIdle = (this.#replica?.isIdle ?? true) && (this.#shards?.isIdle ?? true)
     const isLate = io.clock.monotonicMs() >= untilMs
-    if (done && (isLate ? mustGo : isIdle)) {
+    const isOwnOver = isLate ? mustGo : (this.#replica?.isIdle ?? true)
+    if (done && isOwnOver && (this.#shards?.isIdle ?? true)) {
       this.#holding.done = null
       done()
     }
     if (this.#isStopped) return
-    if (!isLate) io.timers.after(DRAIN_POLL_MS, () => this.#pollDrained())
-    else {
+    if (!isLate || (mustGo && this.#holding.done)) {
+      io.timers.after(DRAIN_POLL_MS, () => this.#pollDrained())
+    } else {
       this.#holding = null
       gateway.isHolding = false
       gateway.resumeWaiting()

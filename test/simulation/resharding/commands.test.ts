@@ -80,6 +80,26 @@ test('a write whose reply is lost while its shard ends learns its outcome', asyn
   expect(await within(cluster, 5_000, increment)).toBe(1n)
 })
 
+test('a server of a retired shard leaves only after its requests to other shards', async () => {
+  const cluster = await clusterOf(2, 4)
+  const leaving = cluster.servers.find(({ shard }) => shard === 1) as ServerProcess
+  const talk = cluster.connect(leaving)
+  expect(await reshard(cluster, 1)).toBe('done')
+  const { host } = leaderOf(cluster, 0) as ServerProcess
+  const { gateway } = leaving.server ?? {}
+  // Send just before it starts to drain, while the remaining shard has no quorum.
+  await cluster.pass(1_700)
+  host.pause()
+  talk.send('set k 0 0 1\r\nv\r\nget k\r\n')
+  await cluster.world.runUntil(cluster.world.nowMs + 500, () => gateway?.isHolding === true)
+  expect(gateway?.isHolding).toBe(true)
+  await cluster.pass(1_100)
+  host.resume()
+  await cluster.pass(3_000)
+  expect(talk.replies).toBe('STORED\r\nVALUE k 0 1\r\nv\r\nEND\r\n')
+  expect(leaving.shard).toBe(0)
+})
+
 test('a shrink that cannot fit is refused with the numbers, unless the items are evictable', async () => {
   const cluster = await clusterOf(2, 4)
   const keys = new Keys(cluster, 300)
