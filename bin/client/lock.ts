@@ -33,7 +33,7 @@ killed with SIGKILL, the command keeps running without the lock.
 
 Examples:
   client lock migrate -- ./manage.py migrate
-  client lock nightly --wait 1 -- sh -c 'exec ./report "$RAFTCACHED_LOCK_TOKEN"'`
+  client lock nightly --wait 0 -- sh -c 'exec ./report "$RAFTCACHED_LOCK_TOKEN"'`
 
 /** @returns the exit status. */
 export async function runLock(

@@ -4,7 +4,7 @@ import { explain } from '../../src/admin/explain.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram } from '../lib/environment.ts'
-import { parseCount } from '../lib/flags.ts'
+import { parseCount, parseSeconds } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
@@ -118,7 +118,11 @@ Examples:
       parseCount,
       10,
     )
-    .option('--wait <seconds>', 'give up after this time (default: no limit)', parseCount)
+    .option(
+      '--wait <seconds>',
+      'give up after this time; 0 tries once (default: no limit)',
+      parseSeconds,
+    )
     .addHelpText('after', LOCK_HELP)
     .action((name: string, command: string[], flags: ClientFlags & LockFlags) =>
       run(flags, () =>

@@ -97,7 +97,7 @@ export interface KeysOptions extends CallOptions {
 export interface LockOptions {
   /** The lease in whole seconds: how long the lock outlasts a holder that has died. Default: 10. */
   readonly expiresInS?: number
-  /** Fails with the code `conflict` after waiting this long. Default: no limit. */
+  /** Fails with the code `conflict` after waiting this long; 0 tries once. Default: no limit. */
   readonly timeoutMs?: number
   /** Ends the wait. It has no effect on a lock that was acquired. */
   readonly signal?: AbortSignal

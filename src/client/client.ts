@@ -317,8 +317,8 @@ class ShardsClient implements Client {
   async lock(name: string, given?: LockOptions): Promise<Lock> {
     if (this.#closing) throw closedError('lock')
     const { expiresInS = LEASE_S, timeoutMs, signal } = writeOptionsOf('lock', given) ?? {}
-    const limitMs = timeoutMs === undefined ? null : checkedTimeout('lock', timeoutMs, 0)
-    return this.#locker.lock({ name, expiresInS, timeoutMs: limitMs, signal })
+    if (timeoutMs !== 0) checkedTimeout('lock', timeoutMs, 0)
+    return this.#locker.lock({ name, expiresInS, timeoutMs: timeoutMs ?? null, signal })
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -45,7 +45,7 @@ interface LeaseContext extends LockContext {
 export interface LockTask {
   readonly name: string
   readonly expiresInS: number
-  /** How long to wait; null for no limit. */
+  /** How long to wait for another holder; null for no limit. */
   readonly timeoutMs: number | null
   readonly signal: AbortSignal | undefined
 }
@@ -70,7 +70,8 @@ export class Locker {
     const forgetSignal = signal?.aborted === false ? onAbort(signal, abort) : null
     const forgetClosing = onAbort(this.#closing.signal, stopWith('closed', 'the client was closed'))
     const timer = timeoutMs === null ? null : this.#context.io.timers.after(timeoutMs, late)
-    const acquiring = this.#acquire(name, expiresInS, stop.signal)
+    const isCancelled = () => signal?.aborted === true || this.#closing.signal.aborted
+    const acquiring = this.#acquire(name, expiresInS, stop.signal, isCancelled)
     this.#waiting.add(acquiring)
     try {
       return await acquiring
@@ -90,7 +91,13 @@ export class Locker {
     this.#context.isClosed = true
   }
 
-  async #acquire(name: string, expiresInS: number, stop: AbortSignal): Promise<Lock> {
+  /** @param isCancelled Whether to give back a lock that arrives after `stop`. A timeout keeps it. */
+  async #acquire(
+    name: string,
+    expiresInS: number,
+    stop: AbortSignal,
+    isCancelled: () => boolean,
+  ): Promise<Lock> {
     const { io, watcher, call } = this.#context
     let watch: Watch | undefined
     const forget = stop.aborted ? null : onAbort(stop, () => watch?.end())
@@ -106,7 +113,7 @@ export class Locker {
         }
         if (token !== null) {
           const lease = new Lease(this.#context, { name, holder, expiresInS, token, sentMs })
-          if (stop.aborted || lease.signal.aborted) {
+          if (isCancelled() || lease.signal.aborted) {
             await lease.release().catch(() => {}) // otherwise it expires
             continue
           }

@@ -51,7 +51,7 @@ test('client lock passes the token and the exit status, and gives up after --wai
   const held = await client.lock('held')
   const [ran, missing, late] = await Promise.all([
     underLock('a', [], 'sh', '-c', 'echo $RAFTCACHED_LOCK_TOKEN; exit 7'),
-    underLock('b', [], 'no-such-program'),
+    underLock('b', ['--wait', '0'], 'no-such-program'),
     underLock('held', ['--wait', '1'], 'echo', 'ran'),
   ])
   expect([ran.code, BigInt(ran.stdout) > held.token]).toEqual([7, true])

@@ -90,6 +90,16 @@ test('a wait ends by timeout, signal or close, and close releases the locks', as
   expect([...cluster.network.streams].filter(({ host }) => host.name === 'c')).toEqual([])
 })
 
+test.each([0, 0.001])('a timeout of %d ms allows one attempt', async (timeoutMs) => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const first = waitFor(client, 'l', { timeoutMs })
+  await cluster.pass(500)
+  const second = waitFor(client, 'l', { timeoutMs })
+  await cluster.pass(500)
+  expect([first.lock?.signal.aborted, second]).toEqual([false, { code: 'conflict' }])
+})
+
 test('releasing a lost lock after close opens no connection', async () => {
   const cluster = await started()
   const program = new ProgramIo(cluster.world, cluster, 'c')
