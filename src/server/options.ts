@@ -30,6 +30,8 @@ export interface ServerOptions {
   readonly balancers: readonly Address[]
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */
   readonly standalone?: StandaloneSettings
+  /** Runs once the directory is locked, before anything in it changes. If it throws, so does the start. */
+  readonly beforeOpen?: () => Promise<void>
   readonly requestTimeoutMs: number
   readonly timing?: RaftTiming
   readonly membership?: MembershipRules

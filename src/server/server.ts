@@ -96,10 +96,13 @@ export class Server {
     await io.disk.syncDirectory(directory)
     const lock = await io.disk.lock(`${directory}/lock`)
     if (!lock) throw new Error(`${directory} is in use by another process`)
-    const identifying = options.standalone
-      ? identifyStandalone(io, directory, addressOf(options))
-      : identify(options)
-    const { identity, arrival } = await identifying.catch(async (error) => {
+    const open = async () => {
+      await options.beforeOpen?.()
+      return options.standalone
+        ? identifyStandalone(io, directory, addressOf(options))
+        : identify(options)
+    }
+    const { identity, arrival } = await open().catch(async (error) => {
       await lock.release()
       throw error
     })

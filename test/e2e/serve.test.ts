@@ -70,6 +70,14 @@ test('kill -9 loses no acknowledged write, and options combine with store config
   expect([settings.evictions, settings.keep_prefixes]).toEqual(['off', undefined])
 })
 
+test('a start on a busy port writes nothing to the data directory', async () => {
+  for (const port of [served.port, served.port + 1]) {
+    const other = await io.network.listen(local(port), (stream) => stream.destroy())
+    await expect(served.start('-M').finally(() => other.close())).rejects.toThrow(`${port}`)
+    expect(readdirSync(served.data).filter((name) => !name.startsWith('lock'))).toEqual([])
+  }
+})
+
 test('commands and HTTP work with it, and a restored backup can be served', async () => {
   const { address, port, directory } = served
   await served.start('-l', `127.0.0.1,127.0.0.1:${port + 2}`)

@@ -4,7 +4,13 @@ import { isAbsolute, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import { type Address, addressText } from '../../../src/io/io.ts'
+import {
+  type Address,
+  addressText,
+  type Listener,
+  type SocketFile,
+  type Stream,
+} from '../../../src/io/io.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { Server } from '../../../src/server/server.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
@@ -83,6 +89,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const { unixSocket, authFile, user } = flags
   const listen = tcpAddresses(flags)
   const path = unixSocket === undefined ? null : resolve(unixSocket)
+  const socket = path === null ? null : { path, mode: flags.unixMask }
   const client = listen[0] ?? socketAddress(path ?? '')
   const name = `serve-${path === null ? client.port : path.slice(1).replace(/[^\w.-]+/g, '-')}`
   const directory = resolve(flags.data ?? join(stateDirectory(), 'raftcached', name))
@@ -106,7 +113,9 @@ async function serve(flags: ServeFlags): Promise<string> {
   const { server } = await runUntilStopped(directory, async () => {
     const server = await Server.start({
       ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
-      ...(path === null ? {} : { socket: { path, mode: flags.unixMask } }),
+      ...(socket ? { socket } : {}),
+      beforeOpen: () =>
+        assertFree(hport ? [...listen, { host: flags.hip, port: hport }] : listen, socket),
       standalone: {
         itemSizeMax: flags.maxItemSize,
         evicts: !flags.disableEvictions,
@@ -141,6 +150,18 @@ async function serve(flags: ServeFlags): Promise<string> {
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
   return message
+}
+
+/** The server stores its settings before it listens, so a start that must fail has to fail earlier. */
+async function assertFree(addresses: readonly Address[], socket: SocketFile | null): Promise<void> {
+  const refuse = (stream: Stream) => stream.destroy()
+  const listeners: Listener[] = []
+  try {
+    for (const address of addresses) listeners.push(await io.network.listen(address, refuse))
+    if (socket) listeners.push(await io.network.listenAtFile(socket, refuse))
+  } finally {
+    for (const listener of listeners) await listener.close()
+  }
 }
 
 /** Does not depend on the working directory, so that a restart from elsewhere finds the data. */
