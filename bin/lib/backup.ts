@@ -2,7 +2,7 @@
 import { dirname } from 'node:path'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { fetchBackup } from '../../src/client/backup-client.ts'
+import { type BackupSink, fetchBackup, type Purpose } from '../../src/client/backup-client.ts'
 import { LoginError } from '../../src/client/login.ts'
 import { type Address, addressText, asError, type Disk, type Io } from '../../src/io/io.ts'
 import {
@@ -53,7 +53,11 @@ interface Source {
  * Takes a backup, and replaces the file at `path` only once the new one is complete and verified.
  * The snapshots of all shards are fetched in parallel, and then merged into one file.
  */
-export async function takeBackup(cluster: Cluster, path: string): Promise<Backup> {
+export async function takeBackup(
+  cluster: Cluster,
+  path: string,
+  purpose: Purpose = 'backup',
+): Promise<Backup> {
   const { io, servers } = cluster
   const { disk } = io
   const directory = dirname(path)
@@ -74,7 +78,7 @@ export async function takeBackup(cluster: Cluster, path: string): Promise<Backup
         return sources.length === 1 && round === 0 ? first : `${path}.shard-${shard}.${round}.tmp`
       })
       for (const target of targets) paths.add(target)
-      const taken = await takeAll(servers, sources, targets).catch(async (error) => {
+      const taken = await takeAll(servers, sources, targets, purpose).catch(async (error) => {
         // Servers that changed shards meanwhile cannot supply the snapshot that was expected.
         const now = await sourcesOf(cluster).catch(() => sources)
         if (membershipOf(now) === membershipOf(sources)) throw error
@@ -211,11 +215,13 @@ function serversOf({
 /** The combined progress of all downloads. */
 class Downloads {
   readonly progress: Progress
+  readonly purpose: Purpose
   /** The first shard's failure, which aborts the other downloads. */
   failure: Error | null = null
   #total = 0
 
-  constructor(io: Io) {
+  constructor(io: Io, purpose: Purpose) {
+    this.purpose = purpose
     this.progress = new Progress(io.clock)
   }
 
@@ -236,8 +242,9 @@ async function takeAll(
   io: Io,
   sources: readonly Source[],
   paths: readonly string[],
+  purpose: Purpose,
 ): Promise<Part[]> {
-  const downloads = new Downloads(io)
+  const downloads = new Downloads(io, purpose)
   const taken = sources.map((source, shard) => {
     const part = takeFromAny(io, source, paths[shard] as string, downloads)
     return part.catch((error: Error) => {
@@ -298,7 +305,7 @@ async function fetchInto(
   let expected = 0
   let offset = 0
   try {
-    await fetchBackup(io, from, {
+    const sink: BackupSink = {
       begin(bytes) {
         expected = bytes
         downloads.begin(bytes)
@@ -309,7 +316,8 @@ async function fetchInto(
         offset += chunk.length
         downloads.progress.add(chunk.length)
       },
-    })
+    }
+    await fetchBackup(io, from, sink, downloads.purpose)
     await file.datasync().catch(cantWrite(path))
     return offset
   } catch (error) {

@@ -12,6 +12,9 @@ const STALL_MS = 30_000
 const LINE_BYTES_MAX = 1_024
 const END = Buffer.from('\r\nEND\r\n')
 
+/** What the server's audit trail calls the transfer. */
+export type Purpose = 'backup' | 'export'
+
 export interface BackupSink {
   /** Called first, with the length of the file. */
   begin(bytes: number): void
@@ -24,7 +27,12 @@ export interface BackupSink {
  * @throws Error with a one-line message, or LoginError if the server rejected the client. The sink
  * then holds only part of the file.
  */
-export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise<void> {
+export function fetchBackup(
+  io: Io,
+  address: Address,
+  sink: BackupSink,
+  purpose: Purpose = 'backup',
+): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = `server ${addressText(address)}`
     let head: Buffer | null = Buffer.alloc(0)
@@ -111,6 +119,6 @@ export function fetchBackup(io: Io, address: Address, sink: BackupSink): Promise
       },
     })
     arm(CONNECT_MS)
-    stream.write('backup\r\n')
+    stream.write(purpose === 'export' ? 'backup export\r\n' : 'backup\r\n')
   })
 }

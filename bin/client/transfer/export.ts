@@ -59,7 +59,7 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
     )
   }
   if (old) onResume(backupPath, old.index)
-  else await takeBackup(cluster, backupPath)
+  else await takeBackup(cluster, backupPath, 'export')
   const exported = await writeLines(cluster.io, backupPath, path)
   await disk.remove(backupPath)
   return exported
@@ -69,7 +69,7 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
 export function exportToOutput(cluster: Cluster): Promise<Exported> {
   return withTemporaryDirectory('export', async (directory) => {
     const backupPath = join(directory, 'backup')
-    await takeBackup(cluster, backupPath)
+    await takeBackup(cluster, backupPath, 'export')
     let exported: Exported | null = null
     await printing(async (out) => {
       const write = async (lines: readonly string[]) => {

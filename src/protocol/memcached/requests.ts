@@ -105,7 +105,8 @@ export type Request =
   | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
   /** The result of a backup (backup-record.ts). */
   | { readonly kind: 'recordBackup'; readonly words: readonly string[] }
-  | { readonly kind: 'backup' }
+  /** `backup export` differs only in the audit trail. Older servers ignore the second word. */
+  | { readonly kind: 'backup'; readonly isExport: boolean }
   /** `config get cluster` (discovery.ts). */
   | { readonly kind: 'discovery'; readonly packet?: Packet }
   /** Reply to the preceding requests, then close the connection. */
@@ -197,7 +198,7 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'record-backup':
       return { kind: 'recordBackup', words: words.slice(1) }
     case 'backup':
-      return { kind: 'backup' }
+      return { kind: 'backup', isExport: words[1] === 'export' }
     case 'quit':
       return { kind: 'quit' }
     case 'config':

@@ -10,6 +10,7 @@ export function auditedAction(request: Request): string | null {
     case 'write':
       return verbAt(request.command) === 'flush_all' ? flushAction(request.command) : null
     case 'backup':
+      return request.isExport ? 'export' : 'backup'
     case 'shutdown':
       return request.kind
     case 'memoryLimit':

@@ -25,7 +25,7 @@ import type { ClientStore } from '../service/client-store.ts'
 import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
-import { flushAction } from './actions.ts'
+import { actionOf, flushAction } from './actions.ts'
 import { answerAbout, answerDiscovery } from './answers.ts'
 import { Backlog } from './backlog.ts'
 import { ConnectionWatches } from './connection-watches.ts'
@@ -425,7 +425,7 @@ export class Connection implements StreamHandler, Context {
       case 'auth':
         return this.#authenticate(request)
       case 'backup':
-        return this.#sendBackup()
+        return this.#sendBackup(request)
       case 'follow':
         this.#watches ??= new ConnectionWatches(this, this.#access)
         return this.#watches.handle(request)
@@ -445,9 +445,9 @@ export class Connection implements StreamHandler, Context {
     }
   }
 
-  #sendBackup(): void {
+  #sendBackup(request: Request): void {
     this.#backup = new BackupReply(this.#stream, this.#timers)
-    const audit = this.#auditing('backup')
+    const audit = this.#auditing(actionOf(request))
     void this.#backup
       .send(() => this.store.openBackup())
       .then((outcome) => {

@@ -9,10 +9,12 @@ import { printable } from '../../protocol/printable.ts'
 /** At most this many denials are logged per window. One more line counts the rest. */
 const DENIALS_MAX = 5
 const WINDOW_S = 10
-/** Commands poll until their change is complete. A pending change is logged once in this time. */
+/** Commands poll until their change is complete. Each state is logged once in this time. */
 const REPEAT_MS = 60_000
-const PENDING_MAX = 100
-const PENDING = /^(waiting|forwarded)\b/
+const POLLED_MAX = 100
+const POLLED_STATE = /^(waiting|forwarded|done)(?= |\r|$)/
+/** What a change applies to: one server, one eviction list, or the setting that its verb names. */
+const SUBJECT = /^((remove-server|move-server|hand-over|eviction) )?\S*/
 const TEXT_BYTES_MAX = 300
 
 export interface Actor {
@@ -24,8 +26,8 @@ export interface Actor {
 export class Audit {
   readonly #io: { readonly clock: Clock; readonly timers: Timers }
   readonly #logger: Logger
-  /** When each pending change was last logged. */
-  readonly #pendingMs = new Map<string, number>()
+  /** The last state that was logged, by actor and subject. */
+  readonly #polled = new Map<string, { readonly text: string; readonly atMs: number }>()
   /** The number of denials in the current window. */
   #denialCount = 0
 
@@ -36,13 +38,16 @@ export class Audit {
 
   /** Logs a request that was permitted. @param outcome Only its first line is used. */
   record(actor: Actor, action: string, outcome: string): void {
-    const key = `${actor.user} ${actor.from.host} ${action.slice(0, TEXT_BYTES_MAX)}`
-    if (PENDING.test(outcome)) {
-      const nowMs = this.#io.clock.monotonicMs()
-      if (nowMs - (this.#pendingMs.get(key) ?? -REPEAT_MS) < REPEAT_MS) return
-      if (this.#pendingMs.size >= PENDING_MAX) this.#pendingMs.clear()
-      this.#pendingMs.set(key, nowMs)
-    } else this.#pendingMs.delete(key)
+    const shown = action.slice(0, TEXT_BYTES_MAX)
+    const key = `${actor.user} ${actor.from.host} ${SUBJECT.exec(shown)?.[0]}`
+    const state = POLLED_STATE.exec(outcome)?.[0]
+    if (state) {
+      const now = { text: `${shown} ${state}`, atMs: this.#io.clock.monotonicMs() }
+      const last = this.#polled.get(key)
+      if (last?.text === now.text && now.atMs - last.atMs < REPEAT_MS) return
+      if (this.#polled.size >= POLLED_MAX) this.#polled.clear()
+      this.#polled.set(key, now)
+    } else this.#polled.delete(key)
     this.#log('info', actor, action, outcome.split('\r\n', 1)[0] ?? '')
   }
 

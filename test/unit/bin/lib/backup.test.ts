@@ -39,11 +39,18 @@ async function play(said: ClusterStatus, later = said) {
   const answers = [said]
   cluster.node(LB.port, () => `${JSON.stringify(answers.shift() ?? later)}\r\nend\r\n`)
   const io = { ...cluster.io, disk }
-  const take = (): Promise<Backup> =>
-    cluster.run(takeBackup({ io, servers: io, whom: 'load balancer', asked: [LB] }, PATH))
+  const take = (purpose?: 'export'): Promise<Backup> =>
+    cluster.run(takeBackup({ io, servers: io, whom: 'load balancer', asked: [LB] }, PATH, purpose))
   const server = (at: number, file: Buffer): FakeNode => cluster.node(7000 + at, () => reply(file))
   return { disk, take, server }
 }
+
+test('an export tells the server its purpose', async () => {
+  const { server, take } = await play(status({ members: [member(1)] }))
+  const only = server(1, await fileOf('c1'))
+  await take('export')
+  expect(only.requests).toEqual(['backup export'])
+})
 
 describe('corrupt data from a server', () => {
   async function rotted(): Promise<Buffer> {

@@ -56,6 +56,29 @@ test('a change that is polled is logged when it starts and ends, and once a minu
   expect(linesAfter(0).map((line) => line.split(': ').at(-1))).toEqual(['waiting', 'done'])
 })
 
+test('a completed change that is still polled is logged once', () => {
+  const { audit, linesAfter } = start()
+  for (const reply of ['waiting', 'done', 'done', 'done'])
+    audit.record(ANNA, 'shard-count 2', reply)
+  expect(linesAfter(0).map((line) => line.split(': ').at(-1))).toEqual(['waiting', 'done'])
+})
+
+test('a setting that is changed back is logged, but polls about several servers are not', () => {
+  const { audit, linesAfter } = start()
+  const changes = ['read-mode lease', 'read-mode quorum', 'read-mode lease']
+  const removals = ['remove-server a', 'remove-server b']
+  for (const action of [...changes, ...removals, ...removals]) audit.record(ANNA, action, 'waiting')
+  expect(linesAfter(0).map((line) => line.split(': ')[2])).toEqual([...changes, ...removals])
+})
+
+test('an export is logged as one', async () => {
+  const client = connect('anna secret')
+  client.say('backup export\r\n')
+  await expect
+    .poll(() => client.store.audited)
+    .toEqual(['audit: user anna at client:1: export: failed: none'])
+})
+
 test("a client's text is escaped and shortened", () => {
   const { audit, linesAfter } = start()
   audit.denied(ANNA, `get \x1b[2J\n${'k'.repeat(1_000)}`, 'no')
