@@ -64,26 +64,29 @@ export class AnyRead {
     this.isOwnRead = this.isFromLeader = false
     this.version = destinations.routes.version
     const { pace, position } = this.#reader
-    const confirmOwn = (keys: readonly string[], done: Reader['done']) => {
+    const confirmOwn = (keys: Reader['keys'], done: (failure: string | null) => void) => {
       const confirmed = (failure: string | null, view?: ReadView) => {
         this.isFromLeader = view !== undefined
         this.isOwnRead = failure === null && !this.isFromLeader
-        done(failure, view)
+        if (view instanceof LeaderView)
+          for (const [key, item] of view.sent) this.found.set(key, item)
+        done(failure)
       }
-      replica.barrier(readerOf(confirmed, pace, () => keys, 0, position))
+      replica.barrier(readerOf(confirmed, pace, keys, 0, position))
     }
-    if (this.#keys.length === 0) return confirmOwn([], this.#done)
+    // A read behind a write names its keys only once that has ended.
+    if (this.#keys.length === 0) return confirmOwn(this.#reader.keys, this.#done)
     const keysOf = this.#keysByShard()
     this.#leftCount = keysOf.size
     if (keysOf.size === 0) return this.#finish()
     for (const [shard, keys] of keysOf) {
       const remote = destinations.remoteOf(shard)
       if (remote) remote.read(keys, this.#startedMs, (items) => this.#answered(keys, items))
-      else {
-        confirmOwn(keys, (failure, view) => {
-          this.#answered(keys, failure ?? (view instanceof LeaderView ? view.sent : new Map()))
-        })
-      }
+      else
+        confirmOwn(
+          () => keys,
+          (failure) => this.#answered(keys, failure ?? new Map()),
+        )
     }
   }
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { SentItem } from '../../../../../src/server/peers/peer-messages.ts'
-import { readerOf } from '../../../../../src/server/requests/reads.ts'
+import { LeaderView } from '../../../../../src/server/requests/leader-reads.ts'
+import { type Reader, readerOf } from '../../../../../src/server/requests/reads.ts'
 import {
   AnyRead,
   type AnyReadsOptions,
@@ -52,4 +53,24 @@ test.each<[string, (finished: ReturnType<typeof finishedRead>) => unknown]>([
   expect(finished.view.itemsFor('own')).toBe(finished.options.replica.machine)
   change(finished)
   expect(finished.view.itemsFor('own')).toBeNull()
+})
+
+test('a read that began behind a write is served by the leader once its keys are known', () => {
+  const waiting: Reader[] = []
+  const replica = { machine: { timeMs: 1_000 }, barrier: (reader: Reader) => waiting.push(reader) }
+  const options = { replica, destinations: { routes: new Routes() } } as unknown as AnyReadsOptions
+  const reader = readerOf(
+    () => {},
+    undefined,
+    () => ['own'],
+  )
+  const read = new AnyRead(options, [], reader, 0, () => {})
+  read.start()
+  expect(waiting[0]?.keys?.()).toEqual(['own'])
+  const fromLeader = new LeaderView()
+  fromLeader.sent.set('own', { leftMs: 50 } as SentItem)
+  waiting[0]?.done(null, fromLeader)
+  const view = new PrefetchedView(options, read, false)
+  expect(view.isFromLeader).toBe(true)
+  expect(view.itemsFor('own')?.get('own')).toEqual({ expiresAtMs: 1_050 })
 })
