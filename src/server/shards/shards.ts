@@ -63,8 +63,8 @@ export class ShardRouter implements CrossShardRouter {
   /** This group's status in the plan. Without a plan, all groups are the original ones. */
   #hasEnded = false
   #isNamed = true
-  /** See `MigrationSituation.ended`: the table forgets a group once a plan retires it. */
-  #ended: ShardState | null = null
+  /** See `MigrationSituation.unlisted`. The table keeps only the groups of the known plan. */
+  #unlisted: ShardState | null = null
   #retryTimer: Timer | null = null
   #tickTimer: Timer | null = null
 
@@ -94,7 +94,7 @@ export class ShardRouter implements CrossShardRouter {
       isReadyForKeys: (to) => this.rebalancer.isReadyForKeys(to),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
-      ended: () => this.#ended,
+      unlisted: () => this.#unlisted,
       membersOf: (of) => {
         const view = this.#table.views.find((known) => known.group === of)
         return view?.members.flatMap(({ id, voter }) => (voter ? [id] : [])) ?? []
@@ -186,11 +186,11 @@ export class ShardRouter implements CrossShardRouter {
   /** Called when the hash ranges or the leader of any shard may have changed. */
   changed(): void {
     const { states } = this
-    const plan = newestPlan(states)
+    const plan = newestPlan([...states, this.#unlisted])
     if (plan) {
       this.#plan = plan
       const beyond = states.slice(plan.groups.length)
-      this.#ended = beyond.find((state) => state?.moves?.plan === plan) ?? this.#ended
+      this.#unlisted = beyond.find((state) => state?.moves?.plan === plan) ?? this.#unlisted
       this.#table.setPlan(plan)
       this.place.count = plan.groups.length
       const { group } = this.#options
@@ -287,6 +287,7 @@ export class ShardRouter implements CrossShardRouter {
         return true
       case 'shards':
       case 'views':
+        this.#notePlan(message.views[0]?.state ?? null)
         this.gossip.receive(message)
         if (!this.writes.flushes.isIdle) {
           this.writes.flushes.observe(message.views)
@@ -319,6 +320,12 @@ export class ShardRouter implements CrossShardRouter {
       }
     }
     return false
+  }
+
+  /** The plan of a shard 0 that was recovered from old data may name none of the present groups. */
+  #notePlan(state: ShardState | null): void {
+    const isNewer = (state?.moves?.plan?.number ?? 0) > (this.#plan?.number ?? 0)
+    if (isNewer && this.place.index === 0) this.#unlisted = state
   }
 
   addresses(): Map<ServerId, Address> {

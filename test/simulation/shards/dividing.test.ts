@@ -134,6 +134,38 @@ test('while a shard is bootstrapping, flush_all and local reads are answered', a
   expect([...lines].sort()).toEqual(['END', 'OK'])
 })
 
+/** The survivor's disk is copied between the two series of shard counts. */
+async function recoverFromBefore(before: number[], after: number[]): Promise<void> {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
+  await cluster.settle()
+  const keys = new Keys(cluster, 100)
+  await keys.store(3)
+  const reshardTo = async (counts: number[]) => {
+    for (const count of counts) {
+      expect(await reshard(cluster, count)).toBe('done')
+      await untilFair(cluster, count)
+    }
+  }
+  await reshardTo(before)
+  const survivor = leaderOf(cluster, 0) as ServerProcess
+  const copied = survivor.host.disk.copied(survivor.host.diskOptions, false)
+  await reshardTo(after)
+  await keys.store(5)
+  survivor.restoreCopy(copied, 1e8)
+  await recoverFirst(cluster, survivor, 12_000)
+  expect(await keys.count((key) => shardOfKey(key, 2) === 0, 3)).toBeGreaterThan(0)
+  const isOfSecond = (key: string) => shardOfKey(key, 2) === 1
+  expect(await keys.count(isOfSecond, 5)).toBe(await keys.count(isOfSecond))
+  expect(await keys.count()).toBe(100)
+}
+
+test('the first shard is recovered from data whose plan has one shard', () =>
+  recoverFromBefore([2, 1], [2]))
+
+longTest('the first shard is recovered from data whose plan names a replaced group', () =>
+  recoverFromBefore([2], [1, 2]),
+)
+
 test.each(['heard of', 'named'])(
   'the bootstrap server of a shard is lost once that was %s',
   async (when) => {

@@ -63,7 +63,7 @@ export interface MigratorOptions {
   readonly others: () => readonly (KnownShard | null)[]
   /** Known groups whose index is beyond the shard count. */
   readonly surplus: () => readonly KnownShard[]
-  readonly ended: () => ShardState | null
+  readonly unlisted: () => ShardState | null
   /** Whether a group has enough voters to receive keys. */
   readonly isReadyForKeys: (group: string) => boolean
   readonly membersOf: (group: string) => readonly ServerId[]
@@ -164,7 +164,7 @@ export class Migrator {
       settings,
       others,
       surplus: this.#options.surplus(),
-      ended: this.#options.ended(),
+      unlisted: this.#options.unlisted(),
       place,
       wallMs: io.clock.wallMs(),
       itemCount: items.count,

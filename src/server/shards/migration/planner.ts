@@ -40,6 +40,7 @@ import { SINCE } from '../../../protocol/cluster/versions.ts'
 import {
   isAnyRecovering,
   recoveredOwnership,
+  storedRanges,
   withoutSuperseded,
   withRecoveryLogged,
 } from './recovery.ts'
@@ -68,8 +69,8 @@ export interface MigrationSituation {
   readonly others: readonly (KnownShard | null)[]
   /** Known groups whose index is beyond the shard count. */
   readonly surplus?: readonly KnownShard[]
-  /** The last state of a retired group. No other group may have logged the plan that retires it. */
-  readonly ended?: ShardState | null
+  /** The state of a retired or not yet known group, whose plan may be newer than all others. */
+  readonly unlisted?: ShardState | null
   readonly itemCount: number
   readonly itemBytes: number
   /** Upper bound of this shard's command sequence numbers. */
@@ -100,9 +101,9 @@ export function nextStep(input: MigrationSituation): Step | null {
   const situation = { ...input, others: withoutSuperseded(input.own, input.others) }
   const { own, group, others } = situation
   const moves = migrationStateOf(own)
-  const plan = newestPlan([own, ...others.map((other) => other?.state), situation.ended])
+  const plan = newestPlan([own, ...others.map((other) => other?.state), situation.unlisted])
   if (plan && plan !== moves.plan) {
-    // Shard 0 makes all plans. If it lacks one, it was recovered from data that predates sharding.
+    // Shard 0 makes all plans. If it lacks one, it was recovered from older data.
     return withPlan(own.index === 0 ? { ...moves, isUnsure: true } : moves, plan, own)
   }
   const heard = withRecoveryLogged(situation)
@@ -159,8 +160,8 @@ function withoutServersMin({ serversMin: _, ...rest }: ShardState): ShardState {
 }
 
 /** The ranges in which a shard must keep no items. */
-function foreignRanges({ ranges, gift: outgoing }: MigrationState): readonly HashRange[] {
-  return difference([ALL_HASHES], outgoing ? [...ranges, outgoing.range] : ranges)
+function foreignRanges(moves: MigrationState): readonly HashRange[] {
+  return difference([ALL_HASHES], storedRanges(moves))
 }
 
 function offersTo({ own, group, others }: MigrationSituation): Offer[] {
@@ -253,7 +254,8 @@ function updatedPlan(
 ): Plan {
   const groups = plan.groups.map((group, shard) => {
     const known = others[shard]
-    const origin = known && known.leader !== null ? originOf(known.group) : null
+    // Its state may have a newer plan, which shard 0 has lost in a recovery.
+    const origin = known?.state && known.leader !== null ? originOf(known.group) : null
     return group ?? (origin !== null && !plan.ended.includes(origin) ? origin : null)
   })
   const needless = surplus.filter((each) => isNeedless(each, plan))

@@ -113,7 +113,8 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
   }
   // If two recovering shards remember the same range, the one with the newer data owns it.
   for (const their of all.filter(({ isUnsure }) => isUnsure)) {
-    held.push(...difference(remembered(their), their.epoch > moves.epoch ? [] : remembered(moves)))
+    const ours = their.epoch > moves.epoch ? [] : storedRanges(moves)
+    held.push(...difference(storedRanges(their), ours))
   }
   const epochs = all.flatMap((their) => [their.epoch, their.taken[self]?.id ?? 0])
   const epoch = Math.max(moves.epoch, ...epochs) + 1
@@ -138,7 +139,8 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
 
 /** Returns a plan that supersedes all lost plans. If none survived, it keeps `groups`. */
 function planAfterGap(own: ShardState, groups: readonly string[]): Plan | null {
-  if (own.count === 1 && !own.moves?.plan) return null
+  // No other shard has confirmed this plan. A newer one must be able to restart the recovery.
+  if (groups.length === 1) return own.moves?.plan ?? null
   const plan = own.moves?.plan ?? {
     ...{ number: 0, firsts: equalBoundaries(groups.length), groups },
     ...{ ended: [], flush: 0, isHeld: false, settings: {} },
@@ -149,8 +151,9 @@ function planAfterGap(own: ShardState, groups: readonly string[]): Plan | null {
 /** The other shards' states by original group ID; null until all have logged this recovery. */
 function answersTo({ own, group, others }: Situation): Map<string, MigrationState> | null {
   const answers = new Map<string, MigrationState>()
+  let count = Number.POSITIVE_INFINITY
   for (const [shard, origin] of groupsOf(own, group).entries()) {
-    if (origin === null || shard === own.index) continue
+    if (origin === null || shard === own.index || shard >= count) continue
     const other = others[shard]
     const their = other?.state?.moves
     if (!other || !their?.heard?.groups.includes(group)) return null
@@ -159,11 +162,12 @@ function answersTo({ own, group, others }: Situation): Map<string, MigrationStat
     // `store recover --lost` may have taken its count from a plan that no surviving log has. The
     // shards that such a plan added own no keys, and may not exist.
     const isOriginal = !own.moves?.plan && !their.isUnsure && originOf(other.group) === origin
-    if (isOriginal && shard + 1 === other.state?.count) break
+    if (isOriginal) count = other.state?.count ?? count
   }
   return answers
 }
 
-function remembered({ ranges, gift: outgoing }: MigrationState): readonly HashRange[] {
+/** The ranges whose items a shard stores. */
+export function storedRanges({ ranges, gift: outgoing }: MigrationState): readonly HashRange[] {
   return outgoing ? [...ranges, outgoing.range] : ranges
 }

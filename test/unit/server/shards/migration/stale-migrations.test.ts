@@ -1,14 +1,18 @@
 /** Shards that get late gossip about each other, or were recovered from old data. */
 import { expect, test } from 'vitest'
 import { overlap, widthOf } from '../../../../../src/protocol/cluster/hash-ranges.ts'
+import { layoutOf } from '../../../../../src/protocol/cluster/layout.ts'
 import {
   bootstrapState,
   groupIdOf,
+  type MigrationState,
   migrationStateOf,
+  type Plan,
   rangesOf,
   type ShardState,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
 import {
+  type KnownShard,
   nextStep,
   type Offer,
   planned,
@@ -73,26 +77,66 @@ test.each([0, 5])(
   },
 )
 
+/** A shard that has logged the recovery of shard 0. */
+function informed(group: string, position: ShardState) {
+  const state = bootstrapState(group, position)
+  const moves = { ...migrationStateOf(state), heard: { groups: ['c.1-ab'], place: 0 } }
+  const rest = { leader: 'x', members: VOTERS, stateIndex: 1, flush: 0 }
+  return { group, state: { ...state, moves }, ...rest }
+}
+
+function recovering(state: ShardState, rest: Partial<MigrationState> = {}): ShardState {
+  return { ...state, moves: { ...migrationStateOf(state), ranges: [], isUnsure: true, ...rest } }
+}
+
+/** The state of the recovered shard 0 after one step. */
+function nextOfFirst(own: ShardState, others: (KnownShard | null)[]): ShardState {
+  const step = nextStep({
+    ...{
+      own,
+      others,
+      group: 'c.1-ab',
+      settings: {},
+      itemCount: 0,
+      itemBytes: 0,
+      place: 0,
+      wallMs: 0,
+    },
+    ...{ batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true, mayMigrateTo: () => true },
+  })
+  return step?.kind === 'change' ? step.state : own
+}
+
 test.each([
   { name: 'an original shard', second: 'c-1', count: 2, groups: ['c', 'c-1'] },
   { name: 'an added shard', second: 'c-1-aaaa', count: 3, groups: ['c', 'c-1-aaaa', 'c-2-bbbb'] },
 ])('a recovery that finds no plan, and $name, names only groups that exist', (each) => {
-  const known = (group: string, position: ShardState) => {
-    const state = bootstrapState(group, position)
-    const moves = { ...migrationStateOf(state), heard: { groups: ['c.1-ab'], place: 0 } }
-    const rest = { leader: 'x', members: VOTERS, stateIndex: 1, flush: 0 }
-    return { group, state: { ...state, moves }, ...rest }
-  }
-  const own = { index: 0, count: 3 }
-  const second = known(each.second, { index: 1, count: each.count })
-  const step = nextStep({
-    own: { ...own, moves: { ...migrationStateOf(own), ranges: [], isUnsure: true } },
-    others: [null, second, known('c-2-bbbb', { index: 2, count: 3 })],
-    ...{ group: 'c.1-ab', settings: {}, itemCount: 0, itemBytes: 0, place: 0, wallMs: 0 },
-    ...{ batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true, mayMigrateTo: () => true },
-  })
+  const second = informed(each.second, { index: 1, count: each.count })
+  const others = [null, second, informed('c-2-bbbb', { index: 2, count: 3 })]
   const { count, groups } = each
-  expect(step).toMatchObject({ state: { count, moves: { plan: { groups } } } })
+  const state = nextOfFirst(recovering({ index: 0, count: 3 }), others)
+  expect(state).toMatchObject({ count, moves: { plan: { groups } } })
+})
+
+test('two shards that were lost with the first plan do not wait for the shard that it added', () => {
+  const second = informed('c-1', { index: 1, count: 3 })
+  const third = informed('c-2.1-cd', recovering({ index: 2, count: 4 }))
+  const heard = { groups: [third.group], place: 0 }
+  const own = recovering({ index: 0, count: 4 }, { heard })
+  const state = nextOfFirst(own, [null, second, third, null])
+  expect(state.moves?.plan?.groups).toEqual(['c', 'c-1', 'c-2'])
+})
+
+test('shard 0 recovers again when it finds a shard that its old plan did not name yet', () => {
+  const old = planned({ index: 0, count: 1 }, layoutOf(2, 2), 'c', 0)
+  const plan = { ...(old.moves?.plan as Plan), number: 2, groups: ['c', 'c-1-aaaa'] }
+  const alone = nextOfFirst(recovering(old), [null, null])
+  expect(alone.moves?.isUnsure).toBeUndefined()
+  // A beacon names the leader before the shard's state arrives.
+  const second = informed('c-1-aaaa', { index: 1, count: 2 })
+  expect(nextOfFirst(alone, [null, { ...second, state: null }])).toBe(alone)
+  const state = { ...second.state, moves: { ...second.state.moves, plan } }
+  expect(nextOfFirst(alone, [null, { ...second, state }]).moves?.isUnsure).toBe(true)
 })
 
 test('a migration older than the last one is not accepted again', () => {
