@@ -30,6 +30,7 @@ import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { checkMemory, type MemoryReport } from './memory-check.ts'
 import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
+import { storedRanges } from './recovery.ts'
 
 /** A shard with fewer servers rejects writes. */
 const SERVERS_PER_SHARD = 2
@@ -102,8 +103,7 @@ export function reshard(
   if (count !== shard.count && !situation.hasBalancer) {
     return { isDone: false, why: WHY_NO_BALANCER }
   }
-  // The first plan names the cluster's original groups, which load balancers then assume to exist.
-  const unheard = plan ? -1 : shards.findIndex((known, index) => index > 0 && !known?.state)
+  const unheard = layout ? unheardShard(plan, shards) : -1
   if (unheard !== -1) {
     const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
@@ -122,6 +122,18 @@ export function reshard(
   }
   const number = next.moves?.plan?.number
   return { isDone: false, why: 'the resharding plan is being committed', number }
+}
+
+/**
+ * A shard that may own keys, and whose state is unknown; -1 if there is none. Its memory use and
+ * version must be checked, and load balancers assume that the groups of the first plan exist.
+ */
+function unheardShard(plan: Plan | null, shards: Known): number {
+  const stored = shards.flatMap((known) =>
+    known?.state?.moves ? storedRanges(known.state.moves) : [],
+  )
+  if (plan && difference([ALL_HASHES], stored).length === 0) return -1
+  return shards.findIndex((known, at) => at > 0 && !known?.state && plan?.groups[at] !== null)
 }
 
 function whyReplaced({ isHeld, firsts }: Plan): string {
