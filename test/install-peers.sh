@@ -15,6 +15,7 @@ packages="
   libspymemcached-java
   memcached
   netcat-openbsd
+  nutcracker
   openssl
   php-cli
   php-memcached

@@ -32,6 +32,8 @@ export type Request =
       /** The remaining keys of a long line. */
       readonly more?: KeyLine
       readonly withCas: boolean
+      /** The keys are those of consecutive single-key gets, and each gets its own `END`. */
+      readonly isBatch?: boolean
     }
   /** An extension: reads this server's applied state, which may be stale. */
   | { readonly kind: 'getLocal'; readonly keys: readonly string[]; readonly more?: KeyLine }

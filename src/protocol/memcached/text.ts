@@ -208,9 +208,10 @@ export class RequestDecoder {
   /**
    * @returns the next request, or null if more bytes are needed. Nothing follows a `quit`.
    * @param setsMax The maximum number of complete plain sets to return as one request.
+   * @param getsMax The same for single-key gets.
    */
-  next(setsMax = 1): Request | null {
-    const request = this.#next(setsMax)
+  next(setsMax = 1, getsMax = 1): Request | null {
+    const request = this.#next(setsMax, getsMax)
     const once = this.#once
     if (!once || !request) return request
     this.#once = null
@@ -223,7 +224,7 @@ export class RequestDecoder {
     return { ...read, once }
   }
 
-  #next(setsMax: number): Request | null {
+  #next(setsMax: number, getsMax: number): Request | null {
     while (!this.#closed) {
       if (this.#discard) {
         const dropped = Math.min(this.#discard.left, this.#end - this.#start)
@@ -250,7 +251,7 @@ export class RequestDecoder {
       this.#atStart = false
 
       if (!this.needsAuth) {
-        const request = this.#takePlain(this.#once ? 1 : setsMax)
+        const request = this.#once ? this.#takePlain(1, 1) : this.#takePlain(setsMax, getsMax)
         if (request) return request
       }
       const lineEnd = this.#buffer.indexOf(LF, this.#scanned)
@@ -319,12 +320,12 @@ export class RequestDecoder {
   }
 
   /**
-   * Single-pass fast path for a single-key get or complete plain sets. The key is its only string.
+   * Single-pass fast path for single-key gets or complete plain sets.
    * @returns null, consuming nothing, for any other request.
    */
-  #takePlain(setsMax: number): Request | null {
+  #takePlain(setsMax: number, getsMax: number): Request | null {
     const start = this.#start
-    if (this.#buffer[start] === LOWER_G) return this.#takePlainGet()
+    if (this.#buffer[start] === LOWER_G) return this.#takePlainGets(getsMax)
     if (this.#buffer[start] === LOWER_O) return this.#once ? null : this.#takeNumberedSet()
     const count = this.#readPlainSets(this.#buffer, start, this.#end, setsMax)
     if (count === 0) return null
@@ -366,14 +367,26 @@ export class RequestDecoder {
     return { kind: 'write', command, noreply: false, once }
   }
 
-  #takePlainGet(): Request | null {
+  #takePlainGets(max: number): Request | null {
     const start = this.#start
-    const keyEnd = plainKeyEnd(this.#buffer, start, this.#end)
-    if (keyEnd < 0) return null
-    this.#advance(keyEnd + 2)
-    this.lineBytes = keyEnd + 2 - start
-    const key = this.#buffer.toString('latin1', start + GET_BYTES, keyEnd)
-    return { kind: 'get', keys: [key], withCas: false }
+    const keyEnds: number[] = []
+    let end = start
+    while (keyEnds.length < max && end < this.#end) {
+      const keyEnd = plainKeyEnd(this.#buffer, end, this.#end)
+      if (keyEnd < 0) break
+      keyEnds.push(keyEnd - start)
+      end = keyEnd + 2
+    }
+    if (end === start) return null
+    this.#advance(end)
+    this.lineBytes = end - start
+    // Slicing one string is much cheaper than decoding each key.
+    const text = this.#buffer.toString('latin1', start, end)
+    const keys = keyEnds.map((keyEnd, at) => {
+      return text.slice((at === 0 ? 0 : (keyEnds[at - 1] as number) + 2) + GET_BYTES, keyEnd)
+    })
+    if (keys.length === 1) return { kind: 'get', keys, withCas: false }
+    return { kind: 'get', keys, withCas: false, isBatch: true }
   }
 
   /** Parses the line up to `lineEnd`. @returns null while its data block is incomplete. */
@@ -526,7 +539,7 @@ export class RequestDecoder {
 function plainKeyEnd(buffer: Buffer, start: number, end: number): number {
   const keyStart = start + GET_BYTES
   if (buffer[start + 1] !== LOWER_E || buffer[start + 2] !== LOWER_T) return -1
-  if (buffer[start + 3] !== SPACE) return -1
+  if (buffer[start] !== LOWER_G || buffer[start + 3] !== SPACE) return -1
   const limit = Math.min(end - 1, keyStart + KEY_BYTES_MAX + 1)
   for (let at = keyStart; at < limit; at++) {
     const byte = buffer[at]

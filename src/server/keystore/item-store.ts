@@ -165,12 +165,12 @@ export class ItemStore {
   }
 
   /** Like `look`, for client replies. The result is valid only until the next call or change. */
-  find(key: string, nowS: number): FoundItem | null {
+  find(key: string, nowS?: number): FoundItem | null {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
     if (location === 0) return null
     this.#arena.find(location, this.#found)
-    this.#noteRead(location, nowS)
+    if (nowS !== undefined) this.#noteRead(location, nowS)
     return this.#found
   }
 

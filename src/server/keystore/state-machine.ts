@@ -211,7 +211,7 @@ export class StateMachine {
   }
 
   /** Like `look`, for client replies. The result is valid only until the next call or entry. */
-  find(key: string, nowS: number): FoundItem | null {
+  find(key: string, nowS?: number): FoundItem | null {
     const found = this.#items.find(key, nowS)
     return found && isExpired(found.expiresAtMs, this.#timeMs) ? null : found
   }

@@ -33,7 +33,7 @@ import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { pinningOf } from './pinned-reads.ts'
-import { answerGet, answerStats, startRead, valueReply } from './read-commands.ts'
+import { answerGet, answerStats, requestCountOf, startRead, valueReply } from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
 import { ReplyQueue } from './reply-queue.ts'
@@ -41,8 +41,8 @@ import type { Shared } from './shared.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
 import { WriteOrder } from './write-order.ts'
 
-/** The maximum number of plain sets in a batch. */
-const SETS_MAX = 64
+/** The maximum number of plain sets, or of single-key gets, in a batch. */
+const BATCH_MAX = 64
 /** The memory that must be available before a `stats` reply is built. */
 const STATS_BYTES = 256 * 1024
 const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
@@ -314,14 +314,18 @@ export class Connection implements StreamHandler, Context {
     }
     const framing = 'packet' in request ? request : PLAIN_TEXT
     const error = { code: 'notRead', message: deadlines.whyNotRead } as const
-    store.stats.requestCount++
-    store.countTimeout()
-    this.replies.add(encoderOf(framing).failure(framing, error))
+    for (let left = requestCountOf(request); left > 0; left--) {
+      store.stats.requestCount++
+      store.countTimeout()
+      this.replies.add(encoderOf(framing).failure(framing, error))
+    }
   }
 
   /** Permissions are checked now, even if the request has to wait for earlier ones. */
   #nextRequest(): Request | null {
-    const request = this.#decoder.next(this.#hasAllKeys() ? SETS_MAX : 1)
+    const max = this.#hasAllKeys() ? BATCH_MAX : 1
+    // A batch of gets has one barrier, which an unavailable shard would fail for all of them.
+    const request = this.#decoder.next(max, this.store.isSharded ? 1 : max)
     return request && this.#access ? this.#access.permit(request, this) : request
   }
 
@@ -644,7 +648,7 @@ export class Connection implements StreamHandler, Context {
   #takeSets(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_S || this.#held || this.#isAnyReadWaiting() || !this.#hasRoom())
       return false
-    const count = this.#text?.countSets(chunk, SETS_MAX) ?? 0
+    const count = this.#text?.countSets(chunk, BATCH_MAX) ?? 0
     if (count > 0) this.#writeSets(chunk, count)
     return count > 0
   }

@@ -58,6 +58,13 @@ export class Values {
     this.#buffer.addText('\r\n')
   }
 
+  /** Ends one get of a batch. */
+  addLine(line: string): void {
+    const buffer = this.#buffer
+    if (!buffer.hasRoomFor(line)) this.#fragments.push(buffer.takeText())
+    buffer.addText(line)
+  }
+
   /** The length of the reply so far. */
   get bytes(): number {
     return this.#bytes
@@ -70,9 +77,8 @@ export class Values {
   }
 
   /** Completes the reply. Nothing may be added afterwards. */
-  take(): string | readonly Fragment[] {
-    const text = this.#buffer.takeText()
-    const end = text + END_REPLY
+  take(lastLine = END_REPLY): string | readonly Fragment[] {
+    const end = this.#buffer.takeText() + lastLine
     if (this.#fragments.length === 0) return end
     this.#fragments.push(end)
     return this.#fragments

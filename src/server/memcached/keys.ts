@@ -9,11 +9,14 @@ export class Keys {
   readonly #more: KeyLine | undefined
   /** Whether reads of this server's own shard may be stale. */
   readonly isLocal: boolean
+  /** Whether each key is a request of its own. */
+  readonly isBatch: boolean
 
-  constructor(keys: readonly string[], more?: KeyLine, isLocal = false) {
+  constructor(keys: readonly string[], more?: KeyLine, isLocal = false, isBatch = false) {
     this.#keys = keys
     this.#more = more
     this.isLocal = isLocal
+    this.isBatch = isBatch
   }
 
   /** The next key; undefined at the end. */

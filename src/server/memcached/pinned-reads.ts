@@ -12,10 +12,11 @@
 import { parseOptions } from '../../protocol/commands/commands.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { STALE } from '../keystore/arena.ts'
-import type { OverlapView } from '../requests/read-view.ts'
+import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
-import { PART_KEYS } from './get-reply.ts'
+import { END_REPLY, PART_KEYS, Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
+import type { Reply } from './slots.ts'
 
 /** `meta`: a plain `mg`, which changes an item only if it is stale. null: the read must wait. */
 export type Pinning = 'plain' | 'meta' | null
@@ -55,20 +56,22 @@ export function bytesToPin({ writes }: Context, view: OverlapView, read: Read): 
   let bytes = 0
   for (const key of keysOf(read)) {
     if (!view.admits(key)) return null
-    const item = view.itemsFor(key)?.look(key)
+    const item = view.itemsFor(key)?.find(key)
     if (pinning === 'meta' && item && item.marks & STALE) return null
-    bytes += writes.sizeAfter(item?.value.length ?? 0)
+    bytes += writes.sizeAfter(item?.valueBytes ?? 0)
   }
   return bytes
 }
 
 /** Why a pinned read cannot be executed now; null if it can. */
 export function whyNotNow(
-  { budget, shared, store }: Context,
+  context: Context,
   view: OverlapView,
   read: Read,
   reservedBytes: number,
 ): string | null {
+  const { shared, store } = context
+  if (read.keys?.isBatch) return null // `pinnedBatchReply` checks each get
   if (read.keys === undefined && read.pinning === 'plain' && shared.replies.isAmple) {
     return view.itemsFor(read.key) ? null : WHY_SKIPPED
   }
@@ -76,13 +79,43 @@ export function whyNotNow(
   for (const key of keysOf(read)) {
     const items = view.itemsFor(key)
     if (!items) return WHY_SKIPPED
-    const item = items.look(key)
-    if (read.pinning === 'meta' && store.preview(item, WIN).after !== undefined) {
+    if (read.pinning === 'meta' && store.preview(items.look(key), WIN).after !== undefined) {
       return WHY_INVALIDATED
     }
-    bytes += item?.value.length ?? 0
+    bytes += items.find(key)?.valueBytes ?? 0
   }
-  return bytes <= reservedBytes + FREE_BYTES || budget.hasRoomToGrow(bytes) ? null : WHY_GROWN
+  return fits(context, bytes, reservedBytes) ? null : WHY_GROWN
+}
+
+function fits({ budget }: Context, bytes: number, reservedBytes: number): boolean {
+  return bytes <= reservedBytes + FREE_BYTES || budget.hasRoomToGrow(bytes)
+}
+
+/** Executes a batch of pinned gets. Each succeeds or fails by itself. */
+export function pinnedBatchReply(
+  context: Context,
+  view: ReadView,
+  keys: readonly string[],
+  reservedBytes: number,
+): Reply {
+  const values = new Values(context.shared.flushes.scratch, false)
+  const nowS = context.nowS()
+  let bytes = 0
+  for (const key of keys) {
+    const items = view.itemsFor(key)
+    const found = items?.find(key, nowS)
+    const valueBytes = found?.valueBytes ?? 0
+    if (items && (valueBytes <= FREE_BYTES || fits(context, bytes + valueBytes, reservedBytes))) {
+      bytes += valueBytes
+      context.store.stats.read(key, found !== null)
+      if (found) values.addFound(key, found)
+      values.addLine(END_REPLY)
+    } else {
+      context.deadlines.noteFailure()
+      values.addLine(`SERVER_ERROR ${items ? WHY_GROWN : WHY_SKIPPED}\r\n`)
+    }
+  }
+  return values.take('')
 }
 
 export function keysOf({ key, keys }: Read): readonly string[] {

@@ -7,7 +7,7 @@ import type { Context } from './context.ts'
 import { keysToRead } from './deadlines.ts'
 import { END_REPLY, isShort, PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
-import { pinningOf } from './pinned-reads.ts'
+import { pinnedBatchReply, pinningOf } from './pinned-reads.ts'
 import type { Read, ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import { type Reply, Slot } from './slots.ts'
@@ -22,11 +22,17 @@ type ReadRequest = RequestOf<
   'get' | 'getLocal' | 'gat' | 'metaGet' | 'metaDebug' | 'packetGet' | 'packetTouch'
 >
 
+/** The number of the client's requests that a read stands for. */
+export function requestCountOf(request: Request): number {
+  return request.kind === 'get' && request.isBatch ? request.keys.length : 1
+}
+
 /** @param bytes The length of the request. */
 export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number): void {
   const { context } = queue
   const { store, replies } = context
-  store.stats.requestCount++
+  const count = requestCountOf(request)
+  store.stats.requestCount += count
   // A single get needs no slot if its reply is the next to be sent.
   if (request.kind === 'get' && request.keys.length === 1 && !request.more && replies.isNext()) {
     const key = request.keys[0] as string
@@ -38,7 +44,7 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
     if (items) return replies.add(valueReply(context, items, key, request))
   }
   const keys = keysToRead(request)
-  const slot = replies.push(new Slot(bytes + keys.length * KEY_BYTES))
+  const slot = replies.push(new Slot(bytes + keys.length * KEY_BYTES, count))
   if (request.kind === 'get' && keys.length === 1 && !request.more) {
     return queue.add(new SingleGet(context, slot, keys[0] as string, request.withCas), keys)
   }
@@ -89,20 +95,15 @@ function readOf(
   let packet: Packet | undefined
   if (request.kind === 'gat') keys = new Keys(first)
   else if (request.kind === 'get' || request.kind === 'getLocal') {
-    keys = new Keys(first, request.more, isLocal)
+    keys = new Keys(first, request.more, isLocal, slot.count > 1)
   } else if ('packet' in request) packet = request.packet
-  const execute = (items: Items, view: ReadView, isWhole = false): Reply | null => {
+  const execute = (items: Items, view: ReadView, reservedBytes?: number): Reply | null => {
     switch (request.kind) {
       case 'get':
-        return isWhole
-          ? nextValues(
-              context,
-              view,
-              keys as Keys,
-              request.withCas,
-              Number.POSITIVE_INFINITY,
-            ).take()
-          : getMany(queue, view, slot, keys as Keys, request.withCas)
+        if (reservedBytes === undefined)
+          return getMany(queue, view, slot, keys as Keys, request.withCas)
+        if (request.isBatch) return pinnedBatchReply(context, view, first, reservedBytes)
+        return nextValues(context, view, keys as Keys, request.withCas, Infinity).take()
       case 'getLocal':
         return getMany(queue, view, slot, keys as Keys, true)
       case 'packetGet':
@@ -177,6 +178,7 @@ function nextValues(
     context.store.stats.read(key, found !== null)
     if (found) values.addFound(key, found)
     keys.advance()
+    if (keys.isBatch && keys.next !== undefined) values.addLine(END_REPLY)
   }
   return values
 }

@@ -28,10 +28,10 @@ export interface Read {
   readonly pinning: Pinning
   /**
    * @param items Where to look up the first key.
-   * @param isWhole Whether the reply must be complete at once, however long it is.
+   * @param reservedBytes Given if the read is pinned: its reply must be complete at once.
    * @returns null if the read fills its slot later, because it logs a change or is streamed.
    */
-  readonly execute: (items: Items, view: ReadView, isWhole?: boolean) => Reply | null
+  readonly execute: (items: Items, view: ReadView, reservedBytes?: number) => Reply | null
 }
 
 /** One key of a read that may change items. */
@@ -299,7 +299,7 @@ export class ReadQueue {
     const read = this.#takeNext(batch)
     const why = batch.failure ?? whyNotNow(this.context, view, read, reservedBytes)
     if (why !== null) return this.#fail(read, why)
-    const reply = read.execute(view.itemsFor(read.key) as Items, view, true)
+    const reply = read.execute(view.itemsFor(read.key) as Items, view, reservedBytes)
     if (reply !== null) this.context.replies.fill(read.slot, reply)
   }
 
@@ -354,7 +354,8 @@ export class ReadQueue {
   #fail(read: Read, message: string): void {
     const { replies, deadlines } = this.context
     deadlines.noteFailure()
-    replies.fill(read.slot, encoderOf(read).failure(read, { code: 'notRead', message }))
+    const reply = encoderOf(read).failure(read, { code: 'notRead', message })
+    replies.fill(read.slot, reply.repeat(read.slot.count))
   }
 
   /** Whether the leader has since served an earlier read, possibly from a newer state. */

@@ -76,9 +76,9 @@ export class StreamedReply {
       if (replies.isClosed) return
       this.#view = view
       const failure = why ?? keys.upcoming.map((key) => view.failureOf(key)).find(Boolean)
-      if (failure) this.#context.deadlines.noteFailure()
-      if (failure) this.send([], `SERVER_ERROR ${failure}\r\n`)
-      else this.#build(view)
+      if (!failure) return this.#build(view)
+      this.#context.deadlines.noteFailure()
+      this.send([], `SERVER_ERROR ${failure}\r\n`.repeat(keys.isBatch ? keys.upcoming.length : 1))
     }
     // Turn 0 comes before all later requests.
     store.barrier(readerOf(done, client, () => keys.upcoming, 0))

@@ -10,7 +10,7 @@ export interface Items {
   /** Like `get`, without a copy: the value is valid only until the next change. */
   look(key: string, nowS?: number): StoredItem | undefined
   /** Finds an item without copying it. The result is valid only until the next call or change. */
-  find(key: string, nowS: number): FoundItem | null
+  find(key: string, nowS?: number): FoundItem | null
 }
 
 export interface ReadView {

@@ -79,6 +79,43 @@ test.each(['gat 100 k', 'mg k T100', 'get-local k'])('a write waits for %s', (re
   expect(client.settle()).toMatch(/STORED\r\n$/)
 })
 
+describe('consecutive gets are one batch, but each has its own reply', () => {
+  const GETS = 'get k\r\nget missing\r\nget k\r\n'
+
+  test.each(['', set('1')])('if they succeed, before %j', (after) => {
+    const { client, store } = overlapping()
+    const replies = client.say(GETS + after)
+    expect(replies).toBe(`${hit('0')}END\r\n${hit('0')}${after && 'STORED\r\n'}`)
+    expect(store.stats.requestCount).toBe(after ? 4 : 3)
+  })
+
+  test('if their barrier fails', () => {
+    const { client, store } = overlapping()
+    client.receive(GETS)
+    store.confirm('no')
+    expect(client.replies()).toBe('SERVER_ERROR no\r\n'.repeat(3))
+  })
+
+  test('if the replies are sent in parts', () => {
+    const { client, store } = overlapping()
+    const big = setOf('big', 200 * KIB)
+    store.apply(big)
+    const value = `VALUE big 0 ${200 * KIB}\r\n${big.slice(big.indexOf('\n') + 1)}END\r\n`
+    const replies = client.say(`get big\r\nget missing\r\n`.repeat(4))
+    expect(replies === `${value}END\r\n`.repeat(4)).toBe(true)
+  })
+
+  test('if some values have outgrown the memory', () => {
+    const crowd = new Crowd(4 * MIB)
+    const { client, store } = overlapping(crowd.add(false))
+    client.receive(`${'get big\r\n'.repeat(5)}get k\r\n${set('1')}`)
+    store.apply(setOf('big', 900 * KIB))
+    crowd.settle()
+    const end = `END\r\n(${NOT_READ}.*outgrew.*\r\n)+${hit('0')}STORED\r\n$`
+    expect(client.replies().slice(-1_000)).toMatch(new RegExp(end))
+  })
+})
+
 describe('an mg of a stale item', () => {
   test('wins the right to refresh it, although a write follows', () => {
     const { client } = overlapping()
@@ -162,12 +199,12 @@ describe('behind a request that has timed out', () => {
   }
 
   test('only requests for an unavailable shard fail, a timeout after their arrival', () => {
-    const { client, store } = waiting(`get dead\r\n${DEAD}${set('1')}get k\r\n`)
+    const { client, store } = waiting(`get dead\r\nget dead\r\n${DEAD}${set('1')}get k\r\n`)
     client.end()
     client.pass(1, 0)
     const notRead = 'SERVER_ERROR no leader confirmed the read within 2000 ms\r\n'
-    expect(client.settle()).toBe(`${notRead}${REFUSED}STORED\r\n${hit('1')}`)
-    expect([store.timeoutCount, client.isEnded]).toEqual([3, true])
+    expect(client.settle()).toBe(`${notRead}${notRead}${REFUSED}STORED\r\n${hit('1')}`)
+    expect([store.timeoutCount, client.isEnded]).toEqual([4, true])
   })
 
   test('a request is executed if its shard returns in time', () => {
