@@ -150,6 +150,7 @@ export class Coordinator {
     const isWaiting = record && report.cluster === null && !this.registry.isLed(nowMs)
     return {
       type: 'registered',
+      id: report.id,
       cluster: record?.cluster ?? null,
       servers: this.#registrations(nowMs),
       place,

@@ -181,10 +181,18 @@ export class ShardCoordinators {
   #sendNeighbours(nowMs: number, message: ToBalancer, to: Address): Action[] {
     if (message.type !== 'register') return []
     const { server, place } = message
-    const { cluster } = server
+    const { id, cluster } = server
     const shard = { index: shardOfGroup(cluster ?? ''), count: this.count }
     const neighbours = this.#neighboursOf(nowMs, shard.index)
-    const answer = { type: 'registered', cluster, servers: [], place, shard, neighbours } as const
+    const answer = {
+      type: 'registered',
+      id,
+      cluster,
+      servers: [],
+      place,
+      shard,
+      neighbours,
+    } as const
     return [{ kind: 'send', to, message: answer }]
   }
 

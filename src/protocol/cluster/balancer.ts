@@ -210,6 +210,8 @@ export type ToBalancer =
 export type ToServer =
   | {
       readonly type: 'registered'
+      /** The server ID that it answers. A process gets a new ID when it changes shards. */
+      readonly id?: string | undefined
       readonly cluster: string | null
       readonly servers: readonly Registration[]
       /** Echoes `place` from `register`. */
@@ -334,6 +336,7 @@ const TO_BALANCER: Readonly<Record<string, Shape>> = {
 
 const TO_SERVER: Readonly<Record<string, Shape>> = {
   registered: {
+    id: optional(isName),
     cluster: isNameOrNull,
     servers: listOf(
       shaped({

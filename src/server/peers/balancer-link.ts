@@ -234,7 +234,9 @@ export class BalancerLink {
         return this.#form(message)
       case 'registered': {
         const balancer = this.#balancers[message.place]
-        if (balancer) this.#registered(balancer, message)
+        // A late response to this process's previous ID would send it back to the shard it has left.
+        const isStale = message.id !== undefined && message.id !== this.#options.report().id
+        if (balancer && !isStale) this.#registered(balancer, message)
       }
     }
   }

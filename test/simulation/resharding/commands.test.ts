@@ -114,3 +114,18 @@ test('a shrink that cannot fit is refused with the numbers, unless the items are
   expect(await reshard(cluster, 1, 10)).toBe('done')
   expect(await keys.count()).toBeGreaterThan(150)
 })
+
+test('a server on a slow link does not rejoin its retired shard', async () => {
+  const cluster = await clusterOf(2, 4)
+  const slow = cluster.servers.filter(({ shard }) => shard === 1)
+  for (const { host } of slow) cluster.network.slowTo.set(host.name, 300)
+  expect(await reshard(cluster, 1)).toBe('done')
+  const ids = new Set<string>()
+  for (let ms = 0; ms < 6_000; ms += 50) {
+    for (const { server } of slow) if (server) server.httpPort = 0 // registers again
+    await cluster.pass(50)
+    for (const { id, shard, server } of slow) if (server?.group && shard === 1) ids.add(`${id}`)
+  }
+  expect(ids.size).toBe(2)
+  expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+})
