@@ -2,7 +2,7 @@
  * Schedules and writes this server's keystore file (its local snapshot), then compacts the log.
  *
  * Each file is written in the background and replaces the previous one. The next file is due when
- * the log has grown by a random share of the last file's size or of a segment, whichever is larger.
+ * the log has grown by a random share of the last file's size, or of a minimum for small stores.
  * Files are also written on request and to repair corruption.
  */
 import { type Io, isOutOfSpace } from '../../io/io.ts'
@@ -18,6 +18,13 @@ import type { Raft } from '../raft/raft.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
+
+/**
+ * The minimum log growth between files is one segment per KiB of the average item, within these
+ * limits. Replay time depends mostly on the number of commands, and a small store of large values
+ * would otherwise write more to its files than to its log.
+ */
+const GROWTH_SEGMENTS = { min: 1, max: 8 } as const
 
 export interface KeystoreFilesOptions {
   readonly io: Io
@@ -106,7 +113,11 @@ export class KeystoreFiles {
 
   /** Log growth that triggers the next file when disk space is sufficient. */
   get #fullBytes(): number {
-    return Math.max(this.#options.segmentBytes, this.bytes) * this.#share
+    const { segmentBytes, machine } = this.#options
+    const { bytes, count } = machine().items
+    const { min, max } = GROWTH_SEGMENTS
+    const segmentCount = Math.min(max, Math.max(min, bytes / (count || 1) / 1024))
+    return Math.max(segmentCount * segmentBytes, this.bytes) * this.#share
   }
 
   /** Starts a background write, unless one is in flight or `whyNot` forbids it. */
