@@ -32,7 +32,7 @@ type Ranges = readonly HashRange[]
 export interface WatchOwner {
   /** Some of the watch's ranges have lost their subscription. */
   onUnassigned(watch: Watch): void
-  /** The server has failed, or owns none of the ranges that it was asked for. */
+  /** The server has failed, or does not own some of the ranges that it was asked for. */
   onUseless(server: string): void
   onProgress(): void
   /** The watch's memory use has changed. @returns false if it must end for that reason. */
@@ -196,13 +196,13 @@ export class Watch implements AsyncIterableIterator<WatchEvent> {
     if (subscription.ranges.length === 0) {
       this.#subscriptions.delete(subscription.link)
       subscription.link.remove(subscription.id)
-      this.#owner.onUseless(subscription.link.server)
     } else if (subscription.scan) {
       // The scan no longer says anything about these ranges.
       const { unseen, ranges: scanned } = subscription.scan
       for (const key of this.#view.keysIn(ranges)) unseen.delete(key)
       subscription.scan = { unseen, ranges: difference(scanned, ranges) }
     }
+    this.#owner.onUseless(subscription.link.server)
     this.lastError = error
     this.unassigned = union(this.unassigned, ranges)
     this.#markUnsynced(ranges, sinceMs)

@@ -69,3 +69,18 @@ test("a paused shard resumes when a delete cancels another shard's backlog", asy
   void watch.next()
   expect(sent).toContainEqual(expect.stringMatching(/^follow-ack 1 /))
 })
+
+test('a server that rejects some ranges is avoided, although it keeps others', () => {
+  const io = { clock: { monotonicMs: () => 0 }, timers: new ManualTimers() } as unknown as Io
+  const ignore = () => true
+  const avoided: string[] = []
+  const watch = new Watch(io, { key: '', isPrefix: true }, 5_000, {
+    ...{ onUnassigned: ignore, onProgress: ignore, onResized: ignore, onEnded: ignore },
+    onUseless: (server) => avoided.push(server),
+  })
+  const receivers: Receiver[] = []
+  const link = { server: 'a:1', add: (each: Receiver) => receivers.push(each), send: ignore }
+  watch.assign(link as unknown as Link, [[0, 9]])
+  receivers[0]?.onMoved([[5, 9]])
+  expect(avoided).toEqual(['a:1'])
+})
