@@ -130,12 +130,13 @@ export class Connection implements StreamHandler, Context {
     if (this.#onDrained) return
     this.#activeMs = this.#clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
+    const arrivedMs = this.deadlines.arrivalOf(this.#activeMs)
     if (this.#held || this.#backlog) {
       this.#backlog ??= new Backlog()
-      this.#backlog.add(chunk, this.#activeMs)
+      this.#backlog.add(chunk, arrivedMs)
       return this.#takeRequests()
     }
-    this.#arrivedMs = this.#activeMs
+    this.#arrivedMs = arrivedMs
     if (this.#hasAllKeys() && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
     this.replies.isBuffering = true
     this.#decoder.push(chunk)
@@ -261,6 +262,7 @@ export class Connection implements StreamHandler, Context {
       else this.#refuseLate(request)
     }
     this.#reads?.endInput()
+    if (isAllTaken && !this.#isPaused && this.#decoder.heldBytes === 0) deadlines.unreadMs = null
     if (isAllTaken && this.#isEndDue) {
       this.#isEndDue = false
       this.#end()
@@ -272,6 +274,7 @@ export class Connection implements StreamHandler, Context {
     const shouldPause = !mayReceive || !this.#hasRoom()
     if (shouldPause !== this.#isPaused) {
       this.#isPaused = shouldPause
+      deadlines.pausedMs = shouldPause ? deadlines.inputMs : null
       if (shouldPause) this.#stream.pause()
       else this.#stream.resume()
       if (this.#isEnded) replies.scheduleFlush()

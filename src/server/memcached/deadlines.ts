@@ -15,6 +15,8 @@ import type { ClientStore } from '../service/client-store.ts'
 
 /** How often a waiting request checks whether its shard has become available. */
 const POLL_MS = 20
+/** Input that follows a failure this closely may have waited in the socket. */
+const UNREAD_MS = 250
 
 export class Deadlines {
   readonly #store: ClientStore
@@ -23,6 +25,10 @@ export class Deadlines {
   readonly #retry: () => void
   /** When the connection began to process its present input. */
   inputMs = 0
+  /** Since when the connection has stopped reading; null while it reads. */
+  pausedMs: number | null = null
+  /** `pausedMs` as of a failure, until the input that was left in the socket has been read. */
+  unreadMs: number | null = null
   #failedMs = 0
   #isTimerSet = false
 
@@ -35,7 +41,15 @@ export class Deadlines {
   }
 
   noteFailure(): void {
-    this.#failedMs = this.#clock.monotonicMs()
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs >= this.#failedMs + UNREAD_MS) this.unreadMs = null
+    this.unreadMs ??= this.pausedMs
+    this.#failedMs = nowMs
+  }
+
+  /** When the input that is read now may have arrived. */
+  arrivalOf(nowMs: number): number {
+    return this.unreadMs !== null && nowMs < this.#failedMs + UNREAD_MS ? this.unreadMs : nowMs
   }
 
   /** Whether the timeout has passed for a request that was started at this time. */

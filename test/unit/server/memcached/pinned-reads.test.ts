@@ -207,6 +207,27 @@ describe('behind a request that has timed out', () => {
     expect([store.timeoutCount, client.isEnded]).toEqual([4, true])
   })
 
+  test('input that stayed in the socket counts from when reading was paused', () => {
+    const { client, store } = overlapping()
+    store.unavailable.add('dead')
+    const input = `get dead\r\n${setOf('dead', 500 * KIB)}`.repeat(4)
+    let at = 0
+    const send = () => {
+      for (; at < input.length && !client.isPaused; at += 64 * KIB) {
+        client.receive(input.slice(at, at + 64 * KIB))
+      }
+    }
+    client.receive('get-local dead\r\ngat 0 dead\r\n')
+    send()
+    expect(client.isPaused).toBe(true)
+    client.pass(2, 0)
+    while (store.barriers.length > 0) store.confirm('timed out')
+    const replies = client.replies()
+    send()
+    expect((replies + client.replies()).match(/SERVER_ERROR/g)).toHaveLength(9)
+    expect([store.barriers.length, store.writes.length]).toEqual([0, 0])
+  })
+
   test('a request is executed if its shard returns in time', () => {
     const { client, store } = waiting(DEAD)
     store.unavailable.clear()
