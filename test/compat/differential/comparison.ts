@@ -39,6 +39,8 @@ export interface Plan {
   /** Number of concurrent sequences. */
   readonly parallel: number
   readonly protocol?: Protocol
+  /** Report a sequence as it is, because faults make its difference hard to reproduce. */
+  readonly isUnshrunk?: boolean
   readonly isExcused: IsExcused
   readonly onFinding: (finding: Finding) => void
   readonly onProgress?: (done: number, requestCount: number) => void
@@ -67,6 +69,7 @@ export class Comparison {
       differing++
       if (signatures.has(discrepancy.signature) || signatures.size >= FINDINGS_MAX) return
       signatures.add(discrepancy.signature)
+      if (plan.isUnshrunk) return plan.onFinding({ seed, sequence, ...discrepancy })
       plan.onFinding({ seed, ...(await this.#shrink(sequence, discrepancy)) })
     }
     for (let done = 0; done < plan.count; done += CHUNK) {

@@ -87,11 +87,12 @@ async function compare(reference: Endpoint, subject: Endpoint, version: string):
     count: flags.sequences,
     parallel: flags.parallel,
     protocol: flags.binary ? 'binary' : 'text',
+    isUnshrunk: flags.disturb === true,
     isExcused: excuses.isExcused,
     onFinding: (finding) => print(describeFinding(finding)),
     onProgress: (done, requestCount) => {
       requests = requestCount
-      if (done % 10_000 === 0) print(`${done} sequences, ${requestCount} requests`)
+      if (flags.disturb || done % 10_000 === 0) print(`${done} sequences, ${requestCount} requests`)
     },
   })
   const seconds = (performance.now() - startMs) / 1_000
