@@ -32,6 +32,7 @@ export function disturb(
     }
   }
   const restart = async () => {
+    await cluster.ready() // just after a shrink, the shard has two voters and needs both
     const leader = await cluster.leader()
     const others = cluster.servers.filter(({ cport }) => cport !== sparedPort)
     const server = others.find((each) => each === leader) ?? others[0]
