@@ -138,11 +138,7 @@ export class Member {
       onHello: ({ from, admits }) => options.admission.onHello(from, admits),
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
-      onMessage: (message) => {
-        if (!this.#shards) this.#learnOfShards(message)
-        if (!this.#shards && message.type === 'reads') this.#readForFollower(message)
-        if (!this.#shards?.receive(message)) this.#replica?.receive(message)
-      },
+      onMessage: (message) => this.#receive(message),
       onBalancer: (message, from) => this.#link.receive(message, from),
       onNotice: (notice, from) => this.#presence.receive(notice, from),
       onOutgoingLost: (id) => {
@@ -396,6 +392,12 @@ export class Member {
     this.#link.register()
   }
 
+  #receive(message: PeerMessage): void {
+    if (!this.#shards) this.#learnOfShards(message)
+    if (!this.#shards && message.type === 'reads') this.#readForFollower(message)
+    if (!this.#shards?.receive(message)) this.#replica?.receive(message)
+  }
+
   /** Starts the shard router once the cluster is known to be sharded. */
   #findShards(replica: Replica): void {
     const place = replica.machine.config.shard ?? this.#known?.place
@@ -442,7 +444,12 @@ export class Member {
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       zones: () => this.#link.zones,
       heldBytesMax: clientMemoryBytes * HELD_PART,
-      send: (message) => this.#peers.send(message),
+      send: (message) => {
+        if (message.to !== this.id) return this.#peers.send(message)
+        // A new member that still forwards the requests for its shard may become the leader.
+        io.timers.soon(() => this.#replica === replica && this.#receive(message))
+        return 0
+      },
       flush: () => this.#peers.flush(),
       onAddresses: (views) => {
         this.#updateReplica()

@@ -8,7 +8,7 @@ import { LogCorruptError } from '../log/stored-entries.ts'
 import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
 import type { BootstrapParams } from '../peers/balancer-link.ts'
-import type { PeerMessage } from '../peers/peer-messages.ts'
+import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft/types.ts'
@@ -36,6 +36,8 @@ export interface CrossShardRouter {
   /** Whether any request is held back only by the batching delay. */
   readonly isAnyWaiting: boolean
   send(nowMs: number): void
+  /** Until a new member has caught up, the router also forwards the writes for this group. */
+  receive(message: ForwardResp): void
   /** Takes back a write whose key has migrated; see `ForwarderOptions.onMoved`. */
   moved(command: Buffer, waiter: Waiter, number: number): void
 }
@@ -148,7 +150,10 @@ export class Replica {
       machine,
       proposer,
       proposals,
-      forwarder,
+      onOwnOutcomes: (message) => {
+        forwarder.receiveOutcomes(message)
+        this.router?.receive(message)
+      },
       send,
       wake,
     })

@@ -4,11 +4,16 @@ import { SESSIONS_MAX } from '../keystore/sessions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import { broughtValue } from '../peers/peer-lines.ts'
-import type { Forward, PeerMessage, SenderSession, WriteOutcome } from '../peers/peer-messages.ts'
+import type {
+  Forward,
+  ForwardResp,
+  PeerMessage,
+  SenderSession,
+  WriteOutcome,
+} from '../peers/peer-messages.ts'
 import { refusalText } from '../peers/refusals.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
-import type { Forwarder } from './forwarder.ts'
 import { inFrames, RUN_COMMANDS_MAX } from './outbox.ts'
 import type { Proposals, RemoteWrite } from './proposals.ts'
 
@@ -30,7 +35,7 @@ export interface ForwardServerOptions {
   }
   readonly proposals: Proposals
   /** Receives the outcomes of writes that this server forwarded before it became the leader. */
-  readonly forwarder: Forwarder
+  readonly onOwnOutcomes: (message: ForwardResp) => void
   readonly send: (message: PeerMessage) => void
   /** Schedules a call of `sendResults`. */
   readonly wake: () => void
@@ -167,8 +172,9 @@ export class ForwardServer {
       for (const [session, all] of bySession) {
         for (const results of inFrames(all, ({ outcome }) => broughtValue(outcome)?.length ?? 0)) {
           const about = session === 0 ? {} : { session }
-          if (to === from) this.#options.forwarder.receiveOutcomes({ ...about, results })
-          else this.#options.send({ type: 'forwardResp', from, to, ...about, results })
+          const message: ForwardResp = { type: 'forwardResp', from, to, ...about, results }
+          if (to === from) this.#options.onOwnOutcomes(message)
+          else this.#options.send(message)
         }
       }
     }

@@ -185,6 +185,7 @@ export class ShardRouter implements CrossShardRouter {
 
   /** Called when the hash ranges or the leader of any shard may have changed. */
   changed(): void {
+    this.#destinations.remotes[this.place.index]?.viewChanged()
     const { states } = this
     const plan = newestPlan([...states, this.#unlisted])
     if (plan) {

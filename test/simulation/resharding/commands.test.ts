@@ -1,7 +1,8 @@
 /** What operators and clients see of a resharding. */
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
+import { Destinations } from '../../../src/server/shards/routing/destinations.ts'
 import { longTest } from '../../support/long.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
@@ -128,4 +129,28 @@ test('a server on a slow link does not rejoin its retired shard', async () => {
   }
   expect(ids.size).toBe(2)
   expect(cluster.servers.map(({ shard }) => shard)).toEqual([0, 0, 0, 0])
+})
+
+test('a server that still forwards the requests for its shard answers them as the leader', async () => {
+  const cluster = await clusterOf(2, 4)
+  const { world } = cluster
+  const joiner = cluster.servers.find(({ shard }) => shard === 1) as ServerProcess
+  const talks = [cluster.connect(joiner), cluster.connect(joiner)]
+  expect(await reshard(cluster, 1)).toBe('done')
+  // As if its reads were too slow to count as caught up.
+  const probe = vi.spyOn(Destinations.prototype, 'probe').mockImplementation(() => {})
+  onTestFinished(() => probe.mockRestore())
+  const isVoter = () =>
+    joiner.shard === 0 &&
+    joiner.replica?.raft.config.members.some(({ id, voter }) => id === joiner.id && voter) === true
+  await world.runUntil(world.nowMs + 15_000, isVoter)
+  expect(joiner.server?.gateway.localView.itemsFor('k')).toBeNull()
+  leaderOf(cluster, 0)?.kill(1e8)
+  talks[0]?.send('set k 0 0 1\r\nv\r\n')
+  talks[1]?.send('get other\r\n')
+  await cluster.pass(5)
+  joiner.replica?.admin.campaign()
+  await cluster.pass(2_500)
+  expect(leaderOf(cluster, 0)).toBe(joiner)
+  expect(talks.map(({ replies }) => replies)).toEqual(['STORED\r\n', 'END\r\n'])
 })
