@@ -152,7 +152,7 @@ const LOOP_COPY_BYTES = 512
 /** Empty segments kept for reuse: this count plus this share of the segments in use. */
 const SPARE_COUNT = 2
 const SPARE_SHARE = 1 / 16
-/** The next snapshot is due once the size of the last one, or this much, has been written. */
+/** A snapshot usually follows once the size of the last one, or this much, has been written. */
 const SNAPSHOT_INTERVAL_BYTES_MIN = 16 * 1024 * 1024
 /** Until then, spare segments are kept within this multiple of the live bytes plus this constant. */
 const KEPT_RATIO = 1.5
