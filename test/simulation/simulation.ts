@@ -75,7 +75,7 @@ const OPERATIONS_MIN = 200
 /** Fraction of seeds that use only basic commands. */
 const PLAIN_RATIO = 0.4
 /** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10]
+const RELEASED_PROTOCOLS = [6, 10, 11]
 /** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
 /** Fraction of seeds with a client that pipelines hundreds of sets. */

@@ -1,5 +1,5 @@
 /**
- * Peer protocol versions. The releases speak 6 and 10.
+ * Peer protocol versions. The releases speak 6, 10 and 11.
  *
  * To allow rolling upgrades, a server announces its version in its hello and sends only messages
  * that the peer's version supports. Once all members speak a later version, the configuration
@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 11
+export const PROTOCOL = 12
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -54,4 +54,6 @@ export const SINCE = {
   placement: 11,
   /** Shard 0's configuration records the results of backups. */
   backupRecord: 11,
+  /** The configuration records lost servers, and every graceful stop sends `stopping`. */
+  lostServers: 12,
 } as const
