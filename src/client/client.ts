@@ -30,6 +30,7 @@ import type {
 import { Caller } from './caller.ts'
 import { Directory } from './directory.ts'
 import { StoreError } from './errors.ts'
+import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
 import { listKeys } from './list-keys.ts'
 import { Locker } from './lock.ts'
 import { withLogin } from './login.ts'
@@ -129,7 +130,7 @@ function checkedTls(given: true | ClientTls): ClientTls {
 /** An alias of `connect`. */
 export const init = connect
 
-class ShardsClient implements Client {
+class ShardsClient implements Client, Inspector {
   readonly #io: Io
   readonly #shards: ShardedCaller
   readonly #locker: Locker
@@ -319,6 +320,10 @@ class ShardsClient implements Client {
     const { expiresInS = LEASE_S, timeoutMs, signal } = writeOptionsOf('lock', given) ?? {}
     if (timeoutMs !== 0) checkedTimeout('lock', timeoutMs, 0)
     return this.#locker.lock({ name, expiresInS, timeoutMs: timeoutMs ?? null, signal })
+  }
+
+  [INSPECT](key: string, options?: CallOptions): Promise<ItemState | null> {
+    return this.#call('inspect', options, () => inspectRequest(key))
   }
 
   [Symbol.asyncDispose](): Promise<void> {

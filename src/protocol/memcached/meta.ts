@@ -246,10 +246,12 @@ export function metaDebugReply(
   item: ItemReply | null,
   { isFetched, idleS }: Usage,
   bytes: number,
+  isLock: boolean | null = null,
 ): string {
   if (!item) return 'EN\r\n'
   const fetch = isFetched ? 'yes' : 'no'
-  return `ME ${keyText} exp=${item.ttlS} la=${idleS} cas=${item.casUnique} fetch=${fetch} cls=1 size=${bytes}\r\n`
+  const lock = isLock === null ? '' : ` lock=${isLock ? 'yes' : 'no'}`
+  return `ME ${keyText} exp=${item.ttlS} la=${idleS} cas=${item.casUnique} fetch=${fetch} cls=1 size=${bytes}${lock}\r\n`
 }
 
 // ---------------------------------------------------------------- ms

@@ -45,7 +45,12 @@ export type Request =
       readonly options: Options
     }
   | { readonly kind: 'metaGet'; readonly get: MetaGet }
-  | { readonly kind: 'metaDebug'; readonly key: string; readonly keyText: string }
+  | {
+      readonly kind: 'metaDebug'
+      readonly key: string
+      readonly keyText: string
+      readonly showsLock: boolean
+    }
   | {
       readonly kind: 'write'
       readonly command: Buffer
@@ -248,9 +253,9 @@ function parseMetaDebug([, word, ...flags]: readonly string[]): Request {
   if (word === undefined || word.length > KEY_BYTES_MAX || !areFlags(flags)) {
     return answer(FORMAT_ERROR)
   }
-  if (flags[0] !== 'b') return { kind: 'metaDebug', key: word, keyText: word }
-  const key = decodeBase64(word)
-  return key === null ? answer(FORMAT_ERROR) : { kind: 'metaDebug', key, keyText: word }
+  const key = flags[0] === 'b' ? decodeBase64(word) : word
+  if (key === null) return answer(FORMAT_ERROR)
+  return { kind: 'metaDebug', key, keyText: word, showsLock: flags.includes('H') }
 }
 
 /** Parses a command of the table that has a key, at most one more operand, and no value. */

@@ -109,7 +109,7 @@ function readOf(
       case 'packetGet':
         return valueReply(context, items, key, request)
       case 'metaDebug':
-        return debugReply(context, items, key, request.keyText)
+        return debugReply(context, items, key, request.keyText, request.showsLock)
       case 'metaGet':
         return metaGet(queue, items, slot, request.get)
       case 'gat':

@@ -18,7 +18,7 @@ import {
   type Usage,
   WOULD_CHANGE,
 } from '../../protocol/memcached/meta.ts'
-import type { StoredItem } from '../keystore/arena.ts'
+import { PINNED, type StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
@@ -129,13 +129,20 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
   return null
 }
 
-export function debugReply(context: Context, items: Items, key: string, keyText: string): Reply {
+export function debugReply(
+  context: Context,
+  items: Items,
+  key: string,
+  keyText: string,
+  showsLock: boolean,
+): Reply {
   const { store } = context
   store.stats.add('cmd_meta')
   const item = items.get(key)
   const { reply } = store.preview(item, NO_OPTIONS)
   const bytes = itemBytes(key.length, reply?.valueBytes ?? 0)
-  return metaDebugReply(keyText, reply, usageOf(item, context.nowS()), bytes)
+  const isLock = showsLock && item ? (item.marks & PINNED) !== 0 : null
+  return metaDebugReply(keyText, reply, usageOf(item, context.nowS()), bytes, isLock)
 }
 
 /** The item's access history before this request. */
