@@ -57,6 +57,7 @@ const isMember = shaped({
   appliedIndex: isNumberOrNull,
   lastHeardMsAgo: isNumberOrNull,
   zone: optional(isTextOrNull),
+  unjoinedMs: optional(isCount),
   access: optional(isClientAccess),
 })
 
@@ -93,6 +94,9 @@ const STATUS_SHAPE = {
   shards: optional(listOf(isShard, SHARDS_MAX)),
   stalledMs: optional(isCount),
   backup: optional(isBackupStatus),
+  lostServers: optional(
+    listOf(shaped({ id: isName, cip: isName, cport: isPort, removedMsAgo: isCount }), MEMBERS_MAX),
+  ),
   unusedDataPorts: optional(listOf(isPort, MEMBERS_MAX)),
 }
 

@@ -110,7 +110,7 @@ const DATAGRAMS: Readonly<Record<string, Shape>> = {
   heartbeat: { term: isCount, commitIndex: isCount, round: isCount },
   heartbeatResp: { term: isCount, round: isCount, busy: optional(oneOf('receiving', 'writing')) },
   accessed: { hashes: listOf(countWithin(0, 2 ** 32 - 1), ACCESSED_MAX) },
-  stopping: {},
+  stopping: { life: optional(isName), keepsVote: optional(isBoolean) },
   stoppingResp: { mayStop: isBoolean },
   condition: {
     room: oneOf(...ROOMS),

@@ -336,6 +336,10 @@ export interface Stopping {
   readonly type: 'stopping'
   readonly from: ServerId
   readonly to: ServerId
+  /** Since version 12: the sender's incarnation ID. */
+  readonly life?: string | undefined
+  /** Since version 12: there is no standby, so the leader only confirms the message. */
+  readonly keepsVote?: boolean | undefined
 }
 
 /** The leader's answer. `mayStop` is false while votes are being passed to standbys. */
