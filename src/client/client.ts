@@ -6,6 +6,7 @@
 import type { Io } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
 import { contextFor } from '../io/tls.ts'
+import { checkAllKeys, checkWrite } from './ambiguous-calls.ts'
 import type {
   CallOptions,
   Change,
@@ -180,24 +181,49 @@ class ShardsClient implements Client, Inspector {
     })
   }
 
-  set(key: string, value: Value, options?: WriteOptions | number): Promise<void> {
-    return this.#store('set', key, value, options)
+  set(
+    key: string,
+    value: Value,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<void> {
+    return this.#store('set', key, value, options, surplus)
   }
 
-  add(key: string, value: Value, options?: WriteOptions | number): Promise<boolean> {
-    return this.#store('add', key, value, options)
+  add(
+    key: string,
+    value: Value,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<boolean> {
+    return this.#store('add', key, value, options, surplus)
   }
 
-  replace(key: string, value: Value, options?: WriteOptions | number): Promise<boolean> {
-    return this.#store('replace', key, value, options)
+  replace(
+    key: string,
+    value: Value,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<boolean> {
+    return this.#store('replace', key, value, options, surplus)
   }
 
-  append(key: string, value: Value, options?: CallOptions): Promise<boolean> {
-    return this.#store('append', key, value, options)
+  append(
+    key: string,
+    value: Value,
+    options?: CallOptions,
+    ...surplus: unknown[]
+  ): Promise<boolean> {
+    return this.#store('append', key, value, options, surplus)
   }
 
-  prepend(key: string, value: Value, options?: CallOptions): Promise<boolean> {
-    return this.#store('prepend', key, value, options)
+  prepend(
+    key: string,
+    value: Value,
+    options?: CallOptions,
+    ...surplus: unknown[]
+  ): Promise<boolean> {
+    return this.#store('prepend', key, value, options, surplus)
   }
 
   cas(
@@ -205,49 +231,83 @@ class ShardsClient implements Client, Inspector {
     value: Value,
     casUnique: bigint,
     options?: WriteOptions | number,
+    ...surplus: unknown[]
   ): Promise<'stored' | 'exists' | 'notFound'> {
-    return this.#store('cas', key, value, options, casUnique)
+    return this.#store('cas', key, value, options, surplus, casUnique)
   }
 
   #store<T>(
     verb: StoreVerb,
     key: string,
     value: Value,
-    options: WriteOptions | number | undefined,
+    given: WriteOptions | number | undefined,
+    surplus: readonly unknown[],
     casUnique?: bigint,
   ): Promise<T> {
-    return this.#call(verb, typeof options === 'number' ? undefined : options, () =>
-      storeRequest(verb, key, value, writeOptionsOf(verb, options), this.#wallMs, casUnique),
-    )
+    return this.#call(verb, typeof given === 'number' ? undefined : given, () => {
+      const options = writeOptionsOf(verb, given)
+      checkWrite(verb, options, surplus, casUnique)
+      return storeRequest(verb, key, value, options, this.#wallMs, casUnique)
+    })
   }
 
-  delete(key: string, options?: DeleteOptions): Promise<boolean> {
+  delete(key: string, options?: DeleteOptions, ...surplus: unknown[]): Promise<boolean> {
     const cas = options?.casUnique
-    if (cas === undefined) return this.#call('delete', options, () => deleteRequest(key))
-    const outcome = this.#call('delete', options, () => deleteIfRequest(key, cas))
-    return outcome.then((word) => word === 'deleted')
+    const outcome = this.#call<boolean | string>('delete', options, () => {
+      checkWrite('delete', options, surplus, cas)
+      return cas === undefined ? deleteRequest(key) : deleteIfRequest(key, cas)
+    })
+    return cas === undefined
+      ? (outcome as Promise<boolean>)
+      : outcome.then((word) => word === 'deleted')
   }
 
-  incr(key: string, by: number | bigint = 1, options?: CountOptions): Promise<bigint | null> {
-    return this.#call('incr', options, () =>
-      arithmeticRequest('incr', key, by, options, this.#wallMs),
-    )
+  incr(
+    key: string,
+    by: number | bigint = 1,
+    options?: CountOptions,
+    ...surplus: unknown[]
+  ): Promise<bigint | null> {
+    return this.#call('incr', options, () => {
+      checkWrite('incr', options, surplus)
+      return arithmeticRequest('incr', key, by, options, this.#wallMs)
+    })
   }
 
-  decr(key: string, by: number | bigint = 1, options?: CountOptions): Promise<bigint | null> {
-    return this.#call('decr', options, () =>
-      arithmeticRequest('decr', key, by, options, this.#wallMs),
-    )
+  decr(
+    key: string,
+    by: number | bigint = 1,
+    options?: CountOptions,
+    ...surplus: unknown[]
+  ): Promise<bigint | null> {
+    return this.#call('decr', options, () => {
+      checkWrite('decr', options, surplus)
+      return arithmeticRequest('decr', key, by, options, this.#wallMs)
+    })
   }
 
-  touch(key: string, expiresInS: number, options?: CallOptions): Promise<boolean> {
-    return this.#call('touch', options, () => touchRequest(key, expiresInS, this.#wallMs))
+  touch(
+    key: string,
+    expiresInS: number,
+    options?: CallOptions,
+    ...surplus: unknown[]
+  ): Promise<boolean> {
+    return this.#call('touch', options, () => {
+      checkWrite('touch', options, surplus)
+      return touchRequest(key, expiresInS, this.#wallMs)
+    })
   }
 
-  getAndTouch(key: string, expiresInS: number, options?: CallOptions): Promise<Buffer | null> {
-    return this.#call('getAndTouch', options, () =>
-      getAndTouchRequest(key, expiresInS, this.#wallMs),
-    )
+  getAndTouch(
+    key: string,
+    expiresInS: number,
+    options?: CallOptions,
+    ...surplus: unknown[]
+  ): Promise<Buffer | null> {
+    return this.#call('getAndTouch', options, () => {
+      checkWrite('getAndTouch', options, surplus)
+      return getAndTouchRequest(key, expiresInS, this.#wallMs)
+    })
   }
 
   async ttl(key: string, options?: CallOptions): Promise<number | null> {
@@ -255,28 +315,42 @@ class ShardsClient implements Client, Inspector {
     return leftS === 0 ? Number.POSITIVE_INFINITY : leftS
   }
 
-  async *keys(options: KeysOptions = {}): AsyncIterableIterator<string> {
+  async *keys(given: KeysOptions = {}, ...surplus: unknown[]): AsyncIterableIterator<string> {
     if (this.#closing) throw closedError('keys')
     // Plain JavaScript may pass the prefix itself; ignoring it would list all keys.
-    const prefix = typeof options === 'string' ? options : (options.prefix ?? '')
+    const options: KeysOptions = typeof given === 'string' ? { prefix: given } : given
+    checkAllKeys('keys', options, surplus, 'prefix')
+    const prefix = options.prefix ?? ''
     const timeoutMs = checkedTimeout('keys', options.timeoutMs, this.#timeoutMs)
     const start = () => this.#watcher.watch({ ...targetOf({ prefix }), isKeysOnly: true })
     yield* listKeys(start, this.#io.timers, timeoutMs, options.signal)
   }
 
-  flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void> {
+  flushAll(
+    given?: CallOptions & { readonly delayS?: number },
+    ...surplus: unknown[]
+  ): Promise<void> {
     // Plain JavaScript may pass the delay itself; ignoring it would flush at once.
-    const delayS = typeof options === 'number' ? options : (options?.delayS ?? 0)
-    return this.#call('flushAll', options, () => flushRequest(delayS, this.#wallMs))
+    const options = typeof given === 'number' ? { delayS: given } : given
+    return this.#call('flushAll', given, () => {
+      checkAllKeys('flushAll', options, surplus, 'delayS')
+      return flushRequest(options?.delayS ?? 0, this.#wallMs)
+    })
   }
 
   stats(about = '', options?: CallOptions): Promise<Map<string, string>> {
     return this.#call('stats', options, () => statsRequest(about))
   }
 
-  async update(key: string, change: Change, given?: WriteOptions | number): Promise<Buffer | null> {
+  async update(
+    key: string,
+    change: Change,
+    given?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<Buffer | null> {
     if (this.#closing) throw closedError('update')
     const options = writeOptionsOf('update', given) ?? {}
+    checkWrite('update', options, surplus)
     const timeoutMs = checkedTimeout('update', options.timeoutMs, this.#timeoutMs)
     const { signal } = options
     return this.#updater.update(key, change, timeoutMs, signal, {
@@ -344,8 +418,13 @@ class ShardsClient implements Client, Inspector {
     await this.#shards.close()
   }
 
-  put(key: string, value: Value, options?: WriteOptions | number): Promise<void> {
-    return this.set(key, value, options)
+  put(
+    key: string,
+    value: Value,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<void> {
+    return this.set(key, value, options, ...surplus)
   }
 
   finalize(): Promise<void> {

@@ -7,6 +7,8 @@ import { StoreError } from './errors.ts'
 
 /** Names that other libraries use for an expiry, in differing units. */
 const EXPIRY_NAME = /^(ttl|exp$|expir|exptime|[ep]x(at)?$|lifetime|max_?age)/i
+/** 1973 in Unix milliseconds. A smaller number is a duration or Unix seconds, or is not a time. */
+const PLAUSIBLE_MS_MIN = 1e11
 
 /**
  * @returns the options, with a number or `ttl` as `expiresInS`.
@@ -22,7 +24,7 @@ export function writeOptionsOf(
     const advice = 'give the expiry once, as { expiresInS: seconds } or { expiresAt: date }'
     throw new StoreError('invalid', `${verb}: ${what}: ${advice}`)
   }
-  if (typeof given === 'string' || typeof given === 'bigint' || given instanceof Date) {
+  if (typeof given === 'string' || typeof given === 'bigint' || isDate(given)) {
     refuse('the options are neither an object of options nor a number')
   }
   const { ttl, expiresInS, expiresAt } = given
@@ -31,9 +33,17 @@ export function writeOptionsOf(
     if (!hasExpiry) return { ...given, expiresInS: ttl }
     if (ttl !== expiresInS) refuse('ttl conflicts with another expiry')
   }
+  // Read as a time in 1970, it would delete the item.
+  const isMistaken = !isDate(expiresAt) && Number(expiresAt) < PLAUSIBLE_MS_MIN
+  if (isMistaken) refuse('expiresAt is not a Date')
   if (hasExpiry) return given
   for (const [name, value] of Object.entries(given)) {
     if (value && EXPIRY_NAME.test(name)) refuse(`there is no option ${name}`)
   }
   return given
+}
+
+/** Unlike `instanceof`, this recognizes a Date from another realm, such as a test sandbox. */
+function isDate(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === '[object Date]'
 }

@@ -1,9 +1,14 @@
-/** The forms in which plain JavaScript gives an expiry. */
+/** The forms in which plain JavaScript gives an expiry or a condition. */
 import { expect, test } from 'vitest'
 import type { Client } from '../../../src/client/api.ts'
 import { FakeCluster } from '../../support/client/fake-cluster.ts'
 
-const ANSWERS: Readonly<Record<string, string>> = { gets: 'END\r\n', flush_all: 'OK\r\n' }
+const ANSWERS: Readonly<Record<string, string>> = {
+  gets: 'END\r\n',
+  md: 'HD\r\n',
+  delete: 'DELETED\r\n',
+  flush_all: 'OK\r\n',
+}
 
 /** @returns the requests that the call has sent, or the error that it was rejected with. */
 async function sentBy(call: (client: Client) => Promise<unknown>): Promise<string> {
@@ -47,4 +52,47 @@ test('other options of a program are ignored', async () => {
 
 test('a number given to flushAll is its delay', async () => {
   expect(await sentBy((client) => client.flushAll(60 as never))).toContain('flush_all 60')
+})
+
+test.each<[string, ...unknown[]]>([
+  ['delete', 'k', 5n],
+  ['delete', 'k', 5],
+  ['delete', 'k', '5'],
+  ['delete', 'k', { cas: 5n }],
+  ['delete', 'k', { ifMatch: '"5"' }],
+  ['delete', 'k', {}, 5n],
+  ['set', 'k', 'v', { casUnique: 5n }],
+  ['set', 'k', 'v', { NX: true }],
+  ['set', 'k', 'v', true],
+  ['set', 'k', 'v', { expiresAt: 1_900_000_000 }],
+  ['set', 'k', 'v', { expiresAt: null }],
+  ['put', 'k', 'v', 1, 3_600],
+  ['replace', 'k', 'v', { casUnique: 5n }],
+  ['append', 'k', 'v', { casUnique: 5n }],
+  ['cas', 'k', 'v', 5n, { casUnique: 6n }],
+  ['update', 'k', () => 'v', { casUnique: 5n }],
+  ['incr', 'k', 1, 5n],
+  ['decr', 'k', 1, { casUnique: 5n }],
+  ['touch', 'k', 1, 5n],
+  ['getAndTouch', 'k', 1, { casUnique: 5n }],
+  ['flushAll', 'cache:'],
+  ['flushAll', ['k']],
+  ['flushAll', new Date(2e12)],
+  ['flushAll', { prefix: 'cache:' }],
+  ['flushAll', { delay: 60 }],
+])('the ambiguous call %#, of %s, is rejected, and nothing is sent', async (verb, ...args) => {
+  const sent = await sentBy((client) => Reflect.apply(client[verb as 'set'], client, args))
+  expect(sent).toMatch(/^invalid: [^|\n]*$/)
+})
+
+test.each([{ match: 'a*' }, ['a'], /a/])('keys(%o) does not list all keys', async (options) => {
+  expect(await sentBy((client) => client.keys(options as never).next())).toMatch(/^invalid: keys/)
+})
+
+test('an item from gets, null and a callback are accepted as options', async () => {
+  const item = { value: Buffer.from('v'), flags: 3, casUnique: 5n }
+  expect(await sentBy((client) => client.delete('k', item))).toBe('md k C5')
+  expect(await sentBy((client) => client.cas('k', 'v', 5n, item))).toContain('cas k 3 0 1 5')
+  expect(await sentBy((client) => client.delete('k', null as never))).toBe('delete k')
+  expect(await sentBy((client) => client.delete('k', (() => {}) as never))).toBe('delete k')
 })
