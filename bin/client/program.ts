@@ -17,7 +17,7 @@ import { runPrompt } from './prompt.ts'
 import { commandOf, PUT_GET_HELP, type PutGetFlags } from './put-get.ts'
 import { runScript } from './script.ts'
 import { Session } from './session.ts'
-import { runSingle, type SingleFlags } from './single.ts'
+import { assertIntact, runSingle, type SingleFlags } from './single.ts'
 import { runExport, runImport } from './transfer/command.ts'
 import { checkWatchTarget, runWatch, WATCH_HELP, type WatchFlags } from './watch.ts'
 
@@ -125,9 +125,10 @@ Examples:
     )
     .addHelpText('after', LOCK_HELP)
     .action((name: string, command: string[], flags: ClientFlags & LockFlags) =>
-      run(flags, () =>
-        withClient(io, flags, ({ client }) => runLock(client, name, command, flags)),
-      ),
+      run(flags, () => {
+        assertIntact(name)
+        return withClient(io, flags, ({ client }) => runLock(client, name, command, flags))
+      }),
     )
 
   addFlags(program.command('import <file>'))

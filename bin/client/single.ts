@@ -44,7 +44,7 @@ function outputOf({ text, bytes, value }: Reply, isRaw: boolean): Buffer {
 }
 
 /** Rejects U+FFFD, which Node substitutes for invalid UTF-8: the original bytes are lost. */
-function assertIntact(word: string): void {
+export function assertIntact(word: string): void {
   if (!word.includes('\ufffd')) return
   const ways = 'use - to read a value from standard input, or \\xHH for a byte in a script'
   throw new UsageError(`not UTF-8, or U+FFFD: ${word}; ${ways}`)

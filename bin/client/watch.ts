@@ -1,8 +1,10 @@
 /** Runs `client watch`, which prints one line for each change until it is interrupted. */
 import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
+import { keyBytes } from '../../src/client/key-strings.ts'
 import { onOneLine, printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { EXIT, errorJson, UsageError } from './outcome.ts'
-import { valueJson } from './reply.ts'
+import { textOf, valueJson } from './reply.ts'
+import { assertIntact } from './single.ts'
 
 export interface WatchFlags {
   readonly prefix?: string
@@ -26,6 +28,7 @@ export function checkWatchTarget(key: string | undefined, { prefix }: WatchFlags
   if ((key === undefined) === (prefix === undefined)) {
     throw new UsageError('watch takes either a key or --prefix; see client watch --help')
   }
+  assertIntact(key ?? prefix ?? '')
 }
 
 /** Runs until a signal ends the process, or the watch fails. @returns the exit status. */
@@ -60,18 +63,29 @@ function print(line: string): Promise<void> {
   return new Promise((resolve) => process.stdout.write(`${line}\n`, () => resolve()))
 }
 
-function lineOf(event: WatchEvent): string {
+export function lineOf(event: WatchEvent): string {
   if (event.type === 'synced') return 'synced'
   if (event.type === 'stale') return `stale: ${printableMessage(event.error.message)}`
-  const head = `${event.type} ${onOneLine(Buffer.from(event.key))}`
+  const head = `${event.type} ${onOneLine(bufferOf(event.key))}`
   return event.type === 'put' ? `${head} ${onOneLine(event.item.value)}` : head
 }
 
-function jsonOf(event: WatchEvent): object {
+export function jsonOf(event: WatchEvent): object {
   if (event.type === 'stale')
     return { type: 'stale', ...errorJson(event.error, event.error.message) }
-  if (event.type !== 'put') return event
+  if (event.type === 'synced') return event
+  const head = { type: event.type, ...keyJson(event.key) }
+  if (event.type === 'delete') return head
   const { value, flags, casUnique, expiresAtMs } = event.item
-  const { type, key } = event
-  return { type, key, ...valueJson(value), flags, casUnique: String(casUnique), expiresAtMs }
+  return { ...head, ...valueJson(value), flags, casUnique: String(casUnique), expiresAtMs }
+}
+
+/** Many JSON parsers replace lone surrogates, so a key that is not UTF-8 is given in Base64 too. */
+function keyJson(key: string): object {
+  const bytes = bufferOf(key)
+  return textOf(bytes) === null ? { key, keyBase64: bytes.toString('base64') } : { key }
+}
+
+function bufferOf(key: string): Buffer {
+  return Buffer.from(keyBytes(key), 'latin1')
 }

@@ -1,7 +1,7 @@
 /** Implements `keys`: the initial scan of a prefix watch lists every key, in every shard. */
 import type { Timer, Timers } from '../io/io.ts'
-import { textOf } from '../protocol/latin1.ts'
 import { StoreError } from './errors.ts'
+import { keyString } from './key-strings.ts'
 import { onAbort } from './on-abort.ts'
 import type { Watch } from './watch/watch.ts'
 
@@ -35,7 +35,7 @@ export async function* listKeys(
       if (event.type === 'synced') return
       if (event.type !== 'put' || listed.has(event.key)) continue
       listed.add(event.key)
-      yield textOf(event.key)
+      yield keyString(event.key)
     }
   } finally {
     timer?.cancel()

@@ -3,11 +3,12 @@ import { isIn } from '../protocol/cluster/hash-ranges.ts'
 import { shardOfHash } from '../protocol/cluster/shard-map.ts'
 import type { ShardStatus } from '../protocol/cluster/status.ts'
 import { hashOf as hashOfBytes } from '../protocol/key-hash.ts'
+import { keyBytes } from './key-strings.ts'
 
-/** Hashes the key's UTF-8 bytes. */
+/** Hashes the key's bytes. */
 export function hashOf(key: string): number {
   const isAscii = Buffer.byteLength(key) === key.length
-  return hashOfBytes(isAscii ? key : Buffer.from(key).toString('latin1'))
+  return hashOfBytes(isAscii ? key : keyBytes(key))
 }
 
 /** @param shards Empty in an unsharded cluster. */

@@ -12,6 +12,7 @@ import { OLDER_SERVERS } from '../protocol/memcached/replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
+import { keyBytes, keyString } from './key-strings.ts'
 import type { RawItem } from './reply-parser.ts'
 import { writeOptionsOf } from './write-options.ts'
 
@@ -119,10 +120,10 @@ const readItem: ReplyReader = (line, items) => {
 }
 
 const readValues: ReplyReader = (line, items) =>
-  line === 'END' ? new Map(items.map((item) => [keyOf(item), item.value])) : UNEXPECTED
+  line === 'END' ? new Map(items.map((item) => [keyString(item.key), item.value])) : UNEXPECTED
 
 const readItems: ReplyReader = (line, items) =>
-  line === 'END' ? new Map(items.map((item) => [keyOf(item), itemOf(item)])) : UNEXPECTED
+  line === 'END' ? new Map(items.map((item) => [keyString(item.key), itemOf(item)])) : UNEXPECTED
 
 const readStatistics: ReplyReader = (line, _, statistics) => {
   if (line !== 'END' && line !== 'RESET') return UNEXPECTED
@@ -134,10 +135,6 @@ const readStatistics: ReplyReader = (line, _, statistics) => {
         : [text.slice(5, nameEnd), text.slice(nameEnd + 1)]
     }),
   )
-}
-
-function keyOf(item: RawItem): string {
-  return Buffer.from(item.key, 'latin1').toString()
 }
 
 function itemOf({ value, flags, casUnique }: RawItem): Item {
@@ -347,11 +344,10 @@ export function keyText(verb: string, key: string): string {
 
 function utf8Of(verb: string, key: unknown): string {
   if (typeof key !== 'string' || key.length > KEY_BYTES_MAX) throw badKey(verb, key)
-  const bytes = Buffer.from(key)
-  const text = bytes.toString('latin1')
-  // A lone surrogate has no UTF-8 form: it would be encoded as the bytes of another key.
+  const text = keyBytes(key)
   const isBad = [...text].some((character) => character <= ' ' || character === '\x7f')
-  if (isBad || bytes.toString() !== key) throw badKey(verb, key)
+  // A string that does not survive the round trip would address another key.
+  if (isBad || keyString(text) !== key) throw badKey(verb, key)
   return text
 }
 

@@ -1,7 +1,7 @@
 /** The iterators that `client.watch` returns. */
-import { textOf } from '../../protocol/latin1.ts'
 import type { WatchTarget } from '../../protocol/memcached/follow.ts'
 import type { KeyWatchOptions, WatchEvent, WatchedItem } from '../api.ts'
+import { keyString } from '../key-strings.ts'
 import { onAbort } from '../on-abort.ts'
 import { keyText } from '../requests.ts'
 import type { Watch } from './watch.ts'
@@ -61,7 +61,7 @@ export function iterate<T>(
 }
 
 export function prefixEvent(event: WatchEvent): WatchEvent {
-  return 'key' in event ? { ...event, key: textOf(event.key) } : event
+  return 'key' in event ? { ...event, key: keyString(event.key) } : event
 }
 
 /** Translates the events of one key into its states. */
