@@ -39,8 +39,13 @@ export const STANDALONE_TIMING: RaftTiming = { ...DEFAULT_TIMING, heartbeatMs: 5
 /** The cluster settings to establish at startup. An absent one stays as it is. */
 export interface StandaloneSettings {
   readonly itemSizeMax?: number | undefined
-  /** If true, a list of evictable prefixes stays in force; without one, every key is evictable. */
+  /**
+   * If true, a list of evictable prefixes stays in force. Without a list, every key becomes
+   * evictable if the store is empty, or if its items fit in a memory limit that the operator chose.
+   */
   readonly evicts: boolean
+  /** Whether the operator chose the memory limit. */
+  readonly hasOwnLimit?: boolean
   readonly keep?: PrefixList | undefined
 }
 
@@ -116,10 +121,11 @@ function corruptionError(directory: string, what: string): Error {
 /** Elects this server, and commits its current address, protocol version and settings. */
 export async function lead(
   { clock, timers }: Io,
-  { raft, admin, proposer }: Replica,
+  replica: Replica,
   self: ServerAddress,
-  { itemSizeMax, evicts, keep }: StandaloneSettings,
+  { itemSizeMax, evicts, hasOwnLimit, keep }: StandaloneSettings,
 ): Promise<void> {
+  const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
     const endMs = clock.monotonicMs() + STEP_MS
     for (let result = step(); !result.isDone; result = step()) {
@@ -144,8 +150,14 @@ export async function lead(
     return { isDone, why: 'the configuration is not current' }
   })
   if (itemSizeMax !== undefined) await complete(() => admin.changeItemSizeMax(itemSizeMax))
+  await complete(() => {
+    const isDone = replica.machine.appliedIndex >= raft.log.lastIndex
+    return { isDone, why: 'the log is not applied yet' }
+  })
   const before = raft.config.eviction ?? NO_EVICTION
-  const evictable = isEvicting(before) ? before.evict : parsePrefixList(['all'])
+  const { count, bytes } = replica.machine.items
+  const mayTurnOn = count === 0 || (hasOwnLimit && bytes <= memoryLimitBytes)
+  const evictable = !isEvicting(before) && mayTurnOn ? parsePrefixList(['all']) : before.evict
   const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
   await complete(() => admin.changeEviction(lists))
   proposer.memoryLimitBytes = memoryLimitBytes

@@ -30,7 +30,7 @@ async function start(settings: Partial<Settings> = {}, shards = 1, servers = 3 *
 /** One server as under `store serve`. `restart` gives it another limit and other settings. */
 async function startStandalone(memoryBytes: number, evicts: boolean) {
   const limits = { memoryBytes, diskReserveBytes: 0 }
-  const standalone = { evicts, keep: [] as string[] }
+  const standalone = { evicts, hasOwnLimit: true, keep: [] as string[] }
   const prepare = ({ servers }: SmallCluster) => {
     for (const each of servers) {
       each.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
@@ -169,6 +169,20 @@ test.each([
   await restart(LIMIT / 10, next)
   await cluster.pass(1_000)
   expect(await hits(cluster, server, sessions)).toBe(sessions.length)
+})
+
+test.each([
+  ['too little memory', LIMIT / 10, true, []],
+  ['the default limit', LIMIT, false, []],
+  ['a limit that holds the items', LIMIT, true, ['all']],
+])('a restart without -M and with %s deletes nothing', async (_, limit, hasOwnLimit, evict) => {
+  const { cluster, server, restart } = await startStandalone(LIMIT, false)
+  const orders = keys('order:', 100)
+  await store(cluster, server, orders)
+  await restart(limit, { evicts: true, hasOwnLimit })
+  await cluster.pass(1_000)
+  expect(await hits(cluster, server, orders)).toBe(orders.length)
+  expect(server.replica?.machine.config.eviction?.evict ?? []).toEqual(evict)
 })
 
 test('an idle server evicts down to a much lower limit without waiting for heartbeats', async () => {

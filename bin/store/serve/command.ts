@@ -11,7 +11,7 @@ import {
   type SocketFile,
   type Stream,
 } from '../../../src/io/io.ts'
-import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { isEvicting, parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { Server } from '../../../src/server/server.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
@@ -45,6 +45,8 @@ import {
 } from './process.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
+const EVICTION_STAYS_OFF =
+  'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
 /** Recorded in the configuration but never opened: the default of `store addsrv`. */
 const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
@@ -58,8 +60,9 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I and --keep change the settings of store config, which persist. Each start turns eviction on,
-or with -M off; a list from store config evict stays in force unless -M is given.
+-I and --keep change the settings of store config, which persist. -M turns eviction off. Without
+-M, a list from store config evict stays in force. If eviction was off, it is turned on only if
+the store is empty, or if -m is given and the items fit.
 
 Examples:
   store serve -p 11211 -m 64 --keep session:
@@ -75,13 +78,14 @@ Examples:
 }
 
 async function withConfigFile(command: Command): Promise<ServeFlags> {
-  const flags = command.opts<ServeFlags>()
+  const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
+  const flags = { ...command.opts<ServeFlags>(), hasOwnLimit: isGiven('memoryLimit') }
   if (flags.config === undefined) return flags
   const bytes = await readSecretFile(io.disk, flags.config, '--config')
-  const inFile = Object.entries(parseConfigFile(bytes, flags.config)).filter(([name]) => {
-    return (command.getOptionValueSource(name) ?? 'default') === 'default'
-  })
-  return { ...flags, ...Object.fromEntries(inFile) }
+  const inFile = parseConfigFile(bytes, flags.config)
+  const added = Object.entries(inFile).filter(([name]) => !isGiven(name))
+  const hasOwnLimit = flags.hasOwnLimit || 'memoryLimit' in inFile
+  return { ...flags, ...Object.fromEntries(added), hasOwnLimit }
 }
 
 /** Starts the server. @returns the message that it logged. */
@@ -119,6 +123,7 @@ async function serve(flags: ServeFlags): Promise<string> {
       standalone: {
         itemSizeMax: flags.maxItemSize,
         evicts: !flags.disableEvictions,
+        hasOwnLimit: flags.hasOwnLimit === true,
         keep: flags.keep && parsePrefixList(flags.keep),
       },
       timing: STANDALONE_TIMING,
@@ -127,7 +132,10 @@ async function serve(flags: ServeFlags): Promise<string> {
       advertiseSip: UNUSED_PEER.host,
       balancers: [],
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      limits: { memoryBytes: flags.memoryLimit, diskReserveBytes: flags.diskReserve ?? null },
+      limits: {
+        memoryBytes: flags.memoryLimit,
+        diskReserveBytes: flags.diskReserve ?? null,
+      },
       connectionsMax: limits.connectionsMax,
       idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       ...(flags.enableShutdown ? { onShutdown: stop } : {}),
@@ -142,6 +150,8 @@ async function serve(flags: ServeFlags): Promise<string> {
     })
   })
   server.gateway.setVerbosity(flags.verbose ?? 0)
+  const isProtected = !flags.disableEvictions && !isEvicting(server.replica?.raft.config.eviction)
+  if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)
   if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
 
   const { hport: port } = server.report()
@@ -149,7 +159,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const where = path ?? listen.map(addressText).join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
-  return message
+  return isProtected ? `${message}\n${EVICTION_STAYS_OFF}` : message
 }
 
 /** The server stores its settings before it listens, so a start that must fail has to fail earlier. */

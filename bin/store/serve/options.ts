@@ -25,6 +25,8 @@ export interface ServeFlags extends TlsFlags {
   readonly unixSocket?: string
   readonly unixMask: number
   readonly memoryLimit: number
+  /** Whether `-m` was given, as a flag, as a variable or in the file. */
+  readonly hasOwnLimit?: boolean
   readonly disableEvictions?: boolean
   readonly keep?: readonly string[]
   readonly connLimit: number
