@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** The `client` command. */
-import { clientProgram } from './client/program.ts'
+import './lib/no-debugger.ts'
 
+const { clientProgram } = await import('./client/program.ts')
 await clientProgram().parseAsync()

@@ -1,8 +1,7 @@
 #!/usr/bin/env node
 /** The `raftcached` command: runs `store`, or `client` if that is the first argument. */
 import type { Command } from 'commander'
-import { ignoreOutputErrors } from './lib/output.ts'
-import { runStore, storeProgram } from './store/program.ts'
+import './lib/no-debugger.ts'
 
 /** The combined help of both programs. It must fit on a screen of 80 by 24 characters. */
 const OVERVIEW = `\
@@ -54,6 +53,8 @@ if (typed[clientAt] === 'client') {
   renameTo('raftcached client', program)
   await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
 } else {
+  const { ignoreOutputErrors } = await import('./lib/output.ts')
+  const { runStore, storeProgram } = await import('./store/program.ts')
   ignoreOutputErrors()
   const program = await storeProgram(typed[0])
   renameTo('raftcached', program)

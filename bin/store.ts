@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /** The `store` command. */
-import { ignoreOutputErrors } from './lib/output.ts'
-import { runStore, storeProgram } from './store/program.ts'
+import './lib/no-debugger.ts'
 
+const { ignoreOutputErrors } = await import('./lib/output.ts')
+const { runStore, storeProgram } = await import('./store/program.ts')
 ignoreOutputErrors()
 await runStore(await storeProgram(process.argv[2]))
