@@ -1,10 +1,11 @@
 /** Runs `client lock`, which holds a lock for as long as a command runs. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import type { Client, Lock } from '../../src/client/api.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
-import { HAS_TERMINAL } from '../lib/signals.ts'
+import { ignoringHangup, isHangupIgnored } from './job/hangup.ts'
+import { Job } from './job/job.ts'
+import { SignalRelay } from './job/relay.ts'
 import { EXIT } from './outcome.ts'
 
 export interface LockFlags {
@@ -16,19 +17,20 @@ export interface LockFlags {
 const NOT_EXECUTABLE = 126
 const NOT_FOUND = 127
 const SIGNALED = 128
-/** A command gets this fraction of the lease to end, which is less than the lock has left. */
+/** After a loss, a job gets this fraction of the lease to end, which is less than the lock has left. */
 const GRACE_SHARE = 0.1
-/** These would end this program, and could leave the command running without the lock. */
-const RELAYED = ['SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGHUP', 'SIGUSR2'] as const
-/** A terminal sends these to the command too, and many programs skip their cleanup at a second. */
-const FROM_KEYBOARD = ['SIGINT', 'SIGQUIT']
+/** How long the processes that a stopped command leaves behind get to end, while the lock is held. */
+const LEFTOVER_GRACE_MS = 5_000
+/** A process that outlasts SIGKILL by this long is reported. */
+const KILL_MS = 1_000
 
 export const LOCK_HELP = `
 Waits for the lock, runs the command with the fencing token in $RAFTCACHED_LOCK_TOKEN, and
 releases the lock. The exit status is the command's, or 1 if --wait ran out.
 
-If the lock is lost, the command gets SIGTERM, then SIGKILL after a tenth of --expires, and the
-exit status is 4. The command must pass signals on to its own children. If this program is
+Signals are relayed. If the command is stopped by a signal, all processes that it started end
+before the lock is released. If the lock is lost, they get SIGTERM, then SIGKILL after a tenth
+of --expires, and the exit status is 4. A normal exit kills nothing. If only this program is
 killed with SIGKILL, the command keeps running without the lock.
 
 Examples:
@@ -42,13 +44,15 @@ export async function runLock(
   command: readonly string[],
   { expires, wait }: LockFlags,
 ): Promise<number> {
+  const ignoresHangup = isHangupIgnored()
+  if (ignoresHangup) process.on('SIGHUP', ignore) // also while waiting and releasing
   const limit = wait === undefined ? {} : { timeoutMs: 1_000 * wait }
   const lock = await client.lock(name, { expiresInS: expires, ...limit }).catch((error) => {
     if (error instanceof StoreError && error.code === 'conflict') return warn(error.message)
     throw error
   })
   if (!lock) return EXIT.no
-  const status = await runUnder(lock, command, 1_000 * GRACE_SHARE * expires)
+  const status = await runUnder(lock, command, 1_000 * GRACE_SHARE * expires, ignoresHangup)
   const wasLost = lock.signal.aborted
   const wasHeld = await lock.release().catch((error: Error) => {
     return warn(`lock ${name} could not be released, and will expire: ${error.message}`)
@@ -57,42 +61,52 @@ export async function runLock(
   return wasLost || wasHeld === false ? EXIT.unknown : status
 }
 
-function runUnder(lock: Lock, command: readonly string[], graceMs: number): Promise<number> {
-  const [program = '', ...args] = command
-  const env = { ...process.env, RAFTCACHED_LOCK_TOKEN: String(lock.token) }
-  const cannotRun = ({ code }: NodeJS.ErrnoException) => {
+async function runUnder(
+  lock: Lock,
+  command: readonly string[],
+  graceMs: number,
+  ignoresHangup: boolean,
+): Promise<number> {
+  const [program] = command
+  const relay = new SignalRelay(ignoresHangup)
+  let ending: Promise<void> | undefined
+  const handleLoss = () => {
+    warn(`${(lock.signal.reason as Error).message}; stopping ${program}`)
+    if (relay.job) ending = endJob(relay.job, graceMs, lock)
+  }
+  lock.signal.addEventListener('abort', handleLoss)
+  try {
+    const variables = { RAFTCACHED_LOCK_TOKEN: String(lock.token) }
+    const job = new Job(ignoresHangup ? ignoringHangup(command) : command, variables)
+    relay.job = job
+    const { code, signal } = await job.exited
+    if (!ending && (relay.wasStopped || signal)) await endJob(job, LEFTOVER_GRACE_MS, lock)
+    await ending
+    return signal ? SIGNALED + constants.signals[signal] : (code ?? EXIT.unknown)
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
     warn(`cannot run ${program} (${code})`)
     return code === 'ENOENT' ? NOT_FOUND : NOT_EXECUTABLE
+  } finally {
+    lock.signal.removeEventListener('abort', handleLoss)
+    relay.close()
   }
-  let child: ChildProcess
-  try {
-    child = spawn(program, args, { stdio: 'inherit', env })
-  } catch (error) {
-    return Promise.resolve(cannotRun(error as Error)) // Node emits only some errors as events
-  }
-  const stop = () => {
-    warn(`${(lock.signal.reason as Error).message}; stopping ${program}`)
-    child.kill('SIGTERM')
-    setTimeout(() => child.kill('SIGKILL'), graceMs).unref()
-  }
-  const relay = (signal: NodeJS.Signals) => {
-    if (!(HAS_TERMINAL && FROM_KEYBOARD.includes(signal))) child.kill(signal)
-  }
-  lock.signal.addEventListener('abort', stop)
-  for (const signal of RELAYED) process.on(signal, relay)
-  return new Promise<number>((resolve) => {
-    child.on('error', (error) => {
-      // Otherwise a signal could not be sent, and the command still runs.
-      if (child.pid === undefined) resolve(cannotRun(error))
-    })
-    child.on('exit', (code, signal) => {
-      resolve(signal ? SIGNALED + constants.signals[signal] : (code ?? EXIT.unknown))
-    })
-  }).finally(() => {
-    lock.signal.removeEventListener('abort', stop)
-    for (const signal of RELAYED) process.off(signal, relay)
-  })
 }
+
+/** Ends all processes of the job. A process that cannot be killed keeps the lock held. */
+async function endJob(job: Job, graceMs: number, lock: Lock): Promise<void> {
+  job.terminate()
+  await job.waitForAll(graceMs)
+  let survivors = await job.waitForAll(KILL_MS, 'SIGKILL')
+  if (survivors.length === 0) return
+  const effect = lock.signal.aborted ? 'without the lock' : 'and the lock stays held'
+  warn(`cannot kill process ${survivors.join(', ')}: it keeps running ${effect}; stop it as root`)
+  while (survivors.length > 0 && !lock.signal.aborted) {
+    survivors = await job.waitForAll(KILL_MS, 'SIGKILL')
+  }
+}
+
+function ignore(): void {}
 
 function warn(message: string): null {
   process.stderr.write(`client: ${printableMessage(message)}\n`)

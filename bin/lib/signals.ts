@@ -8,6 +8,8 @@ export type StopSignal = (typeof STOP_SIGNALS)[number]
 /** The standard streams that are terminals. Read at startup, because they may disappear. */
 const terminals = [0, 1, 2].filter((fd) => isatty(fd))
 export const HAS_TERMINAL = terminals.length > 0
+/** nohup redirects all standard streams that are terminals, except standard input on macOS. */
+export const MAY_BE_UNDER_NOHUP = !terminals.some((fd) => fd > 0 || process.platform === 'linux')
 
 /**
  * Calls `stop` for each termination signal. SIGHUP counts only for a process started on a terminal.
@@ -15,7 +17,7 @@ export const HAS_TERMINAL = terminals.length > 0
  */
 export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): void } {
   const listener = (signal: StopSignal) => {
-    if (signal !== 'SIGHUP' || HAS_TERMINAL) stop(signal)
+    if (signal !== 'SIGHUP' || !MAY_BE_UNDER_NOHUP) stop(signal)
   }
   for (const signal of STOP_SIGNALS) process.on(signal, listener)
   return {
