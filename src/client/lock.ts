@@ -6,14 +6,15 @@
  *
  * Source: Kleppmann, "How to do distributed locking" (2016).
  */
-import { type Io, sleep, type Timer } from '../io/io.ts'
+import { sleep, type Timer } from '../io/io.ts'
 import type { Lock } from './api.ts'
 import { StoreError } from './errors.ts'
+import { type LockContext, QueuePlace } from './lock-queue.ts'
 import { onAbort } from './on-abort.ts'
-import { deleteIfRequest, lockRequest, type Request, shownKey } from './requests.ts'
+import { deleteIfRequest, lockRequest, shownKey } from './requests.ts'
+import { WaitingLines } from './waiting-lines.ts'
 import { targetOf } from './watch/iterators.ts'
 import type { Watch } from './watch/watch.ts'
-import type { Watcher } from './watch/watcher.ts'
 
 /**
  * The holder trusts this fraction of the lease, counted from when it sent the write. The rest covers
@@ -29,14 +30,6 @@ const HOLDER_BYTES = 12
 
 type LockReply = bigint | null | 'tooOld'
 
-/** What the locks of one client share. */
-export interface LockContext {
-  readonly io: Io
-  readonly watcher: Watcher
-  /** Sends a request with the client's timeout. */
-  readonly call: <T>(request: Request) => Promise<T>
-}
-
 interface LeaseContext extends LockContext {
   /** Whether the client has released its locks for good. A later request would reconnect it. */
   isClosed: boolean
@@ -50,11 +43,22 @@ export interface LockTask {
   readonly signal: AbortSignal | undefined
 }
 
+/** A call that is acquiring a lock. */
+interface Wait {
+  readonly name: string
+  readonly expiresInS: number
+  readonly stop: AbortSignal
+  /** Whether to give back a lock that arrives after `stop`. A timeout keeps it. */
+  readonly isCancelled: () => boolean
+}
+
 export class Locker {
   readonly #context: LeaseContext
   readonly #closing = new AbortController()
   readonly #waiting = new Set<Promise<unknown>>()
   readonly #held = new Set<Lease>()
+  /** Of this client's waiters for a lock, only the first has a place in the lock's queue. */
+  readonly #lines = new WaitingLines()
 
   constructor(context: LockContext) {
     this.#context = { ...context, isClosed: false }
@@ -71,7 +75,7 @@ export class Locker {
     const forgetClosing = onAbort(this.#closing.signal, stopWith('closed', 'the client was closed'))
     const timer = timeoutMs === null ? null : this.#context.io.timers.after(timeoutMs, late)
     const isCancelled = () => signal?.aborted === true || this.#closing.signal.aborted
-    const acquiring = this.#acquire(name, expiresInS, stop.signal, isCancelled)
+    const acquiring = this.#acquire({ name, expiresInS, stop: stop.signal, isCancelled })
     this.#waiting.add(acquiring)
     try {
       return await acquiring
@@ -91,60 +95,53 @@ export class Locker {
     this.#context.isClosed = true
   }
 
-  /** @param isCancelled Whether to give back a lock that arrives after `stop`. A timeout keeps it. */
-  async #acquire(
-    name: string,
-    expiresInS: number,
-    stop: AbortSignal,
-    isCancelled: () => boolean,
-  ): Promise<Lock> {
-    const { io, watcher, call } = this.#context
-    let watch: Watch | undefined
-    const forget = stop.aborted ? null : onAbort(stop, () => watch?.end())
+  async #acquire(wait: Wait): Promise<Lock> {
+    const lease = wait.stop.aborted ? null : await this.#tryOnce(wait)
+    if (lease) return lease
+    if (wait.stop.aborted) throw wait.stop.reason
+    return this.#lines.run(wait.name, wait.stop, () => this.#acquireInTurn(wait))
+  }
+
+  async #acquireInTurn(wait: Wait): Promise<Lock> {
+    const { name, stop, isCancelled } = wait
+    const place = new QueuePlace(this.#context, name, stop)
     try {
       while (!stop.aborted) {
-        const holder = io.random.hex(HOLDER_BYTES)
-        const sentMs = io.clock.monotonicMs()
-        // The write is never aborted: it could then create a lock that nobody holds.
-        const token = await call<LockReply>(lockRequest(name, holder, expiresInS, null))
-        if (token === 'tooOld') {
-          const why = 'some servers are too old to support locks: finish the upgrade'
-          throw new StoreError('notStored', `lock ${shownKey(name)}: ${why}`)
-        }
-        if (token !== null) {
-          const lease = new Lease(this.#context, { name, holder, expiresInS, token, sentMs })
-          if (isCancelled() || lease.signal.aborted) {
-            await lease.release().catch(() => {}) // otherwise it expires
-            continue
-          }
-          this.#held.add(lease)
-          lease.signal.addEventListener('abort', () => this.#held.delete(lease))
-          return lease
-        }
-        if (stop.aborted) break
-        // A watch may skip states, so an earlier watch could miss that this holder came and went.
-        // The new watch starts first, which keeps the connection open.
-        const previous = watch
-        watch = watcher.watch(targetOf(name))
-        previous?.end()
-        await untilAbsent(watch)
+        await place.untilDue()
+        // A wait does not time out on a free lock: the waiters ahead of it may be gone.
+        if (isCancelled() || !place.isFree) break
+        const lease = await this.#tryOnce(wait)
+        if (!lease) continue
+        place.publishTurn()
+        return lease
       }
       throw stop.reason
     } finally {
-      forget?.()
-      watch?.end()
+      // The next waiter starts its watches first, which keeps their connection open.
+      this.#context.io.timers.soon(() => place.leave())
     }
   }
-}
 
-/** Resolves when the key has no item, or the watch ends. @throws StoreError if it is stale. */
-async function untilAbsent(watch: Watch): Promise<void> {
-  let exists = false
-  for (let step = await watch.next(); !step.done; step = await watch.next()) {
-    const event = step.value
-    if (event.type === 'stale') throw event.error
-    exists ||= event.type === 'put'
-    if (event.type === 'delete' || !exists) return
+  /** @returns null if the lock is held, or arrived too late and was given back. */
+  async #tryOnce({ name, expiresInS, isCancelled }: Wait): Promise<Lease | null> {
+    const { io, call } = this.#context
+    const holder = io.random.hex(HOLDER_BYTES)
+    const sentMs = io.clock.monotonicMs()
+    // The write is never aborted: it could then create a lock that nobody holds.
+    const token = await call<LockReply>(lockRequest(name, holder, expiresInS, null))
+    if (token === 'tooOld') {
+      const why = 'some servers are too old to support locks: finish the upgrade'
+      throw new StoreError('notStored', `lock ${shownKey(name)}: ${why}`)
+    }
+    if (token === null) return null
+    const lease = new Lease(this.#context, { name, holder, expiresInS, token, sentMs })
+    if (isCancelled() || lease.signal.aborted) {
+      await lease.release().catch(() => {}) // otherwise it expires
+      return null
+    }
+    this.#held.add(lease)
+    lease.signal.addEventListener('abort', () => this.#held.delete(lease))
+    return lease
   }
 }
 

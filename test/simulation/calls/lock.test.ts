@@ -7,6 +7,8 @@ import { breakClientStreams, cutLink, killLeader, pause, stopCleanly } from './f
 import { chosenSeeds, clientOf, started, within } from './in-sim.ts'
 import { heal, ProgramIo } from './world-of-calls.ts'
 
+const WRITE_STATS = ['cmd_set', 'incr_hits', 'incr_misses', 'delete_hits', 'delete_misses']
+
 /** Starts to wait for a lock. @returns an object that gets the result. */
 function waitFor(client: Client, name: string, options = {}) {
   const result: { lock?: Lock; code?: string } = {}
@@ -144,6 +146,100 @@ test('a held lock is not evicted, also after a restart and a migration', async (
   const found = await within(cluster, 1_000, client.get(names.flatMap((n) => [n, `plain-${n}`])))
   expect([...found.keys()]).toEqual(names)
   expect(locks.filter(({ signal }) => signal.aborted)).toEqual([])
+})
+
+/** Each client waits for the lock, holds it briefly and releases it. @returns the number of writes. */
+async function takeTurns(cluster: SmallCluster, clients: readonly Client[]): Promise<number> {
+  const writeCount = async () => {
+    const stats = await within(cluster, 5_000, (clients[0] as Client).stats())
+    return WRITE_STATS.reduce((sum, name) => sum + Number(stats.get(name)), 0)
+  }
+  const before = await writeCount()
+  let holderCount = 0
+  const takeTurn = async (client: Client) => {
+    const lock = await client.lock('l')
+    expect(++holderCount).toBe(1)
+    await new Promise<void>((resolve) => cluster.world.after(14, resolve))
+    holderCount--
+    expect(await lock.release()).toBe(true)
+  }
+  await within(cluster, 100 * clients.length, Promise.all(clients.map(takeTurn)))
+  return (await writeCount()) - before
+}
+
+async function clientsOf(cluster: SmallCluster, count: number): Promise<Client[]> {
+  const clients: Client[] = []
+  for (let at = 0; at < count; at++) clients.push(await clientOf(cluster, `c${at}`))
+  return clients
+}
+
+test.each([
+  [1, 100],
+  [40, 1],
+  [8, 8],
+])('%i clients with %i waiters each need a few writes per waiter', async (count, waiterCount) => {
+  const cluster = await started()
+  const clients = await clientsOf(cluster, count)
+  const waiters = clients.flatMap((client) => Array.from({ length: waiterCount }, () => client))
+  expect(await takeTurns(cluster, waiters)).toBeLessThanOrEqual(6 * waiters.length)
+})
+
+test.each(['deleted', 'overwritten'])('waiters recover when their queue is %s', async (how) => {
+  const cluster = await started()
+  const other = await clientOf(cluster, 'o')
+  const clients = await clientsOf(cluster, 40)
+  const disturb = async () => {
+    await new Promise<void>((resolve) => cluster.world.after(200, resolve))
+    let count = 0
+    for await (const key of other.keys({ prefix: 'raftcached:queue:' })) {
+      await (how === 'deleted' ? other.delete(key) : other.set(key, '1'))
+      count++
+    }
+    return count
+  }
+  const disturbing = disturb()
+  expect(await takeTurns(cluster, clients)).toBeLessThanOrEqual(10 * clients.length)
+  expect(await disturbing).toBe(2)
+})
+
+test('waiters are served in order, and those that left or died are skipped', async () => {
+  const cluster = await started()
+  const clients = await clientsOf(cluster, 5)
+  const waits: ReturnType<typeof waitFor>[] = []
+  for (const [at, client] of clients.entries()) {
+    waits.push(waitFor(client, 'l', at === 1 ? { timeoutMs: 300 } : {}))
+    await cluster.pass(200)
+  }
+  cutOff(cluster, 'c2')
+  void waits[0]?.lock?.release()
+  await cluster.pass(300)
+  const outcomes = waits.slice(1).map(({ lock, code }) => code ?? Boolean(lock))
+  expect(outcomes).toEqual(['conflict', false, true, false])
+})
+
+test('a wait does not time out on a free lock', async () => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const first = await within(cluster, 1_000, client.lock('l'))
+  for (let count = 0; count < 20; count++) {
+    waitFor(client, 'l', { timeoutMs: 100 })
+    await cluster.pass(150)
+  }
+  const last = waitFor(client, 'l', { timeoutMs: 300 })
+  await cluster.pass(100)
+  await within(cluster, 100, first.release())
+  await cluster.pass(300)
+  expect(last.lock?.signal.aborted).toBe(false)
+})
+
+test('an outage fails all waiters of a client at once', async () => {
+  const cluster = await started()
+  const client = await clientOf(cluster, 'c')
+  const [, ...waits] = Array.from({ length: 10 }, () => waitFor(client, 'l'))
+  await cluster.pass(500)
+  cutOff(cluster, 'c')
+  await cluster.pass(10_000)
+  expect(waits.filter(({ code }) => code === undefined)).toEqual([])
 })
 
 test.each(chosenSeeds(1))(

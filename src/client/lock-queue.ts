@@ -1,0 +1,190 @@
+/**
+ * Orders the waiters of a lock, so that a release costs one write instead of one per waiter.
+ *
+ * A waiter draws a ticket from a counter, and the waiter that acquires the lock publishes its ticket
+ * as the current turn. The next ticket tries as soon as the lock is free. Later tickets try only if
+ * the lock stays free, so a waiter that died or gave up delays the others only briefly.
+ *
+ * The queue is advisory: only the lock's own item grants the lock. If the queue's items are lost or
+ * cannot be written, or a client ignores them, the only costs are extra attempts and short delays.
+ *
+ * Source: the ticket lock with proportional backoff of Mellor-Crummey and Scott, "Algorithms for
+ * Scalable Synchronization on Shared-Memory Multiprocessors" (1991).
+ */
+import type { Io, Timer } from '../io/io.ts'
+import { hashOf } from '../protocol/key-hash.ts'
+import type { WatchEvent } from './api.ts'
+import { onAbort } from './on-abort.ts'
+import { arithmeticRequest, keyText, type Request, storeRequest } from './requests.ts'
+import { targetOf } from './watch/iterators.ts'
+import type { Watch } from './watch/watch.ts'
+import type { Watcher } from './watch/watcher.ts'
+
+const KEY_PREFIX = 'raftcached:queue:'
+/** The queue's items expire this long after their last change. */
+const QUEUE_TTL_S = 600
+/** How long a free lock is left to the next ticket. Each doubling of the distance adds as much. */
+const TURN_MS = 100
+const DELAY_MS_MAX = 1_000
+
+/** What the locks of one client share. */
+export interface LockContext {
+  readonly io: Io
+  readonly watcher: Watcher
+  /** Sends a request with the client's timeout. */
+  readonly call: <T>(request: Request) => Promise<T>
+}
+
+/** One waiter's place in the queue of a lock. */
+export class QueuePlace {
+  readonly #context: LockContext
+  readonly #name: string
+  readonly #stop: AbortSignal
+  readonly #counterKey: string
+  readonly #turnKey: string
+  readonly #turnWatch: Watch
+  /** 0 for none. A ticket that is not above the turn is overdue, and does not wait. */
+  #ticket = 0
+  /** The latest ticket that acquired the lock; null until it has been read. */
+  #turn: number | null = null
+  #lockWatch: Watch | null = null
+  /** Since when the lock has been free in this turn; null if it is held, or that is unknown. */
+  #freeSinceMs: number | null = null
+  #failure: unknown = null
+  #wake: () => void = () => {}
+
+  constructor(context: LockContext, name: string, stop: AbortSignal) {
+    this.#context = context
+    this.#name = name
+    this.#stop = stop
+    // A hash fits whatever the name's length. Locks whose hashes collide merely share a queue.
+    const prefix = `${KEY_PREFIX}${hashOf(keyText('lock', name)).toString(16)}`
+    this.#counterKey = `${prefix}:tickets`
+    this.#turnKey = `${prefix}:turn`
+    this.#turnWatch = context.watcher.watch(targetOf(this.#turnKey))
+    void this.#followTurn()
+  }
+
+  /** Whether the lock was free when it was last seen. */
+  get isFree(): boolean {
+    return this.#freeSinceMs !== null
+  }
+
+  /**
+   * Resolves when this waiter should try to acquire the lock, or when `stop` is aborted.
+   * @throws StoreError if the lock cannot be watched.
+   */
+  async untilDue(): Promise<void> {
+    // A watch may skip states, so an earlier watch could miss that a holder came and went.
+    void this.#followLock()
+    while (this.#turn === null && this.#isWaiting()) await this.#nextChange(null)
+    if (this.#distance() < 0 && this.#isWaiting()) await this.#drawTicket()
+    while (this.#isWaiting()) {
+      const leftMs = this.#leftMs()
+      if (leftMs !== null && leftMs <= 0) return
+      await this.#nextChange(leftMs)
+    }
+    if (!this.#stop.aborted) throw this.#failure
+  }
+
+  /** Makes the following ticket the next. Call it after acquiring the lock. */
+  publishTurn(): void {
+    if (this.#distance() < 0) return
+    const { io, call } = this.#context
+    const options = { expiresInS: QUEUE_TTL_S }
+    const wallMs = () => io.clock.wallMs()
+    call(storeRequest('set', this.#turnKey, String(this.#ticket), options, wallMs)).catch(() => {})
+  }
+
+  leave(): void {
+    this.#turnWatch.end()
+    this.#lockWatch?.end()
+  }
+
+  #isWaiting(): boolean {
+    return !this.#stop.aborted && this.#failure === null
+  }
+
+  /** The number of tickets ahead of this waiter's; negative if it is overdue. */
+  #distance(): number {
+    return this.#ticket - (this.#turn ?? 0) - 1
+  }
+
+  /** The time until this waiter is due; null while the lock is held. */
+  #leftMs(): number | null {
+    if (this.#freeSinceMs === null) return null
+    const delayMs = Math.min(TURN_MS * Math.log2(1 + Math.max(0, this.#distance())), DELAY_MS_MAX)
+    return Math.ceil(this.#freeSinceMs + delayMs - this.#context.io.clock.monotonicMs())
+  }
+
+  async #drawTicket(): Promise<void> {
+    const request = ticketRequest(this.#counterKey, (this.#turn ?? 0) + 1)
+    this.#ticket = ticketOf(await this.#context.call<bigint | null>(request).catch(() => null))
+  }
+
+  async #nextChange(timeoutMs: number | null): Promise<void> {
+    let timer: Timer | undefined
+    const forget = onAbort(this.#stop, () => this.#wake())
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve
+      if (timeoutMs !== null) timer = this.#context.io.timers.after(timeoutMs, resolve)
+    })
+    timer?.cancel()
+    forget()
+  }
+
+  async #followTurn(): Promise<void> {
+    try {
+      for await (const event of this.#turnWatch) this.#setTurn(turnAfter(event, this.#turn ?? 0))
+    } catch {
+      this.#setTurn(this.#turn ?? 0)
+    }
+  }
+
+  #setTurn(turn: number): void {
+    // The queue has expired or was deleted, so its numbers start again.
+    if (turn < (this.#turn ?? 0)) this.#ticket = 0
+    // The lock's watch may have skipped that turn's holder.
+    if (turn !== this.#turn && this.isFree) this.#freeSinceMs = this.#context.io.clock.monotonicMs()
+    this.#turn = turn
+    this.#wake()
+  }
+
+  async #followLock(): Promise<void> {
+    const { io, watcher } = this.#context
+    // The new watch starts first, which keeps the connection open.
+    const watch = watcher.watch(targetOf(this.#name))
+    this.#lockWatch?.end()
+    this.#lockWatch = watch
+    this.#freeSinceMs = null
+    let exists = false
+    try {
+      for await (const event of watch) {
+        if (event.type === 'stale') throw event.error
+        if (event.type !== 'synced') exists = event.type === 'put'
+        this.#freeSinceMs = exists ? null : (this.#freeSinceMs ?? io.clock.monotonicMs())
+        this.#wake()
+      }
+    } catch (error) {
+      if (watch === this.#lockWatch) this.#failure = error
+      this.#wake()
+    }
+  }
+}
+
+/** Increments the counter, or creates it with `first`. Unlike `incr`, it restarts the lifetime. */
+function ticketRequest(key: string, first: number): Request {
+  const text = `ma ${key} N${QUEUE_TTL_S} T${QUEUE_TTL_S} J${first} v\r\n`
+  return { ...arithmeticRequest('incr', key, 1, undefined, () => 0), text }
+}
+
+function turnAfter(event: WatchEvent, turn: number): number {
+  if (event.type === 'put') return ticketOf(event.item.value.toString())
+  return event.type === 'delete' ? 0 : turn
+}
+
+/** Any client can write the queue's items, so they may hold anything. */
+function ticketOf(value: bigint | string | null): number {
+  const ticket = Number(value)
+  return Number.isSafeInteger(ticket) && ticket > 0 ? ticket : 0
+}
