@@ -2,9 +2,20 @@
 import { dirname } from 'node:path'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { type BackupSink, fetchBackup, type Purpose } from '../../src/client/backup-client.ts'
-import { LoginError } from '../../src/client/login.ts'
-import { type Address, addressText, asError, type Disk, type Io } from '../../src/io/io.ts'
+import {
+  type BackupSink,
+  type FetchEvents,
+  fetchBackup,
+  type Purpose,
+} from '../../src/client/backup-client.ts'
+import {
+  type Address,
+  addressText,
+  asError,
+  type Disk,
+  type DiskFile,
+  type Io,
+} from '../../src/io/io.ts'
 import {
   ALL_HASHES,
   difference,
@@ -21,6 +32,7 @@ import {
 } from '../../src/server/keystore/join-keystores.ts'
 import { type KeystoreHeader, readKeystore } from '../../src/server/keystore/keystore-file.ts'
 import { cantWrite, FileError } from '../client/outcome.ts'
+import { fetchFromAny } from './backup-failover.ts'
 import { sharesOf } from './backup-parts.ts'
 import { Progress } from './output.ts'
 import { onStopSignal, type StopSignal } from './signals.ts'
@@ -216,8 +228,8 @@ function serversOf({
 class Downloads {
   readonly progress: Progress
   readonly purpose: Purpose
-  /** The first shard's failure, which aborts the other downloads. */
-  failure: Error | null = null
+  /** Aborted with the first shard's failure, which ends the other downloads. */
+  readonly failure = new AbortController()
   #total = 0
 
   constructor(io: Io, purpose: Purpose) {
@@ -244,54 +256,49 @@ async function takeAll(
   paths: readonly string[],
   purpose: Purpose,
 ): Promise<Part[]> {
+  // An unwritable directory is reported before any server writes a snapshot.
+  for (const path of paths) {
+    const file = await io.disk.open(path, { create: true }).catch(cantWrite(path))
+    await file.close()
+  }
   const downloads = new Downloads(io, purpose)
   const taken = sources.map((source, shard) => {
     const part = takeFromAny(io, source, paths[shard] as string, downloads)
     return part.catch((error: Error) => {
-      if (downloads.failure) return null
+      if (downloads.failure.signal.aborted) return null
       const isShard = sources.length > 1 && !(error instanceof FileError || 'code' in error)
       if (isShard) error.message = `shard ${shard}: ${error.message}`
-      downloads.failure = error
+      downloads.failure.abort(error)
       return null
     })
   })
   const parts = await Promise.all(taken)
   downloads.progress.clear()
-  if (downloads.failure) throw downloads.failure
+  downloads.failure.signal.throwIfAborted()
   return parts.filter((part) => part !== null)
 }
 
 /**
- * Tries each server in turn until one sends a complete snapshot.
+ * Asks the servers until one of them sends a complete snapshot.
  * @throws FileError if the file can't be written; otherwise the servers' combined errors.
  */
-async function takeFromAny(
+function takeFromAny(
   io: Io,
   { servers, group }: Source,
   path: string,
   downloads: Downloads,
 ): Promise<Part> {
-  const failures: Error[] = []
-  for (const from of servers) {
-    try {
-      const bytes = await fetchInto(io, from, path, downloads)
+  return fetchFromAny({
+    servers,
+    signal: downloads.failure.signal,
+    // If this machine's disk fails, another server would not help.
+    isFatal: (error) => error instanceof FileError || 'code' in error,
+    async fetch(from, events) {
+      const bytes = await fetchInto(io, from, path, downloads, events)
       const what = `server ${addressText(from)}: the received snapshot is`
       return { path, from, bytes, ...(await check(io.disk, path, what, group)) }
-    } catch (error) {
-      if (downloads.failure) throw downloads.failure
-      // If this machine's disk fails, another server would not help.
-      if (!(error instanceof Error) || error instanceof FileError || 'code' in error) throw error
-      failures.push(error)
-    }
-  }
-  throw joined(failures)
-}
-
-/** Combines errors. The result is a LoginError if any of them is: that has its own exit status. */
-function joined(failures: readonly Error[]): Error {
-  const words = failures.map(({ message }) => message).join('; ')
-  const refusal = failures.find((failure) => failure instanceof LoginError)
-  return refusal ? new LoginError(words, refusal.isFinal) : new Error(words)
+    },
+  })
 }
 
 /** @returns the number of bytes received. */
@@ -300,8 +307,10 @@ async function fetchInto(
   from: Address,
   path: string,
   downloads: Downloads,
+  events: FetchEvents,
 ): Promise<number> {
-  const file = await io.disk.open(path, { create: true }).catch(cantWrite(path))
+  // Until the first chunk arrives, the file may belong to the request to another server.
+  let file = null as DiskFile | null
   let expected = 0
   let offset = 0
   try {
@@ -311,21 +320,21 @@ async function fetchInto(
         downloads.begin(bytes)
       },
       async write(chunk) {
-        if (downloads.failure) throw downloads.failure
+        file ??= await io.disk.open(path, { create: true }).catch(cantWrite(path))
         await file.write([chunk], offset).catch(cantWrite(path))
         offset += chunk.length
         downloads.progress.add(chunk.length)
       },
     }
-    await fetchBackup(io, from, sink, downloads.purpose)
-    await file.datasync().catch(cantWrite(path))
+    await fetchBackup(io, from, sink, downloads.purpose, events)
+    await file?.datasync().catch(cantWrite(path))
     return offset
   } catch (error) {
     downloads.discard(expected, offset)
     throw error
   } finally {
     downloads.progress.clear()
-    await file.close()
+    await file?.close()
   }
 }
 

@@ -1,6 +1,11 @@
-/** Fetches a backup from a server: sends one line over a TCP connection, and receives the file. */
+/**
+ * Fetches a backup from a server: sends one line over a TCP connection, and receives the file.
+ *
+ * The server sends nothing while it writes the file. Probes on other connections then distinguish a
+ * busy server from an unresponsive server.
+ */
 
-import { type Address, addressText, type Io, type Timer, TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, type Stream, type Timer, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
@@ -8,7 +13,13 @@ import { deniedBy, LoginError } from './login.ts'
 const CONNECT_MS = 3_000
 /** Timeout for the first byte: the server writes the whole file before sending any of it. */
 const PREPARE_MS = 10 * 60_000
+/** Timeout for any sign of life: data, or the reply to a probe. */
 const STALL_MS = 30_000
+/** A server counts as silent after this long without a sign of life. */
+const SILENT_MS = 5_000
+/** It also counts as silent if it only answers probes for this long, because its disk may hang. */
+const OVERDUE_MS = 15_000
+const PROBE_INTERVAL_MS = 2_000
 const LINE_BYTES_MAX = 1_024
 const END = Buffer.from('\r\nEND\r\n')
 
@@ -22,6 +33,15 @@ export interface BackupSink {
   write(chunk: Buffer): Promise<void>
 }
 
+export interface FetchEvents {
+  /** Cancels the request. */
+  readonly signal: AbortSignal
+  /** Called before the sink receives a chunk. */
+  onData(): void
+  /** The server is silent. The request continues. */
+  onSilent(): void
+}
+
 /**
  * @param io Its streams log in, and open once the server has accepted the client.
  * @throws Error with a one-line message, or LoginError if the server rejected the client. The sink
@@ -32,6 +52,7 @@ export function fetchBackup(
   address: Address,
   sink: BackupSink,
   purpose: Purpose = 'backup',
+  events?: FetchEvents,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = `server ${addressText(address)}`
@@ -41,20 +62,29 @@ export function fetchBackup(
     let tail = Buffer.alloc(0)
     let work: Promise<void> = Promise.resolve()
     let isOver = false
-    let timer: Timer
+    /** Timers that each sign of life restarts. */
+    let liveness: Timer[] = []
+    /** Timers and probes that run until the file begins. */
+    let preparation: Timer[] = []
 
     const end = (finish: () => void) => {
       if (isOver) return
       isOver = true
-      timer.cancel()
+      cancelAll(liveness)
+      cancelAll(preparation)
+      events?.signal.removeEventListener('abort', onAbort)
       stream.destroy()
       // Wait for the write in flight, so that the caller can then use the sink safely.
       void work.catch(() => {}).then(finish)
     }
     const fail = (why: string) => end(() => reject(new Error(`${where}: ${why}`)))
-    const arm = (ms: number) => {
-      timer?.cancel()
-      timer = io.timers.after(ms, () => fail(`no data received for ${ms / 1_000} s`))
+    const onAbort = (): void => fail('the request was cancelled')
+    const failAfter = (ms: number): Timer =>
+      io.timers.after(ms, () => fail(`no data received for ${ms / 1_000} s`))
+    const silentAfter = (ms: number): Timer => io.timers.after(ms, () => events?.onSilent())
+    const onAlive = (): void => {
+      cancelAll(liveness)
+      liveness = [failAfter(STALL_MS), silentAfter(SILENT_MS)]
     }
 
     const onHead = (chunk: Buffer) => {
@@ -74,6 +104,7 @@ export function fetchBackup(
         )
       }
       head = null
+      cancelAll(preparation)
       left = Number(length)
       sink.begin(left)
       onFileData(bytes.subarray(lineEnd + 2))
@@ -85,12 +116,13 @@ export function fetchBackup(
       if (tail.length >= END.length && !tail.equals(END))
         return fail('it sent more data than it announced')
       stream.pause()
-      timer.cancel()
+      cancelAll(liveness)
+      events?.onData()
       const isComplete = tail.length === END.length
       work = sink.write(data).then(() => {
         if (isComplete) return end(resolve)
         if (isOver) return
-        arm(STALL_MS)
+        onAlive()
         stream.resume()
       })
       work.catch((error) => end(() => reject(error)))
@@ -98,7 +130,9 @@ export function fetchBackup(
 
     const stream = io.network.connect(address, {
       onOpen() {
-        if (!isOver) arm(PREPARE_MS)
+        if (isOver) return
+        onAlive()
+        preparation = [failAfter(PREPARE_MS), silentAfter(OVERDUE_MS), probe(io, address, onAlive)]
       },
       onData(chunk) {
         if (isOver) return
@@ -118,7 +152,44 @@ export function fetchBackup(
         void work.catch(() => {}).then(() => fail(`${why}${code}`))
       },
     })
-    arm(CONNECT_MS)
+    liveness = [failAfter(CONNECT_MS)]
+    events?.signal.addEventListener('abort', onAbort)
     stream.write(purpose === 'export' ? 'backup export\r\n' : 'backup\r\n')
   })
+}
+
+function cancelAll(timers: readonly Timer[]): void {
+  for (const timer of timers) timer.cancel()
+}
+
+/** Connects to a server repeatedly until cancelled. A rejected login is an answer too. */
+function probe(io: Io, address: Address, onAnswer: () => void): Timer {
+  let stream: Stream | null = null
+  let timer = io.timers.after(PROBE_INTERVAL_MS, connect)
+
+  function connect(): void {
+    const finish = (isAnswered: boolean): void => {
+      if (stream !== own) return
+      stream = null
+      own.destroy()
+      timer = io.timers.after(PROBE_INTERVAL_MS, connect)
+      if (isAnswered) onAnswer()
+    }
+    const own: Stream = io.network.connect(address, {
+      onOpen: () => finish(true),
+      onData: () => {},
+      onEnd: () => finish(false),
+      onClose: (error) => finish(error instanceof LoginError),
+    })
+    stream = own
+  }
+
+  return {
+    cancel() {
+      const last = stream
+      stream = null
+      timer.cancel()
+      last?.destroy()
+    },
+  }
 }

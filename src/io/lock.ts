@@ -13,7 +13,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { basename, dirname } from 'node:path'
 import type { Lock } from './io.ts'
 
 /** `held` by this process, `taken` by another, or why this kind of lock is unavailable. */
@@ -23,21 +23,23 @@ type Outcome = 'held' | 'taken' | Error
 const PROGRAM_MS = 10_000
 
 /**
- * Takes the lock of a directory.
- * @param path The path of the file `lock` in the directory; it is created if it is missing.
- * @returns null if another process uses the directory.
+ * Takes a lock. A file named `lock` locks its directory. Any other name is a lock of its own, for
+ * which `PATH.flock` takes the place of the directory.
+ * @param path The file is created if it is missing.
+ * @returns null if another process holds the lock.
  * @throws Error if neither kind of lock is available.
  */
 export async function lockFile(path: string): Promise<Lock | null> {
   const file = await open(path, 'a+')
-  const directory = await open(dirname(path), 'r')
+  const isOfDirectory = basename(path) === 'lock'
+  const companion = await (isOfDirectory ? open(dirname(path), 'r') : open(`${path}.flock`, 'a+'))
   const release = async () => {
     await file.close()
-    await directory.close()
+    await companion.close()
   }
-  // The order matters if several processes start at once. Only the holder of the directory lock
-  // tries `lock`, so no process finds `lock` held by one that is about to give up.
-  const byFlock = runFlock(['-n'], directory)
+  // The order matters if several processes start at once. Only the holder of the companion's lock
+  // tries the file, so no process finds the file held by one that is about to give up.
+  const byFlock = runFlock(['-n'], companion)
   const byFcntl = byFlock === 'taken' ? 'taken' : await lockByFcntl(file)
   if (byFlock instanceof Error && byFcntl instanceof Error) {
     await release()
@@ -49,8 +51,8 @@ export async function lockFile(path: string): Promise<Lock | null> {
   const isTaken =
     byFlock === 'taken' ||
     byFcntl === 'taken' ||
-    (byFlock instanceof Error && (await isListed(directory, file))) ||
-    (byFcntl instanceof Error && (await isListed(file, directory)))
+    (byFlock instanceof Error && (await isListed(companion, file))) ||
+    (byFcntl instanceof Error && (await isListed(file, companion)))
   if (!isTaken) return { release }
   await release()
   return null

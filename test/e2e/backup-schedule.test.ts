@@ -92,7 +92,7 @@ async function expectRestorable(): Promise<void> {
   await kill(schedule, 'SIGTERM')
   await load.stop()
   expect([0, 143]).toContain(schedule.exitCode)
-  const others = readdirSync(to).filter((name) => !/\.(keystore|lock)$/.test(name))
+  const others = readdirSync(to).filter((name) => !/\.(keystore|lock|flock|order)$/.test(name))
   expect(others).toEqual(['notes.txt'])
   // The signal may have come between writing a backup and deleting the oldest.
   expect([KEEP, KEEP + 1]).toContain(kept().length)

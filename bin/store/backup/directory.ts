@@ -7,17 +7,22 @@
 import { join } from 'node:path'
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
-import type { Disk } from '../../../src/io/io.ts'
+import { type Disk, type Lock, sleep } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { withoutShard } from '../../../src/protocol/cluster/shard-map.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
 import { cantWrite } from '../../client/outcome.ts'
 import { type Backup, takeBackup } from '../../lib/backup.ts'
+import { oldestFirst, ownBackups, type StoredBackup } from './retention.ts'
 
 /** Captures the cluster ID, the time, and the suffix of a file that `takeBackup` left unfinished. */
 const NAME =
   /^raftcached-(.+)-(\d{4}-\d\d-\d\dT\d{6}Z)\.keystore((?:\.joined|\.shard-\d+\.\d+)?\.tmp)?$/
+
+/** A cluster and a recovered copy of it use the same names, so their backups take turns. */
+const LOCK_WAIT_MS = 10_000
+const LOCK_RETRY_MS = 500
 
 export interface Rotated {
   readonly path: string
@@ -30,13 +35,15 @@ export class BackupDirectory {
   readonly #cluster: Cluster
   readonly #disk: Disk
   readonly #path: string
+  readonly #clusterId: string
   readonly #id: string
 
-  private constructor(cluster: Cluster, path: string, id: string) {
+  private constructor(cluster: Cluster, path: string, clusterId: string) {
     this.#cluster = cluster
     this.#disk = cluster.io.disk
     this.#path = path
-    this.#id = id
+    this.#clusterId = clusterId
+    this.#id = idOf(clusterId)
   }
 
   /** Creates the directory if it is missing. @throws Error if the cluster cannot be reached. */
@@ -44,12 +51,13 @@ export class BackupDirectory {
     const status = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
     if (status.cluster === null) throw new Error(`there is no cluster yet: ${status.whyNoLeader}`)
     await cluster.io.disk.makeDirectory(path).catch(cantWrite(path))
-    return new BackupDirectory(cluster, path, idOf(status.cluster))
+    return new BackupDirectory(cluster, path, status.cluster)
   }
 
   /** When the newest backup began, as Unix milliseconds; null if there is none. */
   async newestMs(): Promise<number | null> {
-    const [, , time] = NAME.exec((await this.#backups()).at(-1) ?? '') ?? []
+    const newest = ownBackups(await this.#backups(), this.#clusterId).at(-1)
+    const [, , time] = NAME.exec(newest?.name ?? '') ?? []
     return time === undefined ? null : Date.parse(time.replace(/(\d\d)(\d\d)Z$/, ':$1:$2Z'))
   }
 
@@ -58,23 +66,53 @@ export class BackupDirectory {
    * @param keep How many backups remain, including the new one.
    */
   async add(keep: number, take: typeof takeBackup = takeBackup): Promise<Rotated> {
-    const disk = this.#disk
-    const lockPath = join(this.#path, `.raftcached-${this.#id}.lock`)
-    const lock = await disk.lock(lockPath).catch(cantWrite(lockPath))
-    if (!lock) throw new Error(`another backup of this cluster is being written to ${this.#path}`)
+    const lock = await this.#lock()
     try {
       await this.#remove(await this.#names('unfinished'))
       const older = await this.#backups()
-      const path = await this.#unusedPath()
+      const name = await this.#unusedName()
+      const path = join(this.#path, name)
       const backup = await take(this.#cluster, path)
-      const deleted = await this.#remove(older.slice(0, Math.max(0, older.length + 1 - keep)))
+      const own = ownBackups(older, backup.header.clusterId)
+      const surplus = own.slice(0, Math.max(0, own.length + 1 - keep))
+      // The backup is good even if this fails, and its header then tells its order.
+      await this.#writeOrder([...older.map((each) => each.name), name]).catch(() => {})
+      const deleted = await this.#remove(surplus.map((each) => each.name))
       return { path, backup, deleted }
     } finally {
       await lock.release()
     }
   }
 
-  /** The names that this cluster's backups have, oldest first. */
+  async #lock(): Promise<Lock> {
+    const path = join(this.#path, `.raftcached-${this.#id}.lock`)
+    for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
+      const lock = await this.#disk.lock(path).catch(cantWrite(path))
+      if (lock) return lock
+      if (waitedMs >= LOCK_WAIT_MS) {
+        throw new Error(`another backup of this cluster is being written to ${this.#path}`)
+      }
+      await sleep(this.#cluster.io.timers, LOCK_RETRY_MS)
+    }
+  }
+
+  /** The file that lists the backups in the order in which they were taken. */
+  get #orderPath(): string {
+    return join(this.#path, `.raftcached-${this.#id}.order`)
+  }
+
+  /** Writes in place: a truncated list is still correct, and no temporary file can be left. */
+  async #writeOrder(names: readonly string[]): Promise<void> {
+    const file = await this.#disk.open(this.#orderPath, { create: true })
+    try {
+      await file.write([Buffer.from(`${names.join('\n')}\n`)], 0)
+      await file.datasync()
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** The names that this cluster's backups have, sorted. */
   async #names(kind: 'finished' | 'unfinished'): Promise<string[]> {
     const names = await this.#disk.list(this.#path).catch(cantWrite(this.#path))
     return names.filter((name) => {
@@ -83,22 +121,24 @@ export class BackupDirectory {
     })
   }
 
-  async #backups(): Promise<string[]> {
+  /** The backups of this cluster and of its recoveries, oldest first. */
+  async #backups(): Promise<StoredBackup[]> {
     const disk = readOnlyDisk(this.#disk)
-    const own: string[] = []
+    const backups: StoredBackup[] = []
     for (const name of await this.#names('finished')) {
       const header = await readKeystoreHeader(disk, join(this.#path, name)).catch(() => null)
-      if (header && idOf(header.clusterId) === this.#id) own.push(name)
+      if (header && idOf(header.clusterId) === this.#id) backups.push({ name, header })
     }
-    return own
+    const order = await disk.readFile(this.#orderPath).catch(() => null)
+    return oldestFirst(backups, order?.toString().split('\n') ?? [])
   }
 
-  async #unusedPath(): Promise<string> {
+  async #unusedName(): Promise<string> {
     const used = await this.#names('finished')
     for (let timeMs = this.#cluster.io.clock.wallMs(); ; timeMs += 1_000) {
       const time = new Date(timeMs).toISOString().replace(/:|\.\d+/g, '')
       const name = `raftcached-${this.#id}-${time}.keystore`
-      if (!used.includes(name)) return join(this.#path, name)
+      if (!used.includes(name)) return name
     }
   }
 

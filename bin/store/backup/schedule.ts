@@ -3,6 +3,8 @@ import { type Io, sleep } from '../../../src/io/io.ts'
 
 /** The wait after a failure. It doubles with each further one, up to the interval. */
 const RETRY_MS = 10_000
+/** A backup that is dated further ahead was named by a wrong clock, so its age is unknown. */
+const AHEAD_MS_MAX = 60_000
 
 export interface Schedule {
   readonly everyMs: number
@@ -25,7 +27,8 @@ export async function runSchedule(
   }
   // Without this wait, a process that keeps restarting would soon replace all older backups.
   const lastMs = await newestMs()
-  if (lastMs !== null) await wait(Math.min(everyMs, lastMs + everyMs - clock.wallMs()))
+  const ageMs = lastMs === null ? null : clock.wallMs() - lastMs
+  if (ageMs !== null && ageMs >= -AHEAD_MS_MAX) await wait(everyMs - Math.max(0, ageMs))
   for (let retryMs = RETRY_MS; ; ) {
     const startMs = clock.monotonicMs()
     if (await backUp()) {

@@ -1,6 +1,7 @@
 /** Which servers `store backup` queries and which data it accepts, against mock servers. */
 import { describe, expect, test } from 'vitest'
 import { type Backup, takeBackup } from '../../../../bin/lib/backup.ts'
+import { withLogin } from '../../../../src/client/login.ts'
 import type { ShardPosition } from '../../../../src/protocol/cluster/shard-map.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
 import {
@@ -9,7 +10,7 @@ import {
   writeKeystore,
 } from '../../../../src/server/keystore/keystore-file.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
-import { FakeCluster, type FakeNode } from '../../../support/client/fake-cluster.ts'
+import { FakeCluster, type FakeNode, watch } from '../../../support/client/fake-cluster.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 
 const LB = { host: '10.0.0.9', port: 5002 }
@@ -39,10 +40,12 @@ async function play(said: ClusterStatus, later = said) {
   const answers = [said]
   cluster.node(LB.port, () => `${JSON.stringify(answers.shift() ?? later)}\r\nend\r\n`)
   const io = { ...cluster.io, disk }
-  const take = (purpose?: 'export'): Promise<Backup> =>
-    cluster.run(takeBackup({ io, servers: io, whom: 'load balancer', asked: [LB] }, PATH, purpose))
+  const servers = withLogin(io, null)
+  const start = (purpose?: 'export'): Promise<Backup> =>
+    takeBackup({ io, servers, whom: 'load balancer', asked: [LB] }, PATH, purpose)
+  const take = (purpose?: 'export'): Promise<Backup> => cluster.run(start(purpose))
   const server = (at: number, file: Buffer): FakeNode => cluster.node(7000 + at, () => reply(file))
-  return { disk, take, server }
+  return { cluster, disk, start, take, server }
 }
 
 test('an export tells the server its purpose', async () => {
@@ -50,6 +53,61 @@ test('an export tells the server its purpose', async () => {
   const only = server(1, await fileOf('c1'))
   await take('export')
   expect(only.requests).toEqual(['backup export'])
+})
+
+describe('a silent server', () => {
+  /** Server 2 is asked first, and sends only `part`. The others reply as the test decides. */
+  async function playSilent(part: string | null, isFrozen: boolean) {
+    const { cluster, disk, start, server } = await play(status())
+    const file = await fileOf('c1')
+    const silent = cluster.node(7002, () => part)
+    const [next, leader] = [server(3, file), server(1, file)]
+    const taken = watch(start())
+    await cluster.settle()
+    if (isFrozen) silent.greeting = ''
+    return { cluster, disk, file, silent, request: silent.connection, next, leader, taken }
+  }
+
+  test.each([
+    ['freezes while it prepares', null, true, 5_000],
+    ['answers probes but sends nothing', null, false, 15_000],
+    ['stalls in the first line', 'BACK', true, 5_000],
+    ['stalls in the file', `BACKUP 9999\r\n${'x'.repeat(5_000)}`, false, 5_000],
+    ['stalls before the end marker', 'BACKUP 1\r\nx', false, 5_000],
+  ])('that %s is replaced by the next', async (_, part, isFrozen, waitMs) => {
+    const { cluster, disk, file, next, leader, taken } = await playSilent(part, isFrozen)
+    await cluster.advance(waitMs - 1)
+    expect(next.requests).toEqual([])
+    await cluster.advance(1)
+    expect(taken.value).toMatchObject({ parts: [{ from: { port: 7003 } }] })
+    expect(disk.bytes(PATH)).toEqual(file)
+    expect([leader.connectCount, cluster.openCount, cluster.timerCount]).toEqual([0, 0, 0])
+  })
+
+  test('that is only slow supplies the backup if no other server is faster', async () => {
+    const { cluster, disk, file, request, next, leader, taken } = await playSilent(null, false)
+    next.answer = () => null
+    leader.answer = () => 'SERVER_ERROR no backup: busy\r\n'
+    await cluster.advance(300_000)
+    const text = reply(file)
+    for (let at = 0; at < text.length; at += 50) {
+      request.send(text.slice(at, at + 50))
+      await cluster.advance(20_000)
+    }
+    expect(taken.value).toMatchObject({ parts: [{ from: { port: 7002 } }] })
+    expect(disk.bytes(PATH)).toEqual(file)
+    expect([cluster.openCount, cluster.timerCount]).toEqual([0, 0])
+  })
+
+  test('is asked again, but not for ever, if the other servers stall too', async () => {
+    const part = 'BACKUP 9\r\nx'
+    const { cluster, disk, silent, next, leader, taken } = await playSilent(part, false)
+    for (const node of [next, leader]) node.answer = () => part
+    await cluster.advance(60_000)
+    expect(String(taken.error)).toContain('no data received for 30 s')
+    expect([silent, next, leader].map(({ requests }) => requests.length)).toEqual([2, 2, 2])
+    expect(await disk.list('backups')).toEqual([])
+  })
 })
 
 describe('corrupt data from a server', () => {
