@@ -25,6 +25,8 @@ const UNCOUNTED_BYTES = 2 * 1024
 /** Chunks are merged at this count: each costs hundreds of bytes, even if it holds one byte. */
 const CHUNKS_MAX = 256
 const JSON_HEADERS: Headers = ['Content-Type', 'application/json; charset=utf-8']
+/** The query parameters that say what a request applies to. */
+const SUBJECT_PARAMETERS = ['key', 'prefix', 'server', 'count']
 const NO_QUERY = new URLSearchParams()
 
 export class Call {
@@ -41,6 +43,8 @@ export class Call {
   credentials: Credentials | null = null
   /** Called with the reason if permission is denied. */
   onDenied: ((why: string) => void) | null = null
+  /** Called with a description of a cluster change, before it can take effect. */
+  onStarted: ((change: string) => void) | null = null
   readonly #common: Headers
   readonly #budgets: Budgets
   readonly #isLast: () => boolean
@@ -92,9 +96,14 @@ export class Call {
     return { user: this.user?.name ?? null, from: { host, port } }
   }
 
-  /** The method and path, for the audit trail. The query may hold a value, such as an increment. */
+  /** The request, for the audit trail. Other parameters may hold a value, such as an increment. */
   get action(): string {
-    return `${this.request.method} ${this.request.url?.split('?', 1)[0]}`
+    const [path, ...query] = (this.request.url ?? '').split('?')
+    const subjects = query
+      .join('?')
+      .split('&')
+      .filter((part) => SUBJECT_PARAMETERS.some((name) => new URLSearchParams(part).has(name)))
+    return `${this.request.method} ${path}${subjects.length > 0 ? '?' : ''}${subjects.join('&')}`
   }
 
   /** Without users, every caller counts as an administrator. */

@@ -47,6 +47,8 @@ const LIMITS = { itemSizeMax: ITEM_SIZE_BOUNDS.max }
 /** Unread replies beyond this are dropped, and read again later. */
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024
 const RELAYS_MAX = 1_000
+/** Enough of a reply to hold the reason for a denial. */
+const AUDITED_BYTES_MAX = 1_024
 const LOWER_G = 103
 const LOWER_S = 115
 
@@ -305,7 +307,6 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return read ? this.#add(read, nowMs) : replies.add(missPacket(packet))
       }
       case 'write':
-        this.#audit(request)
         return this.#write(request, nowMs)
       case 'sets':
         return this.#add(packetWrite(request.packets?.[0] as Packet, request.commands), nowMs)
@@ -332,7 +333,6 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       default: {
         const isPacket = request.kind === 'stats' && request.packet
         if (!isPacket && this.#isLineTooLong()) return
-        this.#audit(request)
         const line = isPacket ? `stats ${request.words.join(' ')}` : this.#text.line
         // A packet's key may hold line feeds, which would end the line.
         this.#held = () => this.#startRelay(request, line.replaceAll('\n', '?'))
@@ -340,12 +340,11 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     }
   }
 
-  /** The server records the outcome, but knows only the proxy's address. */
-  #audit(request: Request): void {
+  /** @returns a function to call with the reply; null if the request is not audited. */
+  #audit(request: Request): ((reply: string) => void) | null {
     const action = auditedAction(request)
-    if (action === null) return
-    const actor = { user: this.#user, from: this.#stream.remote }
-    this.#upstream.audit.record(actor, action, 'forwarded to the cluster')
+    if (action === null) return null
+    return this.#upstream.audit.forward({ user: this.#user, from: this.#stream.remote }, action)
   }
 
   /** Rejects a line that might make a server close the connection. */
@@ -355,13 +354,18 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     return isTooLong
   }
 
-  #write({ command, noreply, meta, once, packet }: RequestOf<'write'>, nowMs: number): void {
+  #write(request: RequestOf<'write'>, nowMs: number): void {
+    const { command, noreply, meta, once, packet } = request
     // The proxy numbers all writes itself. A client that is refused a session sends no numbers.
     if (once) return this.#replies.add(noreply ? '' : `${SESSION_OVER}\r\n`)
     if (isOpen(command)) return this.#replies.add('ERROR\r\n')
-    if (packet) this.#add(packetWrite(packet, command), nowMs)
-    else if (!meta) this.#add(classicWrite(command, noreply), nowMs)
-    else if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
+    if (meta && !packet) {
+      if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
+      return
+    }
+    const operation = packet ? packetWrite(packet, command) : classicWrite(command, noreply)
+    operation.audit = this.#audit(request)
+    this.#add(operation, nowMs)
   }
 
   #add(operation: Operation, nowMs: number): void {
@@ -374,6 +378,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
   onSettled(operation: Operation, line: string, nowMs: number): void {
     const replies = this.#replies
     this.#upstream.metrics.settled(operation.isWrite, line, nowMs - operation.arrivedMs)
+    operation.audit?.(line)
     if (replies.isClosed) return this.#finishIfDone()
     const reply = operation.encode(line)
     if (!operation.isInserted) return replies.fill(operation, reply)
@@ -450,14 +455,19 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     const slot = replies.push(new Slot(0))
     // A binary reply is translated from the whole text.
     let text = ''
+    let audit = this.#audit(request)
+    // The audit trail needs the reply even if the client does not.
+    const noreply = 'noreply' in request && request.noreply
     metrics.relayCount++
     this.#relay = new Relay(this.#pool as Pool, {
-      line,
+      line: noreply ? line.replace(/( +noreply)+ *$/, '') : line,
       timeoutMs,
       isRepeatable: request.kind === 'stats' || request.kind === 'cluster',
       onData: (chunk) => {
+        audit?.(chunk.toString('latin1', 0, AUDITED_BYTES_MAX))
+        audit = null
         if (packet) text += chunk.toString('latin1')
-        else replies.writePart([chunk])
+        else if (!noreply) replies.writePart([chunk])
         return this.#mayRelay()
       },
       onEnd: (failure, isAnyRelayed) => {

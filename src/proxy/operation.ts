@@ -35,6 +35,8 @@ export class Operation extends Slot implements Exchange {
   isInserted = false
   /** Its share of the connection's window. */
   weight = 1
+  /** Passes the reply to the audit trail; null for most operations. */
+  audit: ((line: string) => void) | null = null
 
   owner: OperationOwner | null = null
   /** The connection's next operation. */

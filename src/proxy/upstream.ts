@@ -9,7 +9,7 @@ import { type Login, withLogin } from '../client/login.ts'
 import type { Address, Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
-import { Audit } from '../server/service/audit.ts'
+import { ProxyAudit } from './audit.ts'
 import { ProxyMetrics } from './metrics.ts'
 import { Operation } from './operation.ts'
 import { Pipeline, type PipelineContext } from './pipeline.ts'
@@ -51,7 +51,7 @@ export class Upstream implements PipelineContext, PoolOwner {
   needsAuth: boolean | null = null
   /** Called after each chunk of replies. */
   onReplies: () => void = () => {}
-  readonly audit: Audit
+  readonly audit: ProxyAudit
   readonly #logger: Logger
   readonly #alarm: Alarm
   /** By user and password; the anonymous pool has the empty key. */
@@ -74,7 +74,7 @@ export class Upstream implements PipelineContext, PoolOwner {
   constructor({ io, logger, balancers, servers, requestTimeoutMs }: UpstreamOptions) {
     this.io = io
     this.#logger = logger
-    this.audit = new Audit(io, logger)
+    this.audit = new ProxyAudit(io, logger)
     this.requestTimeoutMs = requestTimeoutMs
     this.#alarm = new Alarm(io, (nowMs) => this.#tick(nowMs))
     // The proxy has no login of its own, so it borrows a client's to ask servers for the status.

@@ -126,6 +126,7 @@ function reshard(call: Call, cluster: NodeCluster, control: ShardControl): void 
     if (typeof count !== 'number' || !Number.isInteger(count) || count < 1) {
       return refuse(call, 400, 'Shard count is not a positive integer')
     }
+    call.onStarted?.(`shard-count ${count}`)
     orRefuse(call, runResharding(call, cluster, control, count))
   })
 }
@@ -177,6 +178,7 @@ function readAddress(call: Call, done: (address: string) => Promise<void>): void
     if (typeof address !== 'string' || !/^[^\s,/]+:\d{1,5}$/.test(address)) {
       return refuse(call, 400, 'Socket address is not like 10.10.0.2:8080')
     }
+    call.onStarted?.(`socket-address ${address}`)
     orRefuse(call, done(address))
   })
 }

@@ -102,7 +102,7 @@ export class Access {
     if (NEED_NO_LOGIN.includes(request.kind)) return request
     const why = user ? whyDenied(user, request) : REVOKED
     if (user && why === null) return confined(user, this.#owner, request)
-    context.deny(actionOf(request), why ?? REVOKED)
+    context.deny(actionOf(request, user?.prefix), why ?? REVOKED)
     return denial(request, why ?? REVOKED)
   }
 }

@@ -2,6 +2,7 @@
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen } from '../../protocol/commands/session-lines.ts'
 import { verbAt } from '../../protocol/commands/table.ts'
+import type { WatchTarget } from '../../protocol/memcached/follow.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 
 /** @returns the command of a request that changes or copies the cluster; otherwise null. */
@@ -13,6 +14,10 @@ export function auditedAction(request: Request): string | null {
       return request.isExport ? 'export' : 'backup'
     case 'shutdown':
       return request.kind
+    case 'verbosity':
+      return `verbosity ${request.level}`
+    case 'stats':
+      return statsAction(request.words)
     case 'memoryLimit':
       return `cache_memlimit ${request.limitBytes / 2 ** 20}`
     case 'remove':
@@ -41,15 +46,36 @@ export function flushAction(command: Buffer): string {
   return exptime === '0' ? 'flush_all' : `flush_all ${exptime}`
 }
 
-/** Describes any request, by its command and its first key. */
-export function actionOf(request: Request): string {
+/** Only these subcommands change something. They may be abbreviated. */
+function statsAction([word, argument]: readonly string[]): string | null {
+  if (!word) return null
+  if ('reset'.startsWith(word)) return 'stats reset'
+  const isSwitch = 'detail'.startsWith(word) && (argument === 'on' || argument === 'off')
+  return isSwitch ? `stats detail ${argument}` : null
+}
+
+export function followAction({ key, isPrefix }: WatchTarget): string {
+  return `follow ${isPrefix ? 'prefix' : 'key'}=${key}`
+}
+
+/**
+ * Describes any request, by its command and its first key.
+ * @param prefix The user's prefix. A key outside it is named in preference to the first.
+ */
+export function actionOf(request: Request, prefix = ''): string {
   const audited = auditedAction(request)
   if (audited !== null) return audited
   switch (request.kind) {
     case 'get':
     case 'getLocal':
-    case 'gat':
-      return `${request.kind === 'gat' ? 'gat' : 'get'} ${request.keys[0]}`
+    case 'gat': {
+      const foreignKey =
+        request.keys.find((key) => !key.startsWith(prefix)) ??
+        ('more' in request ? request.more?.firstWithout(prefix)[0] : undefined)
+      return `${request.kind === 'gat' ? 'gat' : 'get'} ${foreignKey ?? request.keys[0]}`
+    }
+    case 'follow':
+      return request.action === 'start' ? followAction(request.target) : 'follow'
     case 'metaGet':
       return `mg ${request.get.meta.key}`
     case 'metaDebug':

@@ -1,7 +1,7 @@
 /** Answers requests about the server and its cluster. */
 import { discoveryReply } from '../../protocol/memcached/discovery.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
-import type { Actor } from '../service/audit.ts'
+import { type Actor, isPolled } from '../service/audit.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { auditedAction } from './actions.ts'
 import { encoderOf } from './reply-encoders.ts'
@@ -43,6 +43,8 @@ export function answerAbout(
   }
   const reply = answerAtOnce(request, store)
   if (!COMPLETED.test(reply)) return replies.add(audited(reply))
+  // These changes may take effect with this very request, and the server may die before it replies.
+  if (action !== null && isPolled(action)) audited('waiting for a quorum to confirm the change')
   const slot = replies.push(new Slot(0))
   store.confirmTerm((why) =>
     replies.fill(slot, audited(why === null ? reply : `waiting ${why}\r\nend\r\n`)),

@@ -7,6 +7,7 @@ import type { FollowFailure, FollowRequest, WatchTarget } from '../../protocol/m
 import type { Subscriber, Subscription } from '../watch/subscription.ts'
 import type { Watches } from '../watch/watches.ts'
 import type { Access } from './access.ts'
+import { followAction } from './actions.ts'
 import type { Context } from './context.ts'
 
 export class ConnectionWatches implements Subscriber {
@@ -49,7 +50,7 @@ export class ConnectionWatches implements Subscriber {
     if (known?.topic.key === target.key && known.topic.isPrefix === target.isPrefix) return known
     if (known) return this.#fail(id, 'invalid', 'this ID belongs to another key or prefix')
     const denial = this.#whyDenied(target)
-    if (denial !== null) return this.#fail(id, 'denied', denial)
+    if (denial !== null) return this.#deny(id, target, denial)
     const { whyUnavailable } = this.#watches
     if (whyUnavailable !== null) {
       this.interrupt(whyUnavailable)
@@ -64,8 +65,12 @@ export class ConnectionWatches implements Subscriber {
   #whyDenied({ key }: WatchTarget): string | null {
     if (!this.#access) return null
     const { user } = this.#access
-    const why = user ? whyNotOwn(user, key) : 'this user or password is not valid any more'
-    return why === null ? null : `access denied: ${why}`
+    return user ? whyNotOwn(user, key) : 'this user or password is not valid any more'
+  }
+
+  #deny(id: number, target: WatchTarget, why: string): null {
+    this.#context.deny(followAction(target), why)
+    return this.#fail(id, 'denied', `access denied: ${why}`)
   }
 
   /** Ends the subscriptions that a changed user may not have. @returns false if it is unknown yet. */
@@ -77,7 +82,7 @@ export class ConnectionWatches implements Subscriber {
     this.#user = access.user
     for (const { id, topic } of this.#subscriptions.values()) {
       const denial = this.#whyDenied(topic)
-      if (denial !== null) this.#fail(id, 'denied', denial)
+      if (denial !== null) this.#deny(id, topic, denial)
     }
     return true
   }
@@ -85,7 +90,6 @@ export class ConnectionWatches implements Subscriber {
   #fail(id: number, code: FollowFailure, why: string): null {
     const subscription = this.#subscriptions.get(id)
     if (subscription) this.#remove(subscription)
-    if (code === 'denied') this.#context.deny('follow', why.replace('access denied: ', ''))
     this.send(`FAILED ${id} ${code} ${why}\r\n`)
     return null
   }

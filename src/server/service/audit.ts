@@ -7,14 +7,16 @@ import type { Logger } from '../../io/logger.ts'
 import { printable } from '../../protocol/printable.ts'
 
 /** At most this many denials are logged per window. One more line counts the rest. */
-const DENIALS_MAX = 5
+const ENTRIES_PER_WINDOW = 5
 const WINDOW_S = 10
-/** Commands poll until their change is complete. Each state is logged once in this time. */
-const REPEAT_MS = 60_000
-const POLLED_MAX = 100
+/** The changes that may take long, and so are polled. The match is what a change applies to. */
+const POLLED_SUBJECT = /^((remove-server|move-server) \S*|shard-count)/
 const POLLED_STATE = /^(waiting|forwarded|done)(?= |\r|$)/
-/** What a change applies to: one server, one eviction list, or the setting that its verb names. */
-const SUBJECT = /^((remove-server|move-server|hand-over|eviction) )?\S*/
+/** Each state of a polled change is logged once in this time. */
+const REPEAT_MS = 60_000
+/** After a longer pause, a request is a new one rather than a poll. */
+const POLL_GAP_MS = 2_000
+const POLLED_MAX = 100
 const TEXT_BYTES_MAX = 300
 
 export interface Actor {
@@ -23,50 +25,107 @@ export interface Actor {
   readonly from: Address
 }
 
+/** The polls of one change. */
+interface Polls {
+  readonly action: string
+  /** When each actor and state was last logged. */
+  readonly loggedMs: Map<string, number>
+  lastMs: number
+}
+
+/** Limits how many entries of one kind are logged per window. */
+export class EntryQuota {
+  readonly #timers: Timers
+  readonly #onOmitted: ((count: number) => void) | undefined
+  #count = 0
+
+  /** @param onOmitted Called at the end of a window in which entries were refused. */
+  constructor(timers: Timers, onOmitted?: (count: number) => void) {
+    this.#timers = timers
+    this.#onOmitted = onOmitted
+  }
+
+  /** @returns whether another entry may be logged. */
+  take(): boolean {
+    if (this.#count === 0) this.#timers.after(WINDOW_S * 1_000, () => this.#endWindow())
+    return ++this.#count <= ENTRIES_PER_WINDOW
+  }
+
+  #endWindow(): void {
+    const omitted = this.#count - ENTRIES_PER_WINDOW
+    this.#count = 0
+    if (omitted > 0) this.#onOmitted?.(omitted)
+  }
+}
+
+/** Whether clients repeat this action until it is complete, which may take long. */
+export function isPolled(action: string): boolean {
+  return POLLED_SUBJECT.test(action)
+}
+
 export class Audit {
-  readonly #io: { readonly clock: Clock; readonly timers: Timers }
+  readonly #clock: Clock
   readonly #logger: Logger
-  /** The last state that was logged, by actor and subject. */
-  readonly #polled = new Map<string, { readonly text: string; readonly atMs: number }>()
-  /** The number of denials in the current window. */
-  #denialCount = 0
+  /** By subject. */
+  readonly #polls = new Map<string, Polls>()
+  readonly #denials: EntryQuota
 
   constructor(io: { readonly clock: Clock; readonly timers: Timers }, logger: Logger) {
-    this.#io = io
+    this.#clock = io.clock
     this.#logger = logger
+    this.#denials = new EntryQuota(io.timers, (omitted) => {
+      const message = `audit: further denials in the last ${WINDOW_S} s: ${omitted}`
+      logger.warn({ audit: true, omitted }, message)
+    })
+  }
+
+  /**
+   * Logs an action before it can take effect, because the process may die before the outcome is
+   * known. @returns a function that logs the outcome.
+   */
+  begin(actor: Actor, action: string): (outcome: string) => void {
+    this.record(actor, action, 'started')
+    return (outcome) => this.record(actor, action, outcome)
   }
 
   /** Logs a request that was permitted. @param outcome Only its first line is used. */
   record(actor: Actor, action: string, outcome: string): void {
-    const shown = action.slice(0, TEXT_BYTES_MAX)
-    const key = `${actor.user} ${actor.from.host} ${SUBJECT.exec(shown)?.[0]}`
-    const state = POLLED_STATE.exec(outcome)?.[0]
-    if (state) {
-      const now = { text: `${shown} ${state}`, atMs: this.#io.clock.monotonicMs() }
-      const last = this.#polled.get(key)
-      if (last?.text === now.text && now.atMs - last.atMs < REPEAT_MS) return
-      if (this.#polled.size >= POLLED_MAX) this.#polled.clear()
-      this.#polled.set(key, now)
-    } else this.#polled.delete(key)
+    if (this.#isRepeatedPoll(actor, action.slice(0, TEXT_BYTES_MAX), outcome)) return
     this.#log('info', actor, action, outcome.split('\r\n', 1)[0] ?? '')
   }
 
+  /** Any other request about the subject, by any actor, ends a series of polls. */
+  #isRepeatedPoll(actor: Actor, action: string, outcome: string): boolean {
+    const subject = POLLED_SUBJECT.exec(action)?.[0]
+    if (subject === undefined) return false
+    const state = POLLED_STATE.exec(outcome)?.[0]
+    if (state === undefined) {
+      this.#polls.delete(subject)
+      return false
+    }
+    const nowMs = this.#clock.monotonicMs()
+    let polls = this.#polls.get(subject)
+    if (polls?.action !== action || nowMs - polls.lastMs > POLL_GAP_MS) {
+      if (this.#polls.size >= POLLED_MAX) this.#polls.clear()
+      polls = { action, loggedMs: new Map(), lastMs: nowMs }
+      this.#polls.set(subject, polls)
+    }
+    polls.lastMs = nowMs
+    const key = `${actor.user} ${actor.from.host} ${state}`
+    const loggedMs = polls.loggedMs.get(key)
+    if (loggedMs !== undefined && nowMs - loggedMs < REPEAT_MS) return true
+    if (polls.loggedMs.size >= POLLED_MAX) polls.loggedMs.clear()
+    polls.loggedMs.set(key, nowMs)
+    return false
+  }
+
   denied(actor: Actor, action: string, why: string): void {
-    if (this.#denialCount === 0) this.#io.timers.after(WINDOW_S * 1_000, () => this.#endWindow())
-    if (++this.#denialCount <= DENIALS_MAX) this.#log('warn', actor, action, `denied: ${why}`)
+    if (this.#denials.take()) this.#log('warn', actor, action, `denied: ${why}`)
   }
 
   /** @param isKnown Whether the user exists. Any other name may be a misplaced password. */
   refusedLogin({ user, from }: Actor, isKnown: boolean): void {
     this.denied({ user: isKnown ? user : null, from }, 'login', 'wrong user or password')
-  }
-
-  #endWindow(): void {
-    const omitted = this.#denialCount - DENIALS_MAX
-    this.#denialCount = 0
-    if (omitted <= 0) return
-    const message = `audit: further denials in the last ${WINDOW_S} s: ${omitted}`
-    this.#logger.warn({ audit: true, omitted }, message)
   }
 
   #log(level: 'info' | 'warn', actor: Actor, request: string, result: string): void {

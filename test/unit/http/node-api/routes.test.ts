@@ -1,5 +1,6 @@
 /** Messages and status codes of `store node`, over a single-replica store and a mock cluster. */
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
+import { audited } from '../../../../src/http/audited.ts'
 import { HttpFront } from '../../../../src/http/front.ts'
 import { shardedKeyRoutes } from '../../../../src/http/node-api/keys.ts'
 import {
@@ -58,7 +59,7 @@ beforeAll(async () => {
     address: { host: '127.0.0.1', port: await freePorts(1) },
     ...{ connectionsMax: 100, memoryBytes: 64 * MIB, hosts: () => [], origins: () => [] },
     routes: [
-      ...shardedClusterRoutes(cluster, control),
+      ...audited(shardedClusterRoutes(cluster, control), store.audit),
       ...shardedKeyRoutes({ store, shardOf: () => 1, wallMs: () => 0 }),
     ],
   })
@@ -244,4 +245,16 @@ test('a key that migrates while it is read is read again', async () => {
   await reply('PUT', KEY, { value: 'here' })
   store.leaves('k', 3)
   expect(await reply('GET', KEY)).toMatchObject([200, { value: 'here' }])
+})
+
+test('a change and its subject are in the audit trail before the change is made', async () => {
+  let lastEntry: string | undefined
+  const reshard = vi.spyOn(control, 'reshard').mockImplementation(async () => {
+    lastEntry = store.audited.at(-1)
+    return null
+  })
+  const path = '/key-value-store-shard/reshard'
+  await ask(front.address.port, 'PUT', path, { body: '{"shard-count":2}' })
+  reshard.mockRestore()
+  expect(lastEntry).toContain(`: PUT ${path}: started: shard-count 2`)
 })

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { EventLog, eventRoute } from '../../../../src/http/events.ts'
+import { ProxyAudit } from '../../../../src/proxy/audit.ts'
 import { Audit } from '../../../../src/server/service/audit.ts'
 import { usersOf } from '../../../support/auth/users.ts'
 import { Served } from '../../../support/http/served.ts'
@@ -7,7 +8,7 @@ import { ManualTimers } from '../../../support/io/manual-timers.ts'
 import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const ANNA = { user: 'anna', from: { host: 'a', port: 1 } }
-const USERS = ['users 2', 'anna admin * secret', 'rita read * secret']
+const USERS = ['users 2', 'anna admin * secret', 'rita read * secret', 'shop write shop/* secret']
 
 function start() {
   const timers = new ManualTimers()
@@ -21,7 +22,8 @@ function start() {
     timers.advance(ms)
     return lines.splice(0)
   }
-  return { audit: new Audit({ clock, timers }, events), events, timers, linesAfter }
+  const proxy = new ProxyAudit({ clock, timers }, events)
+  return { audit: new Audit({ clock, timers }, events), proxy, events, timers, linesAfter }
 }
 
 function connect(login: string): ConnectionHarness {
@@ -50,8 +52,12 @@ test('a change that is polled is logged when it starts and ends, and once a minu
   const { audit, linesAfter } = start()
   const poll = (port: number, reply: string) =>
     audit.record({ ...ANNA, from: { host: 'a', port } }, 'shard-count 2', `${reply}\r\nend\r\n`)
-  for (let port = 1; port < 100; port++) poll(port, `waiting ${port}`)
-  expect(linesAfter(60_000)).toEqual(['audit: user anna at a:1: shard-count 2: waiting 1'])
+  const lines: string[] = []
+  for (let port = 1; port <= 100; port++) {
+    poll(port, `waiting ${port}`)
+    lines.push(...linesAfter(600))
+  }
+  expect(lines).toEqual(['audit: user anna at a:1: shard-count 2: waiting 1'])
   for (const reply of ['waiting', 'waiting', 'done']) poll(2, reply)
   expect(linesAfter(0).map((line) => line.split(': ').at(-1))).toEqual(['waiting', 'done'])
 })
@@ -69,6 +75,69 @@ test('a setting that is changed back is logged, but polls about several servers 
   const removals = ['remove-server a', 'remove-server b']
   for (const action of [...changes, ...removals, ...removals]) audit.record(ANNA, action, 'waiting')
   expect(linesAfter(0).map((line) => line.split(': ')[2])).toEqual([...changes, ...removals])
+})
+
+test.each([
+  ['flush_all', 'forwarded to the cluster'],
+  ['read-mode lease', 'waiting not committed yet'],
+  ['hand-over a', 'waiting server a is transferring leadership'],
+])('every %s is logged, even if it repeats the last one', (action, outcome) => {
+  const { audit, linesAfter } = start()
+  for (let count = 0; count < 3; count++) audit.record(ANNA, action, outcome)
+  expect(linesAfter(0)).toHaveLength(3)
+})
+
+test('a polled change is logged again after another user has undone it, or after a pause', () => {
+  const { audit, linesAfter } = start()
+  audit.record(ANNA, 'shard-count 2', 'waiting')
+  audit.record({ ...ANNA, user: 'bob' }, 'shard-count stop', 'done')
+  audit.record(ANNA, 'shard-count 2', 'waiting')
+  expect(linesAfter(3_000)).toHaveLength(3)
+  audit.record(ANNA, 'shard-count 2', 'waiting')
+  expect(linesAfter(0)).toHaveLength(1)
+})
+
+test.each([
+  ['denied', 'CLIENT_ERROR access denied: no\r\n', 10],
+  ['not answered', 'SERVER_ERROR not stored: no leader', 5],
+  ['permitted', 'OK', 100],
+])('the proxy logs 100 pipelined requests that are %s', (_, reply, entryCount) => {
+  const { proxy, linesAfter } = start()
+  const pending = Array.from({ length: 100 }, () => proxy.forward(ANNA, 'flush_all'))
+  for (const onReply of pending) onReply(reply)
+  expect(linesAfter(0)).toHaveLength(entryCount)
+})
+
+test("the proxy logs a known administrator's request before the reply, even during a flood", () => {
+  const { proxy, linesAfter } = start()
+  proxy.forward(ANNA, 'flush_all')('OK')
+  for (let count = 0; count < 100; count++) proxy.forward({ ...ANNA, user: 'rita' }, 'flush_all')
+  linesAfter(0)
+  proxy.forward(ANNA, 'backup')
+  expect(linesAfter(0)).toEqual(['audit: user anna at a:1: backup: forwarded to the cluster'])
+})
+
+test.each([
+  ['get shop/1 other shop/2', 'get other'],
+  ['gat 60 shop/1 other', 'gat other'],
+  ['follow 1 prefix=other', 'follow prefix=other'],
+  ['follow 1 key=other', 'follow key=other'],
+  ['verbosity 2', 'verbosity 2'],
+])('the denial of %s names what was denied', (line, action) => {
+  const client = connect('shop secret')
+  client.say(`${line}\r\n`)
+  expect(client.store.audited).toEqual([expect.stringContaining(`: ${action}: denied: `)])
+})
+
+test.each([
+  ['GET', '/v1/watch?prefix=other', '/v1/watch?prefix=other'],
+  ['POST', '/v1/keys/?incr=5&key=other', '/v1/keys/?key=other'],
+])('the denial of %s %s names what was denied, and no value', async (method, path, named) => {
+  const { audit, linesAfter } = start()
+  const served = await Served.start({ login: { users: usersOf(...USERS), audit } })
+  onTestFinished(() => served.stop())
+  await served.ask(method, path, { headers: { Authorization: `Basic ${btoa('shop:secret')}` } })
+  expect(linesAfter(0)).toEqual([expect.stringContaining(`: ${method} ${named}: denied: `)])
 })
 
 test('an export is logged as one', async () => {
