@@ -152,26 +152,17 @@ export class Call {
     this.response.writeHead(200, [...this.#common, ...headers])
   }
 
-  /**
-   * Writes a part of that reply, and waits until the client can take more.
-   * @returns false, without writing, if the part does not fit in memory.
-   */
-  async writeStream(text: string): Promise<boolean> {
+  /** Writes a part of that reply, and waits until the client can take more or has disconnected. */
+  async writeStream(part: Buffer): Promise<void> {
     const { response } = this
-    const share = new Share(this.#budgets.replies)
-    if (!share.grow(text.length)) return false
-    if (!response.destroyed && !response.write(text)) {
-      this.#shortenTimeout(this.#budgets.replies)
-      await new Promise<void>((resolve) => {
-        const done = () => {
-          response.off('drain', done).off('close', done)
-          resolve()
-        }
-        response.on('drain', done).on('close', done)
-      })
-    }
-    share.end()
-    return true
+    if (response.destroyed || response.write(part)) return
+    await new Promise<void>((resolve) => {
+      const done = () => {
+        response.off('drain', done).off('close', done)
+        resolve()
+      }
+      response.on('drain', done).on('close', done)
+    })
   }
 
   #failBusy(): void {

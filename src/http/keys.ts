@@ -155,12 +155,7 @@ class Keys {
       return isKnown(call, event.item)
     }
     request.socket.setTimeout(limitMs + STALLED_MS)
-    const failure = await this.#watchers.follow(
-      call,
-      { key, isPrefix: false },
-      isStillKnown,
-      limitMs,
-    )
+    const failure = await this.#watchers.poll(call, { key, isPrefix: false }, limitMs, isStillKnown)
     request.socket.setTimeout(STALLED_MS)
     if (failure) return call.fail(failure.error, failure.message)
     if (whyStale !== null) return call.fail('notRead', whyStale)

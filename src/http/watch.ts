@@ -40,15 +40,11 @@ async function stream(call: Call, key: string, watchers: Watchers, timers: Timer
     if (response.writableLength === 0) response.write(':\n\n')
   }
   heartbeat = timers.after(HEARTBEAT_MS, beat)
-  let isBusy = false
-  const failure = await watchers.follow(call, { key, isPrefix: true }, async (event) => {
-    isBusy = !(await call.writeStream(format(event.type, dataOf(event))))
-    return !isBusy
-  })
+  const failure = await watchers.stream(call, { key, isPrefix: true }, (event) =>
+    Buffer.from(format(event.type, dataOf(event))),
+  )
   heartbeat.cancel()
-  const busy = { error: 'busy', message: 'too much data is in flight: try again' }
-  const error = failure ?? (isBusy ? busy : null)
-  response.end(error ? format('error', error) : undefined)
+  response.end(failure ? format('error', failure) : undefined)
 }
 
 function format(name: string, data: object): string {

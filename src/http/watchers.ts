@@ -9,12 +9,14 @@ import { Directory } from '../client/directory.ts'
 import { StoreError } from '../client/errors.ts'
 import { withLogin } from '../client/login.ts'
 import type { Watch } from '../client/watch/watch.ts'
-import { Watcher, WatchMemory } from '../client/watch/watcher.ts'
+import { Watcher } from '../client/watch/watcher.ts'
+import { whenInputEnds } from '../io/http.ts'
 import type { Address, Io, Timer } from '../io/io.ts'
-import { textOf } from '../protocol/latin1.ts'
+import { bytesOf, textOf } from '../protocol/latin1.ts'
 import type { WatchTarget } from '../protocol/memcached/follow.ts'
 import type { Call } from './call.ts'
 import type { Failure } from './failures.ts'
+import { StreamMemory } from './stream-memory.ts'
 
 /** How often idle watches are checked for changed permissions, and for a shutdown. */
 const CHECK_MS = 250
@@ -36,7 +38,7 @@ export interface WatchFailure {
 
 export class Watchers {
   readonly #options: WatchersOptions
-  readonly #memory: WatchMemory
+  readonly #memory: StreamMemory
   /** By user name. */
   readonly #watchers = new Map<string, { readonly password: string; readonly watcher: Watcher }>()
   /** The open watches, each with its permission check. */
@@ -45,29 +47,59 @@ export class Watchers {
 
   constructor(options: WatchersOptions) {
     this.#options = options
-    this.#memory = new WatchMemory(options.memoryBytes)
+    this.#memory = new StreamMemory(options.memoryBytes, options.io.clock)
   }
 
   /**
-   * Passes events to `onEvent` until it returns false, the time is up, the client disconnects, or
-   * the server stops. The keys of the events are latin1.
-   * @returns why the watch failed; null if it did not.
+   * A long poll: passes events to `isKnown` until it returns false, the time is up, or the client
+   * may have left. @returns why the watch failed; null if it did not.
    */
-  async follow(
+  async poll(
     call: Call,
     target: WatchTarget,
-    onEvent: (event: WatchEvent) => boolean | Promise<boolean>,
-    limitMs?: number,
+    limitMs: number,
+    isKnown: (event: WatchEvent) => boolean,
   ): Promise<WatchFailure | null> {
     if (call.isGone) return null
-    const { timers } = this.#options.io
     const watch = this.#watcherFor(call).watch(target)
+    const timer = this.#options.io.timers.after(limitMs, () => watch.end())
+    const cancel = whenInputEnds(call.request.socket, () => watch.end())
+    try {
+      return await this.#follow(call, target, watch, isKnown)
+    } finally {
+      timer.cancel()
+      cancel()
+    }
+  }
+
+  /** Writes all events to the client. @returns why the watch failed; null if it did not. */
+  async stream(
+    call: Call,
+    target: WatchTarget,
+    encode: (event: WatchEvent) => Buffer,
+  ): Promise<WatchFailure | null> {
+    if (call.isGone) return null
+    const watch = this.#watcherFor(call).watch(target)
+    return this.#follow(call, target, watch, async (event) => {
+      await this.#memory.write(call, watch, encode(event))
+      return true
+    })
+  }
+
+  /**
+   * Passes events to `onEvent` until it returns false, the watch ends, the client disconnects, or
+   * the server stops. The keys of the events are latin1.
+   */
+  async #follow(
+    call: Call,
+    target: WatchTarget,
+    watch: Watch,
+    onEvent: (event: WatchEvent) => boolean | Promise<boolean>,
+  ): Promise<WatchFailure | null> {
     const check = this.#permissionCheck(call, target, watch)
-    const end = () => watch.end()
-    const timer = limitMs === undefined ? null : timers.after(limitMs, end)
-    call.response.once('close', end)
+    call.response.once('close', () => watch.end())
     this.#checks.set(watch, check)
-    this.#timer ??= timers.after(CHECK_MS, this.#checkAll)
+    this.#timer ??= this.#options.io.timers.after(CHECK_MS, this.#checkAll)
     try {
       for await (const event of watch) {
         await check()
@@ -75,10 +107,10 @@ export class Watchers {
       }
       return null
     } catch (error) {
-      if (error instanceof StoreError) return failureOf(error)
-      throw error
+      if (!(error instanceof StoreError)) throw error
+      if (error.code === 'denied' || error.code === 'login') call.onDenied?.(bytesOf(error.message))
+      return failureOf(error)
     } finally {
-      timer?.cancel()
       this.#checks.delete(watch)
     }
   }

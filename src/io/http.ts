@@ -30,6 +30,10 @@ const BROKEN: Readonly<Record<string, BrokenHow>> = {
   ERR_HTTP_REQUEST_TIMEOUT: 'slow',
 }
 
+const INPUT_ENDED = 'inputEnded'
+/** The sockets on which a FIN has arrived, even if requests before it are still unread. */
+const endedSockets = new WeakSet<Socket>()
+
 /** Why input is not a request: it is malformed, its headers are too long, or it is too slow. */
 export type BrokenHow = 'invalid' | 'longHead' | 'slow'
 
@@ -164,13 +168,29 @@ function readInSlices(socket: Socket, isFull: () => boolean, budget: TurnBudget)
     if (isThrottled || isFull()) socket.pause()
   })
   socket.push = (chunk: Buffer | null) => {
-    if (chunk === null || chunk.length <= SLICE_BYTES) return push.call(socket, chunk)
     let acceptsMore = true
-    for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
-      acceptsMore = push.call(socket, chunk.subarray(at, at + SLICE_BYTES))
+    if (chunk === null || chunk.length <= SLICE_BYTES) acceptsMore = push.call(socket, chunk)
+    else {
+      for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
+        acceptsMore = push.call(socket, chunk.subarray(at, at + SLICE_BYTES))
+      }
     }
+    if (chunk === null) endedSockets.add(socket)
+    if (chunk === null || (!acceptsMore && isFull())) socket.emit(INPUT_ENDED)
     return acceptsMore
   }
+}
+
+/**
+ * Calls `listener` when the client may have left: it has sent a FIN, or so many requests that a FIN
+ * would not be read. Until a response is written, a close looks the same as a half-close.
+ * @returns a function that cancels the call.
+ */
+export function whenInputEnds(socket: HttpSocket, listener: () => void): () => void {
+  const isUnread = socket.readableLength >= socket.readableHighWaterMark
+  if (endedSockets.has(socket) || isUnread) listener()
+  else socket.once(INPUT_ENDED, listener)
+  return () => void socket.off(INPUT_ENDED, listener)
 }
 
 /**

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../support/eventually.ts'
 import { HttpCluster } from '../support/http/cluster.ts'
 import { whyUndescribed } from '../support/http/described.ts'
-import { ask } from '../support/http/served.ts'
+import { ask, Wire } from '../support/http/served.ts'
 import { longTest } from '../support/long.ts'
 import { freePorts } from '../support/ports.ts'
 import { commandPath } from '../support/processes.ts'
@@ -61,6 +61,19 @@ test('a long poll waits for a key to be created, changed or deleted', async () =
   expect(late.map(({ status }) => status)).toEqual([304, 404, 400])
   const deleted = await during(poll('flag', 60, etag), () => ask(port, 'DELETE', '/v1/keys/flag'))
   expect(deleted.status).toBe(404)
+})
+
+test.each([
+  ['alone', 0],
+  ['before pipelined requests', 100],
+])('a long poll %s ends when its client closes the connection', async (_, laterCount) => {
+  const wire = await Wire.connect(port)
+  wire.ask('GET', '/v1/keys/abandoned?wait=300')
+  for (let count = 0; count < laterCount; count++) wire.ask('GET', '/v1/keys/abandoned?wait=300')
+  wire.end()
+  await eventually('the end of the connection', () => wire.isEnded)
+  wire.destroy()
+  expect(wire.statuses).toEqual(Array(1 + laterCount).fill(404))
 })
 
 test('server-sent events and client watch follow their keys through a failover', async () => {

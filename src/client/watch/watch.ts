@@ -85,6 +85,11 @@ export class Watch implements AsyncIterableIterator<WatchEvent> {
     this.#markUnsynced(this.unassigned)
   }
 
+  /** Approximate memory use. */
+  get bytes(): number {
+    return this.#countedBytes
+  }
+
   // ---------------------------------------------------------------- the consumer
 
   [Symbol.asyncIterator](): this {

@@ -28,17 +28,17 @@ const WHOLE_CLUSTER = { index: 0, count: 1 } as const
 
 /** The memory of the fingerprints and pending changes of a group of watches. */
 export class WatchMemory {
-  readonly #limitBytes: number
+  readonly limitBytes: number
   bytes = 0
   watchCount = 0
 
   constructor(limitBytes = MEMORY_BYTES) {
-    this.#limitBytes = limitBytes
+    this.limitBytes = limitBytes
   }
 
   /** Beyond the limit, only watches that exceed an equal share have to end. */
   allows(watchBytes: number): boolean {
-    return this.bytes <= this.#limitBytes || watchBytes <= this.#limitBytes / this.watchCount
+    return this.bytes <= this.limitBytes || watchBytes <= this.limitBytes / this.watchCount
   }
 }
 
