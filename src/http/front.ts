@@ -41,7 +41,7 @@ const DRAIN_STEP_MS = 50
 /** Keeps browsers from caching a reply or interpreting it as another content type. */
 const COMMON: Headers = ['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store']
 const ALLOWED_HEADERS = 'Authorization, Content-Type, If-Match, If-None-Match, Raftcached-Flags'
-const EXPOSED_HEADERS = 'ETag, Expires, Raftcached-Flags, Raftcached-Next'
+const EXPOSED_HEADERS = 'ETag, Expires, Raftcached-Flags, Raftcached-Next, Raftcached-TTL'
 const ORIGIN_AGE_S = '600'
 const BROKEN: Readonly<Record<BrokenHow, string>> = {
   invalid: 'the request is not valid HTTP/1.1',
@@ -260,7 +260,9 @@ export class HttpFront {
     if (!this.#isKnownHost(request.headers.host)) {
       return fail('host', 'unknown name in the Host header: allow it with --http-host')
     }
-    if (origin === false) return fail('forbidden', 'requests from this origin are not allowed')
+    if (origin === false && !found?.route.isStatic) {
+      return fail('forbidden', 'requests from this origin are not allowed')
+    }
     if (method === 'OPTIONS') {
       if (url === '*') return make().reply(204)
       const methods = methodsFor(this.#options.routes, path).join(', ')
@@ -303,7 +305,21 @@ export class HttpFront {
     if (origin === undefined) return null
     const asking = origin.replace(/^https?:\/\//, '').toLowerCase()
     if (asking === host.toLowerCase()) return null
-    return isAmong(asking, this.#options.origins(hostOf(host))) ? origin : false
+    if (isAmong(asking, this.#options.origins(hostOf(host)))) return origin
+    return this.#isProxiedPage(headers) ? null : false
+  }
+
+  /**
+   * Whether a request is same-origin although a reverse proxy has replaced its `Host`.
+   *
+   * Browsers say so in `Sec-Fetch-Site`, but only to HTTPS and loopback origins. Elsewhere the page's
+   * `X-Requested-With` proves it, because no preflight allows that header. The proxy also hides DNS
+   * rebinding, so this proof counts only if a login is required.
+   */
+  #isProxiedPage(headers: HttpRequest['headers']): boolean {
+    const site = headers['sec-fetch-site']
+    if (site !== undefined) return site === 'same-origin'
+    return this.#options.login !== undefined && 'x-requested-with' in headers
   }
 }
 

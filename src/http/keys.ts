@@ -25,6 +25,7 @@ import type { Route } from './routes.ts'
 import type { Watchers } from './watchers.ts'
 
 const FLAGS_HEADER = 'Raftcached-Flags'
+const TTL_HEADER = 'Raftcached-TTL'
 const TTL_S_MAX = 10_000_000_000
 const WAIT_S_MAX = 300
 const BYTES: Headers = ['Content-Type', 'application/octet-stream']
@@ -172,25 +173,26 @@ class Keys {
     const tag = `"${item.casUnique}"`
     const failed = failedPrecondition(preconditions, tag)
     if (failed === 'match') return call.fail('condition', OTHER_VERSION)
-    const headers = ['ETag', tag]
-    if (item.expiresAtMs > 0) {
-      const leftS = store.preview(item, NO_OPTIONS).reply?.ttlS ?? 0
-      headers.push('Expires', httpDate(this.#unixMs() + 1000 * leftS))
-    }
+    const leftS = item.expiresAtMs > 0 ? (store.preview(item, NO_OPTIONS).reply?.ttlS ?? 0) : -1
+    const headers = ['ETag', tag, TTL_HEADER, String(leftS)]
+    if (leftS >= 0) headers.push('Expires', httpDate(this.#unixMs() + 1000 * leftS))
     if (failed === 'noneMatch') return call.reply(304, headers)
     call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], item.value)
   }
 
   put(call: Call): void {
-    const exptime = this.#exptimeOf(call)
+    const keepsExpiry = call.query.get('ttl') === 'keep'
+    const exptime = keepsExpiry ? '0' : this.#exptimeOf(call)
     if (exptime === null) return
     const flags = canonicalFlags(call.header(FLAGS_HEADER.toLowerCase()) ?? '0')
     if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} must be a 32-bit number`)
     call.body(this.#store.itemSizeMax, (body) => {
       this.#writeIf(call, (condition) => {
         const unique = 'unique' in condition ? [condition.unique] : []
-        const words = [flags, exptime, body.length, ...unique]
-        return keyCommand(verbFor(condition), call.parameter, words, body)
+        const verb = verbFor(condition)
+        const options = keepsExpiry && verb !== 'add' ? ['keep'] : []
+        const words = [flags, exptime, body.length, ...unique, ...options]
+        return keyCommand(verb, call.parameter, words, body)
       })
     })
   }

@@ -11,6 +11,8 @@ export interface Route {
   readonly query?: readonly string[]
   /** Whether the route is available without a login. */
   readonly isOpen?: boolean
+  /** Whether the reply is the same static file for everyone, so that `Origin` is not checked. */
+  readonly isStatic?: boolean
   /** The required role; by default `read` for `GET` and `write` for other methods. */
   readonly needs?: UserRole
   readonly handle: (call: Call) => void

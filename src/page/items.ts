@@ -9,12 +9,19 @@ export const LOCAL_NOTE = 'No leader confirmed this: it may be out of date.'
 
 type Asker = Pick<Sources, 'request'>
 
+/** The time of the server that the page polls. */
+interface Clock {
+  readonly nowMs: number
+}
+
 export interface Item {
   readonly path: string
   readonly value: Bytes
   readonly etag: string
   readonly flags: string
   readonly expiresAtMs: number | null
+  /** The seconds left when it was read; -1 for no expiry. null from a server of an earlier version. */
+  readonly leftS: number | null
   readonly isLocal: boolean
 }
 
@@ -25,10 +32,11 @@ export interface Saved {
   readonly now?: Item
 }
 
-/** Browsers resolve `.` and `..` in a path, so slashes are encoded and those keys go in the query. */
+/** Browsers and proxies resolve `.`, `..` and `//` in a path, so such keys go in the query. */
 export function keyPath(encodedKey: string): string {
   const name = encodedKey.replaceAll('/', '%2F')
-  return KEYS_PATH + (/^\.\.?$/.test(name) ? `?key=${name}` : name)
+  if (!/(^|%2F)(\.\.?(%2F|$)|%2F)/.test(name)) return KEYS_PATH + name
+  return `${KEYS_PATH}?key=${name.replace(/[&+]/g, encodeURIComponent)}`
 }
 
 function withParameter(path: string, parameter: string): string {
@@ -48,18 +56,20 @@ export async function read(asker: Asker, path: string): Promise<Reply & { isLoca
 /** @param listed The key's path from a listing. @returns an error message if the read fails. */
 export async function readItem(asker: Asker, listed: string): Promise<Item | string> {
   // Servers of earlier versions list paths with dot segments.
-  const path = keyPath(listed.slice(KEYS_PATH.length))
+  const path = keyPath(listed.slice(KEYS_PATH.length).replace(/^\?key=/, ''))
   return itemOf(path, await read(asker, path))
 }
 
 function itemOf(path: string, reply: Reply & { isLocal: boolean }): Item | string {
   if (reply.status !== 200) return sentence(messageOf(reply))
   const { headers, body: value, isLocal } = reply
+  const left = headers.get('raftcached-ttl')
   return {
     ...{ path, value, isLocal },
     etag: headers.get('etag') ?? '',
     flags: headers.get('raftcached-flags') ?? '0',
     expiresAtMs: expiryIn(headers),
+    leftS: left === null ? null : Number(left),
   }
 }
 
@@ -68,27 +78,37 @@ export function expiryIn(headers: Headers): number | null {
   return expires === null ? null : Date.parse(expires)
 }
 
-/** Stores the value only if the key still has the item's version. Preserves flags and expiry. */
+/** The item's TTL in seconds; 0 for no expiry. Only earlier versions need the clock for it. */
+export function ttlOf({ expiresAtMs, leftS }: Item, { nowMs }: Clock): number {
+  if (expiresAtMs === null) return 0
+  return Math.max(1, leftS ?? Math.ceil((expiresAtMs - nowMs) / 1_000))
+}
+
+/**
+ * Stores the value only if the key still has the item's version. Preserves the flags.
+ * @param ttlS The new TTL; 0 for no expiry, and null to keep the expiry.
+ */
 export async function saveItem(
   asker: Asker,
   item: Item,
   value: Bytes,
-  clock: { readonly nowMs: number },
+  ttlS: number | null,
+  clock: Clock,
 ): Promise<Saved> {
-  const { path, etag, flags } = item
+  const { path } = item
   // Read again, because a touch changes the expiry but not the version.
   const before = await readConfirmed(asker, path)
   if (typeof before === 'string') return { outcome: 'never', text: before }
-  if (before.etag !== etag) return compared(before, value)
-  const { expiresAtMs } = before
-  const { nowMs } = clock
-  const ttl = expiresAtMs === null ? null : Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000))
-  const target = ttl === null ? path : withParameter(path, `ttl=${ttl}`)
-  const headers = { 'if-match': etag, 'raftcached-flags': flags }
+  const isOnlyTtlMissing = ttlS !== null && areSame(before.value, value)
+  if (before.etag !== item.etag && !isOnlyTtlMissing) return compared(before, value)
+  const ttl = ttlS ?? (before.leftS === null ? ttlOf(before, clock) : 'keep')
+  const target = ttl === 0 ? path : withParameter(path, `ttl=${ttl}`)
+  const headers = { 'if-match': before.etag, 'raftcached-flags': before.flags }
   const reply = await asker.request(target, { method: 'PUT', headers, body: value })
   const outcome = outcomeOf(reply)
   if (outcome === 'done') {
-    const now = { ...before, value, etag: reply.headers.get('etag') ?? '' }
+    const stored = { ...before, value, etag: reply.headers.get('etag') ?? '' }
+    const now = ttlS === null ? stored : await withNewTtl(asker, stored, ttlS, clock)
     return { outcome, text: 'It is on the disks of a majority.', now }
   }
   const why = reasonIn(reply)
@@ -96,7 +116,9 @@ export async function saveItem(
   if (reply.status !== 412) return { outcome, text: why }
   // Browsers retry a request whose connection breaks, so this save may have caused the conflict.
   const now = await readConfirmed(asker, path)
-  return typeof now === 'string' ? notKnown(why) : compared(now, value)
+  if (typeof now === 'string') return notKnown(why)
+  if (ttlS === null || !areSame(now.value, value)) return compared(now, value)
+  return { outcome: 'unknown', text: 'The key has this value. Save again to apply the TTL.', now }
 }
 
 /** @param ttlS 0 for no expiry. */
@@ -130,14 +152,26 @@ export async function deleteItem(asker: Asker, { path, etag }: Item): Promise<Sa
 }
 
 /** Changes only the expiry. @param ttlS 0 for no expiry. */
-export async function touchItem(asker: Asker, item: Item, ttlS: number): Promise<Saved> {
+export async function touchItem(
+  asker: Asker,
+  item: Item,
+  ttlS: number,
+  clock: Clock,
+): Promise<Saved> {
   const target = withParameter(item.path, `touch=${ttlS}`)
   const result = resultOf(await asker.request(target, { method: 'POST' }))
   if (result.outcome !== 'done') return result
+  return { ...result, now: await withNewTtl(asker, item, ttlS, clock) }
+}
+
+/** The item after its TTL was set. The expiry is estimated only if no server reports it. */
+async function withNewTtl(asker: Asker, item: Item, ttlS: number, clock: Clock): Promise<Item> {
+  if (ttlS === 0) return { ...item, expiresAtMs: null, leftS: -1 }
   const now = await readConfirmed(asker, item.path)
-  if (typeof now === 'string') return result
   // Keeping the old version makes a later save conflict with a value that the user has not seen.
-  return { ...result, now: { ...item, expiresAtMs: now.expiresAtMs } }
+  return typeof now === 'string'
+    ? { ...item, expiresAtMs: clock.nowMs + 1_000 * ttlS, leftS: ttlS }
+    : { ...item, expiresAtMs: now.expiresAtMs, leftS: now.leftS }
 }
 
 function resultOf(reply: Reply): Saved {

@@ -8,6 +8,7 @@ import {
   type Saved,
   saveItem,
   touchItem,
+  ttlOf,
 } from './items.ts'
 import { whyOnlyReading } from './replies.ts'
 import type { Sources } from './sources.ts'
@@ -34,11 +35,14 @@ export class KeyEditor {
   readonly #watch: Watch
   readonly #dialog = byId<HTMLDialogElement>('item')
   readonly #field = byId<HTMLTextAreaElement>('value')
+  readonly #ttlField = byId<HTMLInputElement>('ttl')
   /** The open key. Replies about any other key are ignored. */
   #key: Key | null = null
   #item: Item | null = null
   /** null while the field's content is invalid. */
   #typed: Bytes | null = null
+  /** Whether the TTL field holds the user's unsaved input rather than the item's TTL. */
+  #isTtlTyped = false
   #form: Form = 'text'
   #isSaving = false
   /** Whether the outcome of a save since the last read is unknown. */
@@ -49,6 +53,10 @@ export class KeyEditor {
     this.#watch = watch
     this.#field.addEventListener('input', () => {
       this.#typed = bytesOf(this.#form, this.#field.value)
+      draw('outcome')
+    })
+    this.#ttlField.addEventListener('input', () => {
+      this.#isTtlTyped = true
       draw('outcome')
     })
     byId('forms').addEventListener('change', ({ target }) =>
@@ -72,7 +80,7 @@ export class KeyEditor {
     draw('item-title', key.name)
     draw('outcome', 'Reading…')
     for (const id of ['item-body', ...CHANGING]) show(id, false)
-    byId<HTMLInputElement>('ttl').value = ''
+    this.#isTtlTyped = false
     this.#showTheirs(null)
     if (!this.#dialog.open) this.#dialog.showModal()
     const item = await readItem(this.#sources, key.path)
@@ -92,15 +100,16 @@ export class KeyEditor {
 
   #take(item: Item): void {
     const { value, etag, flags, expiresAtMs } = item
-    const { nowMs } = this.#watch
+    const ttlS = ttlOf(item, this.#watch)
     this.#item = item
+    if (!this.#isTtlTyped) this.#ttlField.value = ttlS === 0 ? '' : String(ttlS)
     this.#key?.onItem(item)
     const facts = {
       Size: counted(value.length, 'byte'),
       Expires:
         expiresAtMs === null
           ? 'never'
-          : `${timeText(expiresAtMs, nowMs)}, in ${spanText(expiresAtMs - nowMs)}`,
+          : `${timeText(expiresAtMs, expiresAtMs - 1_000 * ttlS)}, in ${spanText(1_000 * ttlS)}`,
       Version: etag.replaceAll('"', ''),
       Flags: flags,
     }
@@ -137,30 +146,43 @@ export class KeyEditor {
     if (!this.#item) return
     if (this.#isSaving) return draw('outcome', 'The previous save is still in progress.')
     if (!this.#typed) return draw('outcome', NO_BYTES)
+    if (this.#isTtlTyped && !this.#ttlField.reportValidity()) return
     const sent = this.#typed
+    const ttl = this.#ttlField.value
+    const ttlS = this.#isTtlTyped ? Number(ttl) : null
     this.#isSaving = true
     draw('outcome', 'Saving…')
-    const { outcome, text, now } = await saveItem(this.#sources, this.#item, sent, this.#watch)
+    const { outcome, text, now } = await saveItem(
+      this.#sources,
+      this.#item,
+      sent,
+      ttlS,
+      this.#watch,
+    )
     this.#isSaving = false
     if (this.#key !== key) return
     const doubt =
       outcome === 'never' && this.#isInDoubt && ' The outcome of the previous save is unknown.'
     if (outcome !== 'never') this.#isInDoubt = outcome === 'unknown'
-    const rest = this.#typed !== sent && ' What you have typed since is not saved.'
+    const isTtlSent = this.#ttlField.value === ttl
+    if (outcome === 'done' && isTtlSent) this.#isTtlTyped = false
+    const rest = (this.#typed !== sent || !isTtlSent) && ' What you have typed since is not saved.'
     draw('outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text, doubt, rest)
     if (!now) return
     this.#take(now)
-    this.#showTheirs(outcome === 'done' ? null : now)
+    this.#showTheirs(outcome === 'never' ? now : null)
     // Otherwise a second key press would overwrite a value that the user has not seen.
-    if (outcome !== 'done') byId('theirs').focus()
+    if (outcome === 'never') byId('theirs').focus()
   }
 
   async #touch(): Promise<void> {
-    const ttlS = Number(byId<HTMLInputElement>('ttl').value)
+    const ttl = this.#ttlField.value
     const result = await this.#change('TTL changed.', 'TTL not changed.', (item) =>
-      touchItem(this.#sources, item, ttlS),
+      touchItem(this.#sources, item, Number(ttl), this.#watch),
     )
-    if (result?.now) this.#take(result.now)
+    if (!result?.now) return
+    if (this.#ttlField.value === ttl) this.#isTtlTyped = false
+    this.#take(result.now)
   }
 
   async #delete(): Promise<void> {
@@ -198,7 +220,8 @@ export class KeyEditor {
   }
 
   get #isChanged(): boolean {
-    return this.#item !== null && !(this.#typed && areSame(this.#typed, this.#item.value))
+    if (!this.#item) return false
+    return this.#isTtlTyped || !(this.#typed && areSame(this.#typed, this.#item.value))
   }
 
   #mayDrop(): boolean {

@@ -86,7 +86,8 @@ function say(tone: keyof typeof MARKS, sentence: string, ...more: Tree[]): void 
 }
 
 function link(address: string, text: string): Tree {
-  return tag('a', { href: `${location.protocol}//${address}/` }, text)
+  const path = address === location.host ? location.pathname : '/'
+  return tag('a', { href: `${location.protocol}//${address}${path}` }, text)
 }
 
 function drawCluster(snapshot: Snapshot): void {

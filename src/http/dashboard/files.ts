@@ -36,7 +36,7 @@ export function fileRoutes(
   }
   return [
     { method: 'GET', path: '/', isOpen: true, handle: page },
-    { method: 'GET', path: '/page/{file}', isOpen: true, handle: file },
+    { method: 'GET', path: '/page/{file}', isOpen: true, isStatic: true, handle: file },
   ]
 }
 

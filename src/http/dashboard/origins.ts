@@ -11,6 +11,7 @@ import type { HeardBalancer } from '../../server/peers/balancer-link.ts'
 
 const KEPT_MS = 24 * 3_600_000
 const PORTS_MAX = 256
+const WITH_PORT = /^(\[.*\]|[^:]+):\d+$/
 const LOOPBACK = ['127.0.0.1', '::1', 'localhost']
 
 export class Origins {
@@ -28,13 +29,19 @@ export class Origins {
     }
   }
 
-  /** @param names Additional host names of the cluster. @returns each origin as `host:port`. */
+  /**
+   * @param names Additional host names of the cluster; one with a port is a reverse proxy.
+   * @returns each origin as `host:port`, or as `host` for a default port.
+   */
   all(names: readonly string[], asked = 'localhost'): string[] {
     const addresses = [...this.#ports.values()].map(({ address }) => address)
-    return seenFrom(asked, addresses).flatMap(({ host, port }) => {
-      const hosts = [...(LOOPBACK.includes(host) ? LOOPBACK : [host]), ...names]
+    const proxies = names.filter((name) => WITH_PORT.test(name))
+    const bareNames = names.filter((name) => !WITH_PORT.test(name))
+    const own = seenFrom(asked, addresses).flatMap(({ host, port }) => {
+      const hosts = [...(LOOPBACK.includes(host) ? LOOPBACK : [host]), ...bareNames]
       return hosts.map((each) => addressText({ host: each, port }))
     })
+    return [...own, ...proxies.map((proxy) => proxy.replace(/:(80|443)$/, ''))]
   }
 }
 

@@ -226,6 +226,20 @@ describe('with users', () => {
     }).toMatch(/^Hit rate\d\d\.\d %Evictions0\/sRead latency[\d.,]+ msWrite latency[\d.,]+ ms$/)
   })
 
+  test('the TTL field shows the expiry, and Save applies a typed TTL, also on a phone', async () => {
+    await page.setViewportSize({ width: 360, height: 480 })
+    await openKey(page, 'new/', 'new/1')
+    const box = await page.locator('#save').boundingBox()
+    await page.setViewportSize({ width: 1280, height: 720 })
+    expect(box && box.y + box.height).toBeLessThan(480)
+    expect(Number(await page.getByLabel('TTL in seconds').inputValue())).toBeCloseTo(900, -2)
+    await page.getByLabel('TTL in seconds').fill('3000')
+    await press(page, 'Save')
+    await expectText(page, '#outcome').toMatch(/^Stored\./)
+    expect(ttlOf(await stage.ask('/v1/keys/new/1'))).toBeCloseTo(3_000, -2)
+    await page.keyboard.press('Escape')
+  })
+
   test('a TTL is changed and removed, which keeps the version', async () => {
     const etag = (await stage.ask('/v1/keys/new/1')).headers.get('etag')
     await openKey(page, 'new/', 'new/1')

@@ -1,6 +1,8 @@
 /** HTTP access control: host names, origins and logins. */
 import type { OutgoingHttpHeaders } from 'node:http'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { fileRoutes } from '../../../src/http/dashboard/files.ts'
+import { Origins } from '../../../src/http/dashboard/origins.ts'
 import { cheapHash, usersOf } from '../../support/auth/users.ts'
 import { ask, expectSoon, Served } from '../../support/http/served.ts'
 
@@ -205,4 +207,36 @@ test('limits users to their role and their own keys', async () => {
   const listed = async (query: string) => JSON.parse((await as('own', 'GET', query)).body)
   expect(await listed('')).toMatchObject({ keys: [{ key: 'a/k' }], next: null })
   expect(await listed('?prefix=b')).toEqual({ keys: [], next: null })
+})
+
+describe('behind a reverse proxy that replaces Host', () => {
+  const Origin = 'http://proxy.example'
+  const page = { 'X-Requested-With': 'page' }
+
+  test.each([
+    ['users', page, 204],
+    ['users', {}, 403],
+    ['users', { ...page, 'Sec-Fetch-Site': 'cross-site' }, 403],
+    ['users', { 'Sec-Fetch-Site': 'same-site' }, 403],
+    ['no users', { 'Sec-Fetch-Site': 'same-origin' }, 204],
+    ['no users', page, 403],
+  ])('with %s, a write with %j gets %i', async (kind, proof, status) => {
+    const login = { users: usersOf('anna:x'), audit: { refusedLogin: () => {}, denied: () => {} } }
+    const served = await Served.start(kind === 'users' ? { login } : {})
+    onTestFinished(() => served.stop())
+    const headers = { Origin, Authorization: `Basic ${btoa('anna:x')}`, ...proof }
+    const answer = await served.ask('PUT', KEY, { headers, body: 'x' })
+    expect(answer.status).toBe(status)
+    expect(answer.headers).not.toHaveProperty('access-control-allow-origin')
+  })
+
+  test("the page's scripts are served", async () => {
+    const served = await Served.start({ routes: fileRoutes(new Map([['main.js', '']]), () => []) })
+    onTestFinished(() => served.stop())
+    expect((await served.ask('GET', '/page/main.js', { headers: { Origin } })).status).toBe(200)
+  })
+
+  test('a name with a port in --http-host is an allowed origin', () => {
+    expect(new Origins().all(['a', 'b:8080', 'c:443', '::1'])).toEqual(['b:8080', 'c'])
+  })
 })

@@ -91,6 +91,17 @@ describe('PUT and GET', () => {
     expect(Math.abs(later - 31_536_000_000)).toBeLessThan(2_000)
   })
 
+  test('ttl=keep preserves the expiry, which Raftcached-TTL reports', async () => {
+    const ttl = async () => (await ask('GET', path)).headers['raftcached-ttl']
+    await ask('PUT', `${path}?ttl=keep`, { body: 'x', headers: { 'If-None-Match': '*' } })
+    expect(await ttl()).toBe('-1')
+    const { etag } = (await ask('PUT', `${path}?ttl=600`, { body: 'x' })).headers
+    for (const headers of [{ 'If-Match': etag }, { 'If-Match': '*' }, {}]) {
+      expect((await ask('PUT', `${path}?ttl=keep`, { body: 'y', headers })).status).toBe(204)
+      expect(Number(await ttl())).toBeCloseTo(600, -1)
+    }
+  })
+
   test.each(['0', '-1', '1.5', '1e3', '', 'x', '99999999999'])(
     'no time to live: %j',
     async (ttl) => {

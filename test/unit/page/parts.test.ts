@@ -131,6 +131,7 @@ describe('a save', () => {
     etag: '"1"',
     flags: '0',
     expiresAtMs: null,
+    leftS: -1,
     isLocal: false,
   }
   const found = { status: 200, headers: new Headers({ etag: item.etag }), body: item.value }
@@ -148,7 +149,9 @@ describe('a save', () => {
         if (!isSent) return found
         return path.endsWith('local') ? local : reply(503, {})
       }
-      expect((await saveItem({ request }, item, item.value, { nowMs: 0 })).outcome).toBe('unknown')
+      expect((await saveItem({ request }, item, item.value, null, { nowMs: 0 })).outcome).toBe(
+        'unknown',
+      )
     },
   )
 })
@@ -156,8 +159,10 @@ describe('a save', () => {
 test.each([
   ['?key=..', '?key=..&ttl=60'],
   ['..', '?key=..&ttl=60'],
-  ['a%2F..%2Fb', 'a%2F..%2Fb?ttl=60'],
-  ['a/../b', 'a%2F..%2Fb?ttl=60'],
+  ['a%2F..%2Fb', '?key=a%2F..%2Fb&ttl=60'],
+  ['a/../b', '?key=a%2F..%2Fb&ttl=60'],
+  ['a//b+c&d', '?key=a%2F%2Fb%2Bc%26d&ttl=60'],
+  ['a/b', 'a%2Fb?ttl=60'],
 ])('the key listed as %s is saved at %s', async (listed, saved) => {
   const paths: string[] = []
   const headers = new Headers({ etag: '"1"', expires: new Date(60_000).toUTCString() })
@@ -167,8 +172,26 @@ test.each([
   }
   const item = await readItem({ request }, `/v1/keys/${listed}`)
   if (typeof item === 'string') throw new Error(item)
-  await saveItem({ request }, item, item.value, { nowMs: 0 })
+  await saveItem({ request }, item, item.value, null, { nowMs: 0 })
   expect(paths.at(-1)).toBe(`/v1/keys/${saved}`)
+})
+
+test.each([
+  [null, 'k?ttl=keep'],
+  [90, 'k?ttl=90'],
+  [0, 'k'],
+])('with a wrong clock, a save with the TTL %s goes to %s', async (ttlS, saved) => {
+  const puts: string[] = []
+  const expires = new Date(60_000).toUTCString()
+  const headers = new Headers({ etag: '"1"', expires, 'raftcached-ttl': '60' })
+  const request = async (path: string, { method }: Question = {}) => {
+    if (method === 'PUT') puts.push(path)
+    return { ...reply(200, 'v'), headers }
+  }
+  const item = await readItem({ request }, '/v1/keys/k')
+  if (typeof item === 'string') throw new Error(item)
+  await saveItem({ request }, item, item.value, ttlS, { nowMs: 3_600_000 })
+  expect(puts).toEqual([`/v1/keys/${saved}`])
 })
 
 describe('history', () => {
