@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { gunzipSync } from 'node:zlib'
 import { ROOT } from '../../support/root.ts'
 import { runCli } from '../../support/run-cli.ts'
 
@@ -23,6 +24,10 @@ export function releaseFile(name: string): string {
 
 export function readRelease(name: string): string {
   return readFileSync(releaseFile(name), 'utf8')
+}
+
+export function unzipRelease(name: string): Buffer {
+  return gunzipSync(readFileSync(releaseFile(name)))
 }
 
 export function linesOf(text: string): string[] {

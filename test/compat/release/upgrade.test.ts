@@ -6,9 +6,10 @@
  *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 8ffca87
  */
 
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../../src/client/client.ts'
+import { type Client, connect } from '../../../src/client/client.ts'
 import { byKey } from '../../simulation/linearizability.ts'
 import { Clients, readAll } from '../../stress/torture/clients.ts'
 import { History, type Recorded } from '../../stress/torture/history.ts'
@@ -17,6 +18,7 @@ import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { runCli } from '../../support/run-cli.ts'
+import { TestStandalone } from '../../support/standalone.ts'
 import { type Reply, TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
 
@@ -78,8 +80,10 @@ async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
 const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['e9968e6', 1, 'with'],
   ['8ffca87', 1, 'without'],
+  ['d31fd55', 2, 'without'],
 ]
-if (process.env.LONG) UPGRADES.push(['e9968e6', 1, 'without'], ['8ffca87', 2, 'without'])
+if (process.env.LONG)
+  UPGRADES.push(['e9968e6', 1, 'without'], ['8ffca87', 2, 'without'], ['d31fd55', 1, 'without'])
 
 test.each(UPGRADES)(
   'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',
@@ -144,3 +148,28 @@ test('an update keeps the flags and expiry of an item, whichever servers run rel
     }
   })
 }, 120_000)
+
+test('clients of release d31fd55 and of this version share a lock', async () => {
+  const library = join(await buildRelease('d31fd55'), 'dist', 'src', 'client', 'client.js')
+  const release: { connect: typeof connect } = await import(library)
+  const server = await TestStandalone.prepare()
+  onTestFinished(() => server.stop())
+  await server.start()
+  const tokens: bigint[] = []
+  // It reads and writes in two steps, so only the lock prevents lost increments.
+  const increment = async (client: Client) => {
+    const lock = await client.lock('lock')
+    tokens.push(lock.token)
+    await client.set('count', `${Number(await client.get('count')) + 1}`)
+    expect(await lock.release()).toBe(true)
+  }
+  const clients: Client[] = []
+  for (const open of [release.connect, connect, release.connect, connect, connect]) {
+    const client = await open({ servers: [server.address] })
+    onTestFinished(() => client.close())
+    clients.push(client)
+  }
+  await Promise.all(clients.flatMap((client) => Array.from({ length: 8 }, () => increment(client))))
+  expect(Number(await clients[0]?.get('count'))).toBe(8 * clients.length)
+  expect(tokens).toEqual(tokens.toSorted((a, b) => Number(a - b)))
+})
