@@ -1,7 +1,8 @@
 /** Fetches the status of a cluster from a load balancer or a server. */
 
-import { askBalancers, type ProcessKind } from '../client/balancer-client.ts'
-import { type Address, addressText, type Io, isWildcardAddress } from '../io/io.ts'
+import { askBalancers, type ProcessKind, type Reply } from '../client/balancer-client.ts'
+import { withReachableMembers } from '../client/reachable-members.ts'
+import { type Address, addressText, type Io } from '../io/io.ts'
 import { isBackupStatus } from '../protocol/cluster/backup-record.ts'
 import { areConditions } from '../protocol/cluster/conditions.ts'
 import {
@@ -26,11 +27,9 @@ export async function fetchStatus(
   whom: ProcessKind = 'load balancer',
   timeoutMs?: number,
 ): Promise<ClusterStatus> {
-  const [first] = addresses
-  const who = first && addresses.length === 1 ? `${whom} ${addressText(first)}` : `a ${whom}`
-  const read = (lines: string[]) => {
-    const status = readStatus(lines, who)
-    return first && addresses.length === 1 ? asSeenFrom(first.host, status) : status
+  const read = (lines: string[], reply: Reply) => {
+    const who = addresses.length === 1 ? `${whom} ${addressText(reply.asked)}` : `a ${whom}`
+    return withReachableMembers(io, readStatus(lines, who), reply)
   }
   return askBalancers(io, addresses, 'status', read, whom, timeoutMs)
 }
@@ -105,12 +104,4 @@ function readStatus([line = '']: readonly string[], who: string): ClusterStatus 
   const object = parseObject(line)
   if (!hasShape(object, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
   return object as unknown as ClusterStatus
-}
-
-/** A server that reports `0.0.0.0` or `::` runs on the queried host, so substitute that host. */
-function asSeenFrom(host: string, status: ClusterStatus): ClusterStatus {
-  const members = status.members.map((member) => {
-    return isWildcardAddress(member.cip) ? { ...member, cip: host } : member
-  })
-  return { ...status, members }
 }

@@ -1,6 +1,6 @@
 /** Queries load balancers or servers: one request line per connection, answered up to `end`. */
 
-import { type Address, addressText, type Io, TLS_WANTED, TlsError } from '../io/io.ts'
+import { type Address, addressText, type Io, isLoopback, TLS_WANTED, TlsError } from '../io/io.ts'
 import { DENIED } from '../protocol/memcached/replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
@@ -12,20 +12,34 @@ const SERVE_PORT = 11_211
 const TIMEOUT_MS = 3_000
 const ANSWER_BYTES_MAX = 1024 * 1024
 
+export interface Reply {
+  /** Without the terminator. */
+  readonly lines: string[]
+  readonly asked: Address
+  /** Whether the sender is on this machine. */
+  readonly isLocal: boolean
+  /** This machine's address on the connection, if it is known. */
+  readonly localHost: string | undefined
+}
+
+/** Like `query`, but returns only the lines. */
+export async function ask(...args: Parameters<typeof query>): Promise<string[]> {
+  return (await query(...args)).lines
+}
+
 /**
  * @param command Such as `get-servers`, `status`, or a memcached command whose reply ends in `END`.
  * @param signal Cancels the query and closes its connection.
- * @returns the lines of the reply, without the terminator.
  * @throws Error with a one-line message that says what to check. Its `cause` is the bare reason.
  */
-export function ask(
+export function query(
   io: Io,
   address: Address,
   command: string,
   whom: ProcessKind,
   timeoutMs: number,
   signal?: AbortSignal,
-): Promise<string[]> {
+): Promise<Reply> {
   const where = `${whom} ${addressText(address)}`
   const [start, port] =
     whom === 'server'
@@ -67,9 +81,10 @@ export function ask(
           return
         }
         if (text.startsWith('ERROR ')) return fail(`answered ${lines[0]}`)
+        const { isLocal = isLoopback(address.host), localHost } = stream
         finish()
         if (text.startsWith(DENIED)) return reject(deniedBy(where, lines[0] ?? ''))
-        resolve(lines.slice(0, end))
+        resolve({ lines: lines.slice(0, end), asked: address, isLocal, localHost })
       },
       onEnd: () => fail('closed the connection without an answer', `: ${portHint}`),
       onClose: (error) => {
@@ -99,7 +114,7 @@ export async function askBalancers<T>(
   io: Io,
   addresses: readonly Address[],
   command: string,
-  read: (lines: string[]) => T,
+  read: (lines: string[], reply: Reply) => T | Promise<T>,
   whom: ProcessKind = 'load balancer',
   timeoutMs = TIMEOUT_MS,
 ): Promise<T> {
@@ -107,7 +122,8 @@ export async function askBalancers<T>(
   let cause: unknown
   for (const address of addresses) {
     try {
-      return read(await ask(io, address, command, whom, timeoutMs))
+      const reply = await query(io, address, command, whom, timeoutMs)
+      return await read(reply.lines, reply)
     } catch (error) {
       if (error instanceof LoginError) throw error
       cause = error instanceof Error ? error.cause : undefined

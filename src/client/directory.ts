@@ -18,9 +18,10 @@ import {
 } from '../protocol/cluster/shape.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
-import { ask, type ProcessKind } from './balancer-client.ts'
+import { type ProcessKind, query } from './balancer-client.ts'
 import { LoginError } from './login.ts'
 import { shardOf } from './placing.ts'
+import { withReachableMembers } from './reachable-members.ts'
 
 export interface ShardServers {
   /** The shard's servers, those most likely to respond first. */
@@ -47,7 +48,7 @@ export class Directory {
   readonly #seeds: readonly Address[]
   /** The index of the balancer that last named a leader; it is asked first. */
   #firstBalancer = 0
-  #newest: Answer | null = null
+  #newest: ClusterStatus | null = null
 
   /** @param serversIo Its streams log in to servers. */
   constructor(io: Io, serversIo: Io, balancers: readonly Address[], seeds: readonly Address[]) {
@@ -64,7 +65,7 @@ export class Directory {
 
   /** The shards according to the latest reply; empty in an unsharded cluster. */
   get shards(): readonly ShardStatus[] {
-    return this.#newest?.status.shards ?? []
+    return this.#newest?.shards ?? []
   }
 
   /** The number of shards, according to the latest reply. */
@@ -124,9 +125,12 @@ export class Directory {
         nextCount++
         hedgeTimer = this.#io.timers.after(HEDGE_MS, askNext)
         const { io, address, whom } = candidate
-        ask(io, address, 'status', whom, QUERY_TIMEOUT_MS, queries.signal)
-          .then((lines) => {
-            const answer = readStatus(lines, whom, address)
+        query(io, address, 'status', whom, QUERY_TIMEOUT_MS, queries.signal)
+          .then((reply) => {
+            const status = readStatus(reply.lines, whom, address)
+            return withReachableMembers(io, status, reply, queries.signal)
+          })
+          .then((answer) => {
             if (queries.signal.aborted) return
             this.#newest = answer
             const learned = this.#withSeeds(learnedFrom(answer, shard))
@@ -168,12 +172,6 @@ export class Directory {
   }
 }
 
-/** A status reply and the address that it came from. */
-interface Answer {
-  readonly status: ClusterStatus
-  readonly asked: Address
-}
-
 const isMember = shaped({ id: isName, cip: isName, cport: isPort })
 const isShard = shaped({
   members: listOf(isName, MEMBERS_MAX),
@@ -185,16 +183,16 @@ const STATUS_SHAPE = {
 }
 
 /** @throws Error if the reply lists no server. */
-function readStatus([line = '']: readonly string[], whom: string, asked: Address): Answer {
+function readStatus([line = '']: readonly string[], whom: string, asked: Address): ClusterStatus {
   const who = `${whom} ${addressText(asked)}`
   const status = parseObject(line)
   if (!hasShape(status, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
   const { members, whyNoLeader } = status as unknown as ClusterStatus
   if (members.length === 0) throw new Error(`${who} knows no server: ${whyNoLeader ?? 'start one'}`)
-  return { status: status as unknown as ClusterStatus, asked }
+  return status as unknown as ClusterStatus
 }
 
-function learnedFrom({ status, asked }: Answer, { index, count }: ShardPosition): ShardServers {
+function learnedFrom(status: ClusterStatus, { index, count }: ShardPosition): ShardServers {
   const { members, shards = [] } = status
   const shard = shards.length === count ? shards[index] : undefined
   const { leader } = shard ?? status
@@ -202,10 +200,8 @@ function learnedFrom({ status, asked }: Answer, { index, count }: ShardPosition)
   // Servers that are down or have not joined a cluster accept no requests, so they come last.
   const rank = ({ cluster, alive }: (typeof members)[number]) =>
     (alive === false ? 2 : 0) + (cluster === null ? 1 : 0)
-  // A server that listens on all addresses reports `0.0.0.0` or `::`. It shares a machine with the
-  // process that replied (`store up`), so use that process's host.
   const addressOf = ({ cip, cport }: (typeof members)[number]): Address => {
-    return { host: cip === '0.0.0.0' || cip === '::' ? asked.host : cip, port: cport }
+    return { host: cip, port: cport }
   }
   const ranked = [...members].sort((a, b) => rank(a) - rank(b))
   const isOwn = ({ id }: (typeof members)[number]) => !shard || shard.members.includes(id)

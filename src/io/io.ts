@@ -290,11 +290,18 @@ export interface StreamHandler {
   onClose(error: Error | null): void
 }
 
-export interface Stream {
+/** How a connection reaches this process. Each fact is undefined if it is not known. */
+export interface LocalEnd {
+  /** The IP address of this side, which for an accepted stream is the address that was dialed. */
+  readonly localHost?: string | undefined
+  readonly localPort?: number | undefined
+  /** Whether the other side is on this machine. */
+  readonly isLocal?: boolean | undefined
+}
+
+export interface Stream extends LocalEnd {
   /** Clients of a Unix socket have no address: `host` is `unix:` and its path, and `port` is 0. */
   readonly remote: Address
-  /** The IP address that the other side connected to; undefined if it is not known. */
-  readonly localHost?: string | undefined
   /** The ID of the pre-shared key that opened the stream; undefined if there is none (yet). */
   readonly keyId?: string | undefined
   handle(handler: StreamHandler): void
@@ -323,4 +330,9 @@ export interface Stream {
 /** Whether this is the wildcard address, which a server can listen on but no client can dial. */
 export function isWildcardAddress(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
+}
+
+/** Whether this address or name means the machine of whoever uses it. */
+export function isLoopback(host: string): boolean {
+  return /^((::ffff:)?127(\.\d+){3}|::1|(.+\.)?localhost\.?)$/i.test(host)
 }

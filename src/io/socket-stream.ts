@@ -1,7 +1,7 @@
 /** A `Stream` over one of Node's sockets. */
 import fs from 'node:fs'
 import net from 'node:net'
-import type { Address, Stream, StreamHandler } from './io.ts'
+import { type Address, isLoopback, type Stream, type StreamHandler } from './io.ts'
 import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
@@ -42,6 +42,16 @@ export class NodeStream implements Stream {
 
   get localHost(): string | undefined {
     return this.#socket.localAddress?.replace(/^::ffff:/, '')
+  }
+
+  get localPort(): number | undefined {
+    return this.#socket.localPort
+  }
+
+  /** A connection to one of this machine's own addresses also comes from that address. */
+  get isLocal(): boolean {
+    const { localAddress, remoteAddress } = this.#socket
+    return remoteAddress === localAddress || isLoopback(remoteAddress ?? '')
   }
 
   handle(handler: StreamHandler): void {

@@ -38,6 +38,14 @@ export class TlsStream implements Stream {
     return this.#stream?.localHost
   }
 
+  get localPort(): number | undefined {
+    return this.#stream?.localPort
+  }
+
+  get isLocal(): boolean | undefined {
+    return this.#stream?.isLocal
+  }
+
   handle(handler: StreamHandler): void {
     this.#handler = handler
   }
