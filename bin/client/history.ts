@@ -16,6 +16,7 @@ import {
 } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { assertNoStream, destinationOf, isStream } from '../lib/destination.ts'
 
 export const HISTORY_LINES_MAX = 1_000
 /** Longer lines were probably pasted, and are not worth keeping. */
@@ -49,10 +50,14 @@ export class History {
 
   /** Reads the lines, the newest first, as node:readline needs them. */
   load(): string[] {
-    return this.#attempt((path) => {
+    return this.#attempt((given) => {
+      const destination = destinationOf(given)
+      if (isStream(destination)) return []
+      const { path } = destination
       const lines = readLines(path)
       const kept = lines.slice(-HISTORY_LINES_MAX)
       if (lines.length > kept.length) {
+        assertNoStream(`${path}.tmp`)
         writeFileSync(`${path}.tmp`, asText(kept), { mode: OWNER_ONLY })
         chmodSync(`${path}.tmp`, statSync(path).mode & 0o777)
         renameSync(`${path}.tmp`, path)

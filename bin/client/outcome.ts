@@ -44,6 +44,7 @@ export class InterruptedError extends Error {}
 /** Returns a handler that rethrows a disk error as a FileError. */
 export function cantWrite(path: string): (error: NodeJS.ErrnoException) => never {
   return (error) => {
+    if (error instanceof FileError) throw error
     throw new FileError(`${path} can't be written (${error.code ?? error.message})`)
   }
 }

@@ -4,35 +4,22 @@
  * A backup begins with its item count and ends with a checksum of all preceding bytes, so a reader
  * detects a truncated stream just as it detects a truncated file.
  */
-import { createReadStream, fstatSync, fsyncSync, writeFileSync } from 'node:fs'
+import { createReadStream } from 'node:fs'
 import { stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { asError, type Disk, type DiskFile } from '../../src/io/io.ts'
-import { cantWrite } from '../client/outcome.ts'
+import { type OutputStream, PIPE } from './output-stream.ts'
 import { withTemporaryDirectory } from './temporary-directory.ts'
 
-/** The path that means standard input or output. */
-export const PIPE = '-'
 export const INPUT_NAME = 'standard input'
 
-const STDOUT_FD = 1
 const CHUNK_BYTES = 256 * 1024
 
-/** Resolves once standard output has accepted the whole file. */
-export async function copyToOutput(path: string): Promise<void> {
-  // For a regular file, process.stdout would ignore a partial write on a full disk.
-  const isFile = fstatSync(STDOUT_FD).isFile()
-  const write = async (chunk: Buffer): Promise<void> => {
-    if (isFile) return writeFileSync(STDOUT_FD, chunk)
-    await new Promise<void>((resolve, reject) => {
-      process.stdout.write(chunk, (error) => (error ? reject(error) : resolve()))
-    })
-  }
-  const sync = async (): Promise<void> => fsyncSync(STDOUT_FD)
+/** Resolves once the output has accepted the whole file. */
+export async function copyToOutput(path: string, output: OutputStream): Promise<void> {
   for await (const chunk of createReadStream(path, { highWaterMark: CHUNK_BYTES })) {
-    await write(chunk).catch(cantWrite('standard output'))
+    await output.write(chunk)
   }
-  if (isFile) await sync().catch(cantWrite('standard output'))
 }
 
 /** @throws Error if standard input is a terminal, or empty. */

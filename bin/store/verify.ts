@@ -6,9 +6,10 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { isFile } from '../../src/server/inspect/data-directory.ts'
 import { describeFinding, type Finding } from '../../src/server/inspect/finding.ts'
 import { checkItems, type FileReport, verify } from '../../src/server/inspect/verify.ts'
-import { INPUT_NAME, inputDisk, PIPE } from '../lib/backup-pipe.ts'
+import { INPUT_NAME, inputDisk } from '../lib/backup-pipe.ts'
 import { io } from '../lib/io.ts'
 import { Progress, printing } from '../lib/output.ts'
+import { PIPE } from '../lib/output-stream.ts'
 
 export function register(program: Command): void {
   program

@@ -3,12 +3,15 @@
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
+import { isStream } from '../../lib/destination.ts'
 import { Progress } from '../../lib/output.ts'
+import { outputDestination } from '../../lib/output-stream.ts'
 import type { Context } from '../commands.ts'
-import { EXIT } from '../outcome.ts'
+import { EXIT, UsageError } from '../outcome.ts'
 import type { Checkpoint } from './checkpoint.ts'
-import { exportFile, exportToOutput } from './export.ts'
+import { exportFile, exportToStream } from './export.ts'
 import { importFile } from './import.ts'
+import { describeTransient } from './transient.ts'
 
 const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
 
@@ -55,9 +58,6 @@ export async function runImport(
   return EXIT.done
 }
 
-/** The path that means standard output. */
-const STDOUT = '-'
-
 /** @returns the exit status. */
 export async function runExport(
   cluster: Cluster,
@@ -65,22 +65,27 @@ export async function runExport(
   path: string,
   flags: { readonly json?: boolean; readonly force?: boolean },
 ): Promise<number> {
-  const exported =
-    path === STDOUT
-      ? await exportToOutput(cluster)
-      : await exportFile({
-          cluster,
-          path,
-          isForced: flags.force === true,
-          clusterId: (await status()).cluster,
-          onResume: (backupPath, index) =>
-            note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
-        })
+  const destination = outputDestination(path)
+  const { kind } = destination
+  if (kind !== 'absent' && kind !== 'stdout' && !flags.force) {
+    const action = kind === 'stream' ? 'write to' : 'replace'
+    throw new UsageError(`${path} already exists: add --force to ${action} it`)
+  }
+  const { transient, ...exported } = isStream(destination)
+    ? await exportToStream(cluster, destination)
+    : await exportFile({
+        cluster,
+        path: destination.path,
+        clusterId: (await status()).cluster,
+        onResume: (backupPath, index) =>
+          note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
+      })
   const { items, odd, index } = exported
   if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)
+  if (transient > 0) note(`omitted ${describeTransient(transient)}`)
   const line = `exported ${count(items, 'item')}, as of entry ${index}`
   const result = flags.json ? JSON.stringify(exported) : line
-  if (path !== STDOUT) process.stdout.write(`${result}\n`)
+  if (!isStream(destination)) process.stdout.write(`${result}\n`)
   else if (flags.json) process.stderr.write(`${result}\n`)
   else note(result)
   return EXIT.done

@@ -3,11 +3,12 @@
  *
  * It takes a backup from a server and converts it. The backup stays next to the output until all
  * lines are written, so an interrupted export resumes with the same items; if the backup was
- * incomplete, it starts over. For standard output, the backup is temporary and always removed.
+ * incomplete, it starts over. For a stream, the backup is temporary and always removed.
  *
- * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
+ * Items expired at that index are skipped, and so are those of transient.ts. A pending delayed
+ * `flush_all` becomes an expiry time.
  */
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Cluster } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
@@ -21,17 +22,18 @@ import {
   wallTimeOf,
 } from '../../../src/server/keystore/keystore-file.ts'
 import { takeBackup } from '../../lib/backup.ts'
-import { printing } from '../../lib/output.ts'
+import { type Destination, withRegularFiles } from '../../lib/destination.ts'
+import { withOutputStream } from '../../lib/output-stream.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
-import { cantWrite, FileError, UsageError } from '../outcome.ts'
+import { cantWrite, FileError } from '../outcome.ts'
 import { itemLine } from './item-line.ts'
+import { isTransient } from './transient.ts'
 
 export interface ExportTask {
   readonly cluster: Cluster
   /** The cluster's id; null if it is not known. */
   readonly clusterId: string | null
   readonly path: string
-  readonly isForced: boolean
   /** Called when an earlier run's backup is reused, with the backup's log index. */
   readonly onResume: (backupPath: string, index: number) => void
 }
@@ -40,17 +42,17 @@ export interface Exported {
   readonly items: number
   /** Items whose keys are not text, which `client import` can't store. A `--json` field. */
   readonly odd: number
+  /** Locks, placeholders and invalidated items, which were omitted. */
+  readonly transient: number
   /** The last log entry that the items include. */
   readonly index: number
 }
 
 export async function exportFile(task: ExportTask): Promise<Exported> {
-  const { cluster, clusterId, path, isForced, onResume } = task
+  const { clusterId, path, onResume } = task
+  const cluster = withRegularFiles(task.cluster)
   const { disk } = cluster.io
-  const names = await disk.list(dirname(path)).catch(cantWrite(path))
-  if (names.includes(basename(path)) && !isForced) {
-    throw new UsageError(`${path} already exists: add --force to replace it`)
-  }
+  await disk.list(dirname(path)).catch(cantWrite(path))
   const backupPath = `${path}.backup`
   const old = await readKeystoreHeader(disk, backupPath).catch(badBackup(backupPath))
   if (old && clusterId !== null && old.clusterId !== clusterId) {
@@ -65,22 +67,22 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
   return exported
 }
 
-/** Writes the lines to standard output, respecting backpressure. */
-export function exportToOutput(cluster: Cluster): Promise<Exported> {
-  return withTemporaryDirectory('export', async (directory) => {
-    const backupPath = join(directory, 'backup')
-    await takeBackup(cluster, backupPath, 'export')
-    let exported: Exported | null = null
-    await printing(async (out) => {
-      const write = async (lines: readonly string[]) => {
-        for (const line of lines) out.line(process.stdout.isTTY ? escapeJson(line) : line)
-        await out.flush()
-      }
-      exported = await convert(cluster.io, backupPath, write)
-    })
-    if (!exported) throw new FileError('standard output was closed before all items were written')
-    return exported
-  })
+/** Writes the lines to standard output, a pipe or a device, respecting backpressure. */
+export function exportToStream(cluster: Cluster, destination: Destination): Promise<Exported> {
+  return withOutputStream(destination, (output) =>
+    withTemporaryDirectory('export', async (directory) => {
+      const backupPath = join(directory, 'backup')
+      await takeBackup(cluster, backupPath, 'export')
+      return convert(cluster.io, backupPath, async (lines) => {
+        if (lines.length > 0)
+          await output.write(bytesOf(output.isTerminal ? lines.map(escapeJson) : lines))
+      })
+    }),
+  )
+}
+
+function bytesOf(lines: readonly string[]): Buffer {
+  return Buffer.from(lines.map((line) => `${line}\n`).join(''))
 }
 
 async function writeLines(io: Io, backupPath: string, path: string): Promise<Exported> {
@@ -89,7 +91,7 @@ async function writeLines(io: Io, backupPath: string, path: string): Promise<Exp
   const file = await disk.open(part, { create: true }).catch(cantWrite(part))
   let offset = 0
   const write = async (lines: readonly string[]) => {
-    const text = Buffer.from(lines.map((line) => `${line}\n`).join(''))
+    const text = bytesOf(lines)
     await file.write([text], offset).catch(cantWrite(part))
     offset += text.length
   }
@@ -115,6 +117,7 @@ async function convert(
 ): Promise<Exported> {
   let items = 0
   let odd = 0
+  let transient = 0
   let lines: string[] = []
   const flush = async () => {
     const written = lines
@@ -124,6 +127,10 @@ async function convert(
   const onItem = (key: string, item: Item, header: KeystoreHeader) => {
     const atMs = expiryOf(item, header)
     if (atMs !== 0 && atMs <= header.timeMs) return
+    if (isTransient(item)) {
+      transient++
+      return
+    }
     const expiresAtMs = atMs === 0 ? 0 : wallTimeOf(header, atMs)
     const line = itemLine({ key, value: item.value, flags: item.flags, expiresAtMs })
     items++
@@ -134,7 +141,7 @@ async function convert(
   const header = await reading.catch(badBackup(backupPath))
   if (!header) throw new FileError(`${backupPath} is gone`)
   await flush()
-  return { items, odd, index: header.index }
+  return { items, odd, transient, index: header.index }
 }
 
 /** Rethrows errors of a corrupt or unreadable backup as FileError, and others unchanged. */

@@ -12,6 +12,7 @@ import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Client } from '../../../src/client/api.ts'
 import type { DiskFile, Io } from '../../../src/io/io.ts'
+import { regularFilesOnly } from '../../lib/destination.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
 import { textOf } from '../reply.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
@@ -75,7 +76,7 @@ export async function importFile(task: ImportTask): Promise<Imported> {
     const file = await asUtf8(readable)
     const layout = await layoutOf(file)
     const hasObjects = layout !== 'lines'
-    const checkpointFile = new CheckpointFile(io.disk, path)
+    const checkpointFile = new CheckpointFile(regularFilesOnly(io.disk), path)
     const found = await checkpointFile.read(task.cluster, file)
     // Earlier versions read such files as lines, and left a checkpoint when they rejected them.
     const isResumable = found !== null && hasObjects === (found.lineEnds !== undefined)

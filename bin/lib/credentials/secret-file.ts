@@ -1,9 +1,10 @@
 /** Reads and writes files of passwords, keys or certificates. Errors never quote their contents. */
-import { chownSync, existsSync, realpathSync, statSync } from 'node:fs'
+import { chownSync, existsSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
+import { destinationOf, regularFilesOnly } from '../destination.ts'
 
 /** @param flag The flag that names the file. @throws Error with a one-line message. */
 export async function readSecretFile(disk: Disk, path: string, flag: string): Promise<Buffer> {
@@ -26,10 +27,11 @@ export async function changeSecretFile<T>(
   change: (lines: string[]) => string[] | Promise<string[]>,
 ): Promise<T> {
   try {
-    const before = statSync(given, { throwIfNoEntry: false })
-    if (before && !before.isFile())
+    const { kind, path } = destinationOf(given)
+    if (kind !== 'file' && kind !== 'absent') {
       throw new Error(`${given} is not a regular file: choose another path`)
-    const path = before ? realpathSync(given) : given
+    }
+    const before = statSync(path, { throwIfNoEntry: false })
     const lines = await change(linesOf((await disk.readFile(path)) ?? Buffer.alloc(0), given))
     const bytes = Buffer.from(`${lines.join('\n')}\n`)
     const parsed = parse(bytes, given)
@@ -37,7 +39,7 @@ export async function changeSecretFile<T>(
       if (before) chownSync(from, before.uid, before.gid)
       return disk.rename(from, to)
     }
-    await replaceFile({ ...disk, rename }, dirname(path), basename(path), [bytes])
+    await replaceFile(regularFilesOnly({ ...disk, rename }), dirname(path), basename(path), [bytes])
     return parsed
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException

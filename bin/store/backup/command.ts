@@ -9,11 +9,13 @@ import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { type Backup, takeBackup } from '../../lib/backup.ts'
-import { copyToOutput, PIPE } from '../../lib/backup-pipe.ts'
+import { copyToOutput } from '../../lib/backup-pipe.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
+import { type Destination, isStream, withRegularFiles } from '../../lib/destination.ts'
 import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
+import { outputDestination, withOutputStream } from '../../lib/output-stream.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { BackupDirectory } from './directory.ts'
@@ -32,7 +34,7 @@ export function register(program: Command): void {
     new Option(flags, help).env(`RAFTCACHED_BACKUP_${/\w+/.exec(flags)?.[0].toUpperCase()}`)
   addClusterFlags(program.command('backup [file]'), 'take the backup from this server')
     .description('write a snapshot of all items in a running cluster to a file')
-    .option('--force', 'overwrite an existing file')
+    .option('--force', 'overwrite an existing file, or write to a named pipe or a device')
     .addOption(option('--to <dir>', 'write a file named after the cluster and the time here'))
     .addOption(
       option(
@@ -50,7 +52,8 @@ export function register(program: Command): void {
       `
 The backup contains every write acknowledged before it began, and the cluster stays available.
 It is read from a follower if possible, and verified before the file gets its final name.
-With - as the file, it is verified in $TMPDIR and then written to standard output.
+With - as the file, it is verified in $TMPDIR and then written to standard output; likewise for a
+named pipe or a device.
 
 --keep deletes only this cluster's backups, and only after a new one is verified. store status
 shows the age of the last good backup, and whether one with --to has failed since.
@@ -67,9 +70,13 @@ Examples:
       if (path !== undefined && typed) {
         throw new Error(`--${typed} does not work with a file: name only a directory, with --to`)
       }
-      const cluster = await clusterOf(io, flags)
-      if (path === PIPE) return backUpToOutput(cluster)
-      if (path !== undefined) return backUpToFile(cluster, path, flags.force === true)
+      const cluster = await connect(flags)
+      if (path !== undefined) {
+        const destination = outputDestination(path)
+        await checkTarget(cluster.io.disk, destination, flags.force === true)
+        if (isStream(destination)) return backUpToStream(cluster, destination)
+        return backUpToFile(cluster, destination.path)
+      }
       if (!flags.to) throw new Error('name a file, - for standard output, or --to DIR')
       if (flags.every === undefined) return backUpToDirectory(cluster, flags.to, flags)
       return backUpOnSchedule(flags.to, flags.every, flags)
@@ -91,25 +98,32 @@ function parseInterval(text: string): number {
   throw new InvalidArgumentError('an interval is like 30m, 1h or 1d, from 1s to 7d.')
 }
 
-async function backUpToFile(cluster: Cluster, path: string, isForced: boolean): Promise<void> {
-  await checkTarget(io.disk, path, isForced)
+/** Credentials may come from a pipe, so only the backup's own files have to be regular files. */
+async function connect(flags: BackupFlags): Promise<Cluster> {
+  return withRegularFiles(await clusterOf(io, flags))
+}
+
+async function backUpToFile(cluster: Cluster, path: string): Promise<void> {
   const startMs = io.clock.monotonicMs()
   process.stdout.write(describe(await takeBackup(cluster, path)))
   await record(cluster, startMs)
 }
 
 /** Writes nothing until the backup is complete and verified. */
-async function backUpToOutput(cluster: Cluster): Promise<void> {
-  if (process.stdout.isTTY) {
-    throw new Error('standard output is a terminal, and a backup is binary: pipe or redirect it')
-  }
-  const startMs = io.clock.monotonicMs()
-  await withTemporaryDirectory('backup', async (directory) => {
-    const path = join(directory, 'backup')
-    const backup = await takeBackup(cluster, path)
-    await copyToOutput(path)
-    process.stderr.write(describe(backup))
+async function backUpToStream(cluster: Cluster, destination: Destination): Promise<void> {
+  const { backup, startMs } = await withOutputStream(destination, (output) => {
+    if (output.isTerminal) {
+      throw new Error(`${output.name} is a terminal, and a backup is binary: pipe or redirect it`)
+    }
+    return withTemporaryDirectory('backup', async (directory) => {
+      const path = join(directory, 'backup')
+      const startMs = io.clock.monotonicMs()
+      const backup = await takeBackup(cluster, path)
+      await copyToOutput(path, output)
+      return { backup, startMs }
+    })
   })
+  process.stderr.write(describe(backup))
   await record(cluster, startMs)
 }
 
@@ -145,16 +159,15 @@ function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Prom
     })
   }
   // The password and certificates are read each time, because they may have been replaced.
-  const connect = (): Promise<Cluster> => clusterOf(io, flags)
   return runSchedule(io, {
     everyMs,
     newestMs: () =>
-      connect()
+      connect(flags)
         .then(async (cluster) => (await BackupDirectory.open(cluster, to)).newestMs())
         .catch(() => null),
     async backUp() {
       try {
-        await backUpToDirectory(await connect(), to, flags, take)
+        await backUpToDirectory(await connect(flags), to, flags, take)
         return true
       } catch (error) {
         printProgress(`store backup: ${explain(error)}`)

@@ -2,19 +2,23 @@
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
-import { isFile } from '../../../src/server/inspect/data-directory.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
 import { cantWrite } from '../../client/outcome.ts'
+import type { Destination } from '../../lib/destination.ts'
 
-/** @throws Error if the backup cannot be written to `path`, or needs `--force`. */
-export async function checkTarget(disk: Disk, path: string, isForced: boolean): Promise<void> {
-  const names = await disk.list(dirname(path)).catch(cantWrite(path))
-  const exists = names.includes(basename(path))
-  if (exists && !(await isFile(disk, path).catch(() => true))) {
+/** @throws Error if the backup cannot be written there, or needs `--force`. */
+export async function checkTarget(
+  disk: Disk,
+  { kind, path }: Destination,
+  isForced: boolean,
+): Promise<void> {
+  if (kind === 'directory')
     throw new Error(`${path} is a directory: name a file, or use --to ${path}`)
-  }
-  if (isForced) return
-  if (exists) throw new Error(`${path} is there already: add --force to replace it`)
+  if (isForced || kind === 'stdout') return
+  if (kind === 'stream')
+    throw new Error(`${path} is a pipe or a device: add --force to write to it`)
+  if (kind === 'file') throw new Error(`${path} is there already: add --force to replace it`)
+  const names = await disk.list(dirname(path)).catch(cantWrite(path))
   const temporary = `${path}.tmp`
   if (names.includes(basename(temporary)) && !(await isUnfinishedBackup(disk, temporary))) {
     throw new Error(

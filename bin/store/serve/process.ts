@@ -5,6 +5,7 @@ import { dirname } from 'node:path'
 import type { Readable } from 'node:stream'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
+import { assertNoStream } from '../../lib/destination.ts'
 import { io } from '../../lib/io.ts'
 import { throwOf } from '../../lib/service.ts'
 
@@ -120,12 +121,14 @@ export function writePidFile(logger: Logger, path: string): void {
   const text = `${process.pid}\n`
   const temporary = `${path}.tmp`
   try {
+    assertNoStream(path)
+    assertNoStream(temporary)
     // Create the file anew, so that a symbolic link in a shared directory is not followed.
     fs.rmSync(temporary, { force: true })
     fs.writeFileSync(temporary, text, { flag: 'wx', mode: 0o644 })
     fs.renameSync(temporary, path)
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
+    const { code = 'not a regular file' } = error as NodeJS.ErrnoException
     return logger.warn({}, `the pid file ${path} can't be written (${code}): check -P`)
   }
   process.once('exit', () => {

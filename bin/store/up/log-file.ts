@@ -1,5 +1,6 @@
 /** An append-only log file that is rotated to `PATH.1` when it is too large. */
 import fs from 'node:fs'
+import { destinationOf, isStream } from '../../lib/destination.ts'
 
 const BYTES_MAX = 10 * 1024 * 1024
 
@@ -30,9 +31,13 @@ export class LogFile {
   }
 
   #begin(fullFd: number) {
+    const older = `${this.#path}.1`
+    // A pipe or a device is neither moved nor replaced.
+    if ([this.#path, older].some((path) => isStream(destinationOf(path))))
+      return { fd: fullFd, bytes: 0 }
     this.#file = null // if something fails here, the next line opens the file again
     fs.closeSync(fullFd)
-    fs.renameSync(this.#path, `${this.#path}.1`)
+    fs.renameSync(this.#path, older)
     return this.#open()
   }
 }

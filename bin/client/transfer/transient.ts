@@ -1,0 +1,18 @@
+/** Which items a live restore and an export omit. Pure. */
+import { type Item, PINNED, STALE, WON } from '../../../src/server/keystore/arena.ts'
+
+/**
+ * Whether the item is a lock, an invalidated item, or the placeholder that `mg` with `N` creates.
+ * Stored again without its state bits, it would pass for a valid value.
+ */
+export function isTransient({ marks, value }: Item): boolean {
+  // An item with a value stays valid while a client refreshes it.
+  const isPlaceholder = (marks & WON) !== 0 && value.length === 0
+  return isPlaceholder || (marks & (PINNED | STALE)) !== 0
+}
+
+export function describeTransient(count: number): string {
+  return count === 1
+    ? '1 lock, placeholder or invalidated item'
+    : `${count} locks, placeholders or invalidated items`
+}

@@ -1,0 +1,77 @@
+/** Writes a backup or an export to standard output, a pipe or a device. */
+import fs from 'node:fs'
+import { Socket } from 'node:net'
+import type { Writable } from 'node:stream'
+import { isatty } from 'node:tty'
+import { promisify } from 'node:util'
+import { cantWrite } from '../client/outcome.ts'
+import { type Destination, destinationOf } from './destination.ts'
+
+/** The path that means standard input or output. */
+export const PIPE = '-'
+
+const STDOUT_FD = 1
+
+export interface OutputStream {
+  /** For messages. */
+  readonly name: string
+  readonly isTerminal: boolean
+  /** Resolves once the chunk is accepted, however long that takes. @throws FileError */
+  write(chunk: Buffer): Promise<void>
+}
+
+/** Like `destinationOf`, for a command's output argument. @throws FileError */
+export function outputDestination(path: string): Destination {
+  if (path === PIPE) return { kind: 'stdout', path }
+  try {
+    return destinationOf(path)
+  } catch (error) {
+    return cantWrite(path)(error as NodeJS.ErrnoException)
+  }
+}
+
+/**
+ * Opening a named pipe waits for its reader. It comes first, so that the reader sees the end of its
+ * input even if `use` fails. What was written to a disk is durable afterwards.
+ */
+export async function withOutputStream<T>(
+  { kind, path }: Destination,
+  use: (output: OutputStream) => Promise<T>,
+): Promise<T> {
+  const isStdout = kind === 'stdout'
+  const name = isStdout ? 'standard output' : path
+  const fd = isStdout ? STDOUT_FD : await openExisting(path).catch(cantWrite(name))
+  const stats = fs.fstatSync(fd)
+  const isStored = stats.isFile() || stats.isBlockDevice()
+  // A blocking write to a full pipe would keep a signal from ending the process.
+  const pipe = !isStdout && stats.isFIFO() ? new Socket({ fd, readable: false }) : null
+  pipe?.on('error', () => {}) // the failed write reports it
+  // For a regular file, process.stdout would ignore a partial write on a full disk.
+  const stream = isStdout && !isStored ? process.stdout : pipe
+  const write = async (chunk: Buffer): Promise<void> =>
+    stream ? writeTo(stream, chunk) : fs.writeFileSync(fd, chunk)
+  try {
+    const result = await use({
+      name,
+      isTerminal: isatty(fd),
+      write: (chunk) => write(chunk).catch(cantWrite(name)),
+    })
+    if (isStored) await promisify(fs.fsync)(fd).catch(cantWrite(name))
+    return result
+  } finally {
+    if (pipe) pipe.destroy()
+    else if (!isStdout) fs.closeSync(fd)
+  }
+}
+
+/** A file behind a path such as /dev/fd/3 is appended to: the shell has truncated it if asked. */
+async function openExisting(path: string): Promise<number> {
+  const { O_WRONLY, O_APPEND, O_NOCTTY } = fs.constants
+  return promisify(fs.open)(path, O_WRONLY | O_NOCTTY | (fs.statSync(path).isFile() ? O_APPEND : 0))
+}
+
+function writeTo(stream: Writable, chunk: Buffer): Promise<void> {
+  return new Promise((resolve, reject) => {
+    stream.write(chunk, (error) => (error ? reject(error) : resolve()))
+  })
+}
