@@ -15,6 +15,7 @@ vi.setConfig({ testTimeout: 120_000 })
 
 const MIB = 2 ** 20
 const STORE = `${process.execPath} ${commandPath('store')}`
+const CLIENT = `${process.execPath} ${commandPath('client')}`
 const UPLOAD = 'gzip --fast | rclone rcat remote:bucket/b.gz'
 const DOWNLOAD = 'rclone cat remote:bucket/b.gz | gunzip'
 
@@ -27,14 +28,14 @@ beforeEach(async () => {
 
 afterEach(() => server.stop())
 
-/** Runs a script in which `store` is defined. The rclone remote is a local directory. */
+/** Runs a script in which `store` and `client` are defined. The rclone remote is a local directory. */
 function shell(script: string, address = server.address): Promise<Ended> {
   const { directory: cwd } = server
   const env = {
     ...{ PATH: process.env.PATH, TMPDIR: join(cwd, 'tmp'), RAFTCACHED_SERVER: address },
     ...{ RCLONE_CONFIG: '/dev/null', RCLONE_CONFIG_REMOTE_TYPE: 'local', HOME: cwd },
   }
-  const text = `set -eo pipefail; store() { ${STORE} "$@"; }; ${script}`
+  const text = `set -eo pipefail; store() { ${STORE} "$@"; }; client() { ${CLIENT} "$@"; }; ${script}`
   return new Promise((resolve) => {
     execFile('bash', ['-c', text], { cwd, env }, (error, stdout, stderr) => {
       resolve({ code: error ? Number(error.code) : 0, stdout, stderr })
@@ -86,6 +87,44 @@ test('a backup through gzip and rclone restores the same items, and a partial on
   expect(metrics).toMatch(/^raftcached_backup_age_seconds \d/m)
   expect(readdirSync(server.directory).filter((name) => ['-', 'cut'].includes(name))).toEqual([])
   expect(readdirSync(join(server.directory, 'tmp'))).toEqual([])
+})
+
+test('a backup and an export write to pipes and through links, and replace neither', async () => {
+  await server.start()
+  const client = await connect({ servers: [server.address] })
+  await client.set('large', 'x'.repeat(900_000))
+  await client.close()
+  const { code, stderr } = await shell(`mkfifo pipe; ln -s pipe link; ln -s /proc/self/fd/1 stdout
+    cat pipe > piped & store backup link --force; wait
+    cat pipe > lines & client export pipe --force; wait
+    store backup stdout > redirected
+    ln -s target dangling; store backup dangling
+    test -p pipe -a -L link -a -L stdout -a -L dangling
+    for file in piped redirected target; do test "$(tail -n 1 $file | cut -c -4)" = 'end '; done
+    test "$(wc -c < lines)" -gt 900000`)
+  expect(code, stderr).toBe(0)
+})
+
+test('a live restore and an export respect locks, state bits and the size limit', async () => {
+  await server.start()
+  const text = await server.connect()
+  const send = async (...requests: string[]): Promise<void> => {
+    for (const request of requests) await text.request(`${request}\r\n`)
+  }
+  await send('ms lock 2 ME T600 H\r\nme', 'mg placeholder N600', 'ms stale 1\r\nv', 'md stale I')
+  await send('ms taken 1\r\nv', 'ms plain 1\r\nv', `ms large 5000\r\n${'x'.repeat(5_000)}`)
+  const exported = await shell('store backup b > /dev/null; client export -')
+  expect(exported.stdout.match(/(?<="key":")\w+/g)?.sort()).toEqual(['large', 'plain', 'taken'])
+  await send('flush_all', 'ms taken 2 ME T600 H\r\nme', 'ms plain 3\r\nnew')
+  const restored = await shell('store config item-size 2k; store restore b --live --overwrite')
+  expect(restored).toMatchObject(failure('skipping the key large: its value is too large'))
+  expect(restored.stdout).toContain(
+    'restored 1 item, 1 held lock left alone, 3 locks, placeholders or invalidated items skipped, 1 too large',
+  )
+  expect(await text.request('mg taken s\r\n')).toBe('HD s2')
+  expect(await text.request('mg plain s\r\n')).toBe('HD s1')
+  expect((await server.stats()).curr_items).toBe('2')
+  text.close()
 })
 
 longTest(

@@ -1,6 +1,8 @@
 /** Runs `client import` and `client export`, and shows their progress and results. */
 
 import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { Client } from '../../../src/client/api.ts'
+import type { Inspector } from '../../../src/client/inspect.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { isStream } from '../../lib/destination.ts'
@@ -29,7 +31,7 @@ export async function runImport(
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, interrupt)
   const progress = new Progress(io.clock)
   const imported = await importFile({
-    client,
+    client: client as Client & Inspector,
     io,
     path,
     cluster,

@@ -2,7 +2,7 @@
  * `client import`: stores the items of a file concurrently. The file has one item per line
  * (item-line.ts), or multi-line objects, or one array; "line" below then means an object.
  *
- * Lines with the same key take effect in file order (sender.ts).
+ * Lines with the same key take effect in file order (sender.ts). A held lock is left alone.
  *
  * A signal, error or kill may stop the import at any line. A checkpoint, written at the start,
  * every CHECKPOINT_MS and at the end, records the last line up to which everything is stored. The
@@ -10,7 +10,6 @@
  */
 import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
-import type { Client } from '../../../src/client/api.ts'
 import type { DiskFile, Io } from '../../../src/io/io.ts'
 import { regularFilesOnly } from '../../lib/destination.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
@@ -25,6 +24,7 @@ import {
   readLines,
   readObjects,
 } from './line-reader.ts'
+import { overwrite, type TransferClient } from './overwrite.ts'
 import { IN_FLIGHT_MAX, Sender } from './sender.ts'
 import { asUtf8 } from './utf16-file.ts'
 
@@ -33,7 +33,7 @@ type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
 const CHECKPOINT_MS = 250
 
 export interface ImportTask {
-  readonly client: Client
+  readonly client: TransferClient
   readonly io: Io
   readonly path: string
   /** The cluster's id. */
@@ -198,7 +198,10 @@ class Import {
   /** Stores an item and marks its line as done. */
   #send(item: TransferItem, pending: PendingLine): Promise<void> {
     return this.#sender.send(item, pending.where, async (options) => {
-      await this.#task.client.set(item.key, item.value, options)
+      const { client, path, onWarning } = this.#task
+      if (!(await overwrite(client, item, options))) {
+        onWarning(`${path}: ${pending.where}: skipped, because ${item.key} is a held lock`)
+      }
       this.#finish(pending)
     })
   }

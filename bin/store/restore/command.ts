@@ -40,7 +40,7 @@ export function register(program: Command): void {
         .argParser(collect)
         .env('RAFTCACHED_RESTORE_PREFIX'),
     )
-    .option('--overwrite', 'with --live: also replace existing keys')
+    .option('--overwrite', 'with --live: also replace existing keys, except held locks')
     .option('--dry-run', 'with --live: list the changes without making them')
   addClusterFlags(command, 'with --live: use this server, not a load balancer', 'live')
     .addHelpText(
@@ -48,6 +48,9 @@ export function register(program: Command): void {
       `
 The file may be - for standard input, which is copied to $TMPDIR. It is verified before anything
 is changed. Items keep their flags and expiry times.
+
+--live skips locks, placeholders and invalidated items. It also skips and names values that are
+too large for the cluster, and then exits with 1.
 
 With --data, pass the addresses that store addsrv will use; if they differ, those of store addsrv
 apply. Then start a load balancer with an empty directory, this server, and more servers with

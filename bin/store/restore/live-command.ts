@@ -1,16 +1,25 @@
 /** Runs `store restore --live`, and shows its progress and result. */
 import { stat } from 'node:fs/promises'
+import type { Client } from '../../../src/client/api.ts'
+import type { Inspector } from '../../../src/client/inspect.ts'
 import { withClient } from '../../client/connection.ts'
+import { describeTransient } from '../../client/transfer/transient.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import type { ClusterFlags } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
 import { describeProgress, Progress, printing, printProgress } from '../../lib/output.ts'
-import { type LiveCounts, type Pass, restoreLive } from './live.ts'
+import { type LiveCounts, type Pass, restoreLive, type Skip } from './live.ts'
 
 /** Without a terminal, progress is printed as a line at this interval. */
 const PROGRESS_LINE_MS = 10_000
 /** Further unsupported keys are only counted. */
 const UNSUPPORTED_NAMED_MAX = 10
+
+const SKIP_REASONS: Readonly<Record<Skip, string>> = {
+  unsupported: 'it is not text without spaces',
+  oversized: 'its value is too large',
+  locked: 'it is a held lock',
+}
 
 export interface LiveFlags extends ClusterFlags {
   readonly key?: readonly string[]
@@ -27,10 +36,21 @@ export function runLiveRestore(named: string, flags: LiveFlags): Promise<void> {
     await withBackupFile(named, async (path) => {
       const fileBytes = (await stat(path).catch(() => null))?.size ?? 0
       const progress = new PassProgress(fileBytes)
-      let namedCount = 0
+      const itemSizeMax = await itemSizeMaxOf(client).catch((error) => {
+        if (isDryRun) throw error
+        return Number.POSITIVE_INFINITY // the servers reject an oversized item themselves
+      })
+      let unsupportedCount = 0
       await printing(async (out) => {
         const counts = await restoreLive({
-          ...{ io, client, path, keys, prefixes, overwrites, isDryRun },
+          io,
+          client: client as Client & Inspector,
+          itemSizeMax,
+          path,
+          keys,
+          prefixes,
+          overwrites,
+          isDryRun,
           onRead(pass, byteCount) {
             progress.add(pass, byteCount)
             if (out.isEmpty) return
@@ -38,19 +58,38 @@ export function runLiveRestore(named: string, flags: LiveFlags): Promise<void> {
             return out.flush()
           },
           onKey(what, key) {
-            if (what !== 'unsupported') return out.line(`would ${what} ${key}`)
+            if (what === 'create' || what === 'overwrite') return out.line(`would ${what} ${key}`)
+            if (what === 'unsupported' && ++unsupportedCount > UNSUPPORTED_NAMED_MAX) return
             progress.clear()
-            if (++namedCount <= UNSUPPORTED_NAMED_MAX) printProgress(`skipping the key ${key}`)
+            printProgress(`skipping the key ${key}: ${SKIP_REASONS[what]}`)
           },
         }).finally(() => progress.clear())
         out.line(describe(counts, isDryRun))
-        if (counts.unsupported === 0) return
-        throw new Error(
-          `keys that are not text without spaces were skipped (${counts.unsupported}): only store restore --data restores them`,
-        )
+        assertComplete(counts)
       })
     })
   })
+}
+
+async function itemSizeMaxOf(client: Client): Promise<number> {
+  const settings = await client.stats('settings')
+  return Number(settings.get('item_size_max') ?? Number.POSITIVE_INFINITY)
+}
+
+/** @throws Error if the cluster could not store some items. */
+function assertComplete({ unsupported, oversized }: LiveCounts): void {
+  const problems: string[] = []
+  if (unsupported > 0) {
+    problems.push(
+      `keys that are not text without spaces were skipped (${unsupported}): only store restore --data restores them`,
+    )
+  }
+  if (oversized > 0) {
+    problems.push(
+      `values above the item size limit were skipped (${oversized}): raise it with store config item-size, and restore their keys`,
+    )
+  }
+  if (problems.length > 0) throw new Error(problems.join('; '))
 }
 
 /** The progress of the current pass: a bar on a terminal, and otherwise occasional lines. */
@@ -90,10 +129,14 @@ class PassProgress {
   }
 }
 
-function describe({ restored, existing, expired }: LiveCounts, isDryRun: boolean): string {
+function describe(counts: LiveCounts, isDryRun: boolean): string {
+  const { restored, existing, expired, transient, locked, oversized } = counts
   return [
     `${isDryRun ? 'would restore' : 'restored'} ${restored} item${restored === 1 ? '' : 's'}`,
     ...(expired > 0 ? [`${expired} expired`] : []),
     ...(existing > 0 ? [`${existing} existing left alone (--overwrite replaces them)`] : []),
+    ...(locked > 0 ? [`${locked} held lock${locked === 1 ? '' : 's'} left alone`] : []),
+    ...(transient > 0 ? [`${describeTransient(transient)} skipped`] : []),
+    ...(oversized > 0 ? [`${oversized} too large`] : []),
   ].join(', ')
 }

@@ -4,7 +4,8 @@
  * The file is read twice: its checksum is at the end, and nothing may be stored before that is
  * verified. An existing key is left alone by `add`, so a concurrent write always wins.
  */
-import type { Client, WriteOptions } from '../../../src/client/api.ts'
+import type { WriteOptions } from '../../../src/client/api.ts'
+import { StoreError } from '../../../src/client/errors.ts'
 import { keyText } from '../../../src/client/requests.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
@@ -14,7 +15,9 @@ import {
   wallTimeOf,
 } from '../../../src/server/keystore/keystore-file.ts'
 import type { TransferItem } from '../../client/transfer/item-line.ts'
+import { occupantOf, overwrite, type TransferClient } from '../../client/transfer/overwrite.ts'
 import { Sender } from '../../client/transfer/sender.ts'
+import { isTransient } from '../../client/transfer/transient.ts'
 import { printableKey } from '../../lib/inspect.ts'
 
 /** The latest time that a Date can have. */
@@ -22,9 +25,14 @@ const TIME_MS_MAX = 8.64e15
 
 export type Pass = 'verifying' | 'restoring'
 
+/** Why an item that the user may expect was not restored. */
+export type Skip = 'unsupported' | 'oversized' | 'locked'
+
 export interface LiveRestore {
   readonly io: Io
-  readonly client: Pick<Client, 'add' | 'set' | 'get'>
+  readonly client: TransferClient
+  /** The cluster's limit on the size of a value. */
+  readonly itemSizeMax: number
   readonly path: string
   /** The items to restore: these keys, and those with these prefixes. Without either, all. */
   readonly keys: readonly string[]
@@ -33,8 +41,8 @@ export interface LiveRestore {
   readonly isDryRun: boolean
   /** Called after each read. The next read waits for it. */
   readonly onRead: (pass: Pass, byteCount: number) => Promise<void> | void
-  /** Called with a printable key: in a dry run for each change, and for each unsupported key. */
-  readonly onKey: (what: 'create' | 'overwrite' | 'unsupported', key: string) => void
+  /** Called with a printable key: in a dry run for each change, and for each skipped item. */
+  readonly onKey: (what: 'create' | 'overwrite' | Skip, key: string) => void
 }
 
 /** Numbers of selected items. In a dry run, what they would be. */
@@ -45,6 +53,12 @@ export interface LiveCounts {
   expired: number
   /** Skipped because the client library cannot send the key. */
   unsupported: number
+  /** Skipped because the value exceeds the cluster's limit. */
+  oversized: number
+  /** Not overwritten because the key is a held lock. */
+  locked: number
+  /** Locks, placeholders and invalidated items in the backup. */
+  transient: number
 }
 
 /** @throws Error if the file is corrupt or lacks a selected key; nothing is changed then. */
@@ -53,26 +67,40 @@ export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
   const selection = new Selection(task)
   await read(task, 'verifying', (key) => selection.has(key))
   selection.assertAllFound(path)
-  const counts: LiveCounts = { restored: 0, existing: 0, expired: 0, unsupported: 0 }
+  const counts: LiveCounts = {
+    restored: 0,
+    existing: 0,
+    expired: 0,
+    unsupported: 0,
+    oversized: 0,
+    locked: 0,
+    transient: 0,
+  }
   const sender = new Sender({ io, path })
   const batch: TransferItem[] = []
-  const onItem: OnItem = (bytes, { value, flags, expiresAtMs: logMs }, header) => {
+  const skip = (why: Skip, bytes: string): void => {
+    counts[why]++
+    onKey(why, printableKey(bytes))
+  }
+  const onItem: OnItem = (bytes, item, header) => {
     if (!selection.has(bytes)) return
+    const { value, flags, expiresAtMs: logMs } = item
     const key = textOf(bytes)
     const expiresAtMs = logMs === 0 ? 0 : Math.min(wallTimeOf(header, logMs), TIME_MS_MAX)
     if (logMs !== 0 && expiresAtMs <= io.clock.wallMs()) counts.expired++
-    else if (key !== null) batch.push({ key, value, flags, expiresAtMs })
-    else {
-      counts.unsupported++
-      onKey('unsupported', printableKey(bytes))
-    }
+    else if (isTransient(item)) counts.transient++
+    else if (key === null) skip('unsupported', bytes)
+    else if (value.length > task.itemSizeMax) skip('oversized', bytes)
+    else batch.push({ key, value, flags, expiresAtMs })
   }
   const sendBatch = async (): Promise<void> => {
     for (const item of batch.splice(0)) {
       while (!sender.hasRoomFor(item) && !sender.isEnding) await sender.change()
       if (sender.isEnding) throw new Error('the restore has failed') // `run` returns the cause
       void sender.send(item, `key ${item.key}`, async (options) => {
-        counts[(await restoreItem(task, item, options)) ? 'restored' : 'existing']++
+        const outcome = await restoreItem(task, item, options).catch(asOversized)
+        if (outcome === 'restored' || outcome === 'existing') counts[outcome]++
+        else skip(outcome, bytesOf(item.key))
       })
     }
   }
@@ -97,21 +125,28 @@ async function read(
   if (!(await readKeystore(disk, path, onItem))) throw new Error(`${path}: there is no such file`)
 }
 
-/** @returns whether the item was stored, or would be. */
+/** @returns what happened to the item, or what would. */
 async function restoreItem(
   { client, overwrites, isDryRun, onKey }: LiveRestore,
-  { key, value }: TransferItem,
+  item: TransferItem,
   options: WriteOptions,
-): Promise<boolean> {
+): Promise<'restored' | 'existing' | 'locked'> {
+  const { key, value } = item
   if (isDryRun) {
-    const exists = (await client.get(key)) !== null
-    if (exists && !overwrites) return false
-    onKey(exists ? 'overwrite' : 'create', printableKey(bytesOf(key)))
-    return true
+    const occupant = await occupantOf(client, key, {})
+    if (occupant && !overwrites) return 'existing'
+    if (occupant?.isLock) return 'locked'
+    onKey(occupant ? 'overwrite' : 'create', printableKey(bytesOf(key)))
+    return 'restored'
   }
-  if (!overwrites) return client.add(key, value, options)
-  await client.set(key, value, options)
-  return true
+  if (overwrites) return (await overwrite(client, item, options)) ? 'restored' : 'locked'
+  return (await client.add(key, value, options)) ? 'restored' : 'existing'
+}
+
+/** The limit may have been lowered since the restore began. */
+function asOversized(error: unknown): 'oversized' {
+  if (error instanceof StoreError && error.code === 'tooLarge') return 'oversized'
+  throw error
 }
 
 /** Matches keys as they are in a file: latin1 text with one character for each byte. */

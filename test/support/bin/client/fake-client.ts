@@ -8,6 +8,7 @@ import type {
   Value,
   WriteOptions,
 } from '../../../../src/client/api.ts'
+import { INSPECT, type Inspector, type ItemState } from '../../../../src/client/inspect.ts'
 
 interface StoredItem extends Item {
   readonly expiresInS: number
@@ -18,13 +19,22 @@ function unsupported(): never {
   throw new Error('the fake client does not have this call')
 }
 
-export class FakeClient implements Client {
+export class FakeClient implements Client, Inspector {
   readonly items = new Map<string, StoredItem>()
   /** The options of each read. */
   readonly reads: ReadOptions[] = []
   /** Called before each write. Throw from it to fail the write. */
   onWrite: (key: string, options: CallOptions) => Promise<void> | void = () => {}
+  /** The keys whose items are locks; null plays a server that does not report locks. */
+  locks: Set<string> | null = new Set()
   #unique = 0n
+
+  async [INSPECT](key: string): Promise<ItemState | null> {
+    const item = this.items.get(key)
+    if (!item) return null
+    const hasExpiry = item.expiresInS !== 0 || item.expiresAt !== undefined
+    return { casUnique: item.casUnique, hasExpiry, isLock: this.locks?.has(key) ?? null }
+  }
 
   get(key: string, options?: ReadOptions): Promise<Buffer | null>
   get(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Buffer>>

@@ -1,5 +1,5 @@
 /** What an import stores, where it stops, and where it resumes. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -446,6 +446,21 @@ describe('a checkpoint is refused', () => {
     writeFileSync(`${path}.progress`, '{"lines":')
     await expect(importIt()).rejects.toThrow('is corrupt: remove it')
   })
+})
+
+test('a held lock is left alone, with a warning', async () => {
+  writeItems(...numbered(2))
+  for (const key of ['k1', 'k2']) await client.set(key, 'before')
+  client.locks = new Set(['k1'])
+  expect(await importIt()).toMatchObject({ lines: 2, isWhole: true })
+  expect([storedValue('k1'), storedValue('k2')]).toEqual(['before', 'v2'])
+  expect(notes).toContain(`${path}: line 1: skipped, because k1 is a held lock`)
+})
+
+test('a checkpoint does not replace a device', async () => {
+  writeItems(...numbered(2))
+  symlinkSync('/dev/null', `${path}.progress`)
+  await expect(importIt()).rejects.toThrow(`${path}.progress is not a regular file`)
 })
 
 test('a missing file', async () => {

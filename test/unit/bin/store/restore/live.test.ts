@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest'
 import { type LiveRestore, restoreLive } from '../../../../../bin/store/restore/live.ts'
 import { StoreError } from '../../../../../src/client/errors.ts'
+import { INSPECT } from '../../../../../src/client/inspect.ts'
+import { PINNED, STALE, WON } from '../../../../../src/server/keystore/arena.ts'
 import { backupFile } from '../../../../support/bin/backup-file.ts'
 import { FakeClient } from '../../../../support/bin/client/fake-client.ts'
 import { FakeCluster } from '../../../../support/client/fake-cluster.ts'
@@ -31,6 +33,7 @@ async function play(file = FILE) {
     const restoring = restoreLive({
       ...{ io: { ...fake.io, disk }, client, path: 'in/b', keys: [], prefixes: [] },
       ...{ overwrites: false, isDryRun: false, onRead: () => {} },
+      itemSizeMax: 200_000,
       onKey: (what, key) => told.push(`${what} ${key}`),
       ...more,
     })
@@ -44,7 +47,15 @@ async function play(file = FILE) {
 
 test('missing keys get their flags and expiry, and existing keys are left alone', async () => {
   const { client, restore, values } = await play()
-  expect(await restore()).toEqual({ restored: 2, existing: 1, expired: 1, unsupported: 0 })
+  expect(await restore()).toEqual({
+    restored: 2,
+    existing: 1,
+    expired: 1,
+    unsupported: 0,
+    oversized: 0,
+    locked: 0,
+    transient: 0,
+  })
   expect(values()).toEqual({ 'user:1': 'old', 'user:2': 'new', café: 'old' })
   expect(client.items.get('user:1')).toMatchObject({
     flags: 7,
@@ -86,6 +97,72 @@ test('keys that the library cannot send are reported, and the rest is restored',
   const { restore, told } = await play(backupFile(['a b', '\xff', 'c'].map((key) => [key, 'v'])))
   expect(await restore()).toMatchObject({ restored: 1, unsupported: 2 })
   expect(told).toEqual(['unsupported a b', 'unsupported \\xff'])
+})
+
+test('locks, invalidated items and placeholders do not become values', async () => {
+  const { restore, values } = await play(
+    backupFile([
+      ['lock', 'holder', 0, 0, PINNED],
+      ['stale', 'old', 0, 0, STALE],
+      ['stale-won', 'old', 0, 0, STALE | WON],
+      ['placeholder', '', 0, 0, WON],
+      ['refreshing', 'valid', 0, 0, WON],
+      ['empty', ''],
+    ]),
+  )
+  for (const isDryRun of [true, false]) {
+    expect(await restore({ isDryRun, overwrites: true })).toMatchObject({
+      restored: 2,
+      transient: 4,
+    })
+  }
+  expect(values()).toEqual({ 'user:2': 'new', refreshing: 'valid', empty: '' })
+})
+
+test.each(['current', 'older'])('a held lock is not overwritten on a %s server', async (age) => {
+  const { client, restore, values, told } = await play()
+  const holder = 'ab'.repeat(12)
+  await client.set('user:1', holder, { expiresInS: 10 })
+  await client.set('user:2', holder)
+  client.locks = age === 'older' ? null : new Set(['user:1'])
+  for (const isDryRun of [true, false]) {
+    expect(await restore({ isDryRun, overwrites: true })).toMatchObject({ restored: 2, locked: 1 })
+  }
+  expect(values()).toEqual({ 'user:1': holder, 'user:2': 'old', café: 'old' })
+  expect(told.filter((line) => line.endsWith('user:1'))).toEqual(['locked user:1', 'locked user:1'])
+})
+
+test.each([
+  ['a lock that is acquired after the check survives', true, 'other'],
+  ['a value that changes after every check is still overwritten', false, 'old'],
+])('%s', async (_, isLock, expected) => {
+  const { client, restore, values } = await play()
+  const inspect = client[INSPECT].bind(client)
+  client[INSPECT] = async (key) => {
+    const state = await inspect(key)
+    await client.set(key, 'other')
+    if (isLock) client.locks?.add(key)
+    return state
+  }
+  await restore({ keys: ['user:2'], overwrites: true })
+  expect(values()).toEqual({ 'user:2': expected })
+})
+
+test('an oversized item is reported, also in a dry run, and the rest is restored', async () => {
+  const { client, restore, values, told } = await play(
+    backupFile([
+      ['large', '12345'],
+      ['fits', '1234'],
+    ]),
+  )
+  const counts = { restored: 1, oversized: 1 }
+  expect(await restore({ itemSizeMax: 4, isDryRun: true })).toMatchObject(counts)
+  client.onWrite = (key) => {
+    if (key === 'large') throw new StoreError('tooLarge', 'the limit was lowered')
+  }
+  expect(await restore()).toMatchObject(counts)
+  expect(told).toEqual(['oversized large', 'create fits', 'oversized large'])
+  expect(values()).toEqual({ 'user:2': 'new', fits: '1234' })
 })
 
 test('a failover is waited out, and a full cluster ends the restore', async () => {

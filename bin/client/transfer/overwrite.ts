@@ -1,0 +1,64 @@
+/**
+ * Overwrites a key unless it is a held lock, for `client import` and `store restore --live`.
+ *
+ * No command does that in one step. `add` and `cas` make the write depend on the item that was
+ * inspected, so a lock that is acquired meanwhile survives too.
+ */
+import type { CallOptions, Client, WriteOptions } from '../../../src/client/api.ts'
+import { StoreError } from '../../../src/client/errors.ts'
+import { INSPECT, type Inspector } from '../../../src/client/inspect.ts'
+import type { TransferItem } from './item-line.ts'
+
+export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace'> & Inspector
+
+/** After this many lost races, the key is taken for a busy value such as a counter, and replaced. */
+const CONFLICTS_MAX = 10
+const ATTEMPTS_MAX = 100
+/** The value of a lock of the library or of `client lock`. */
+const HOLDER = /^[0-9a-f]{24}$/
+
+export interface Occupant {
+  readonly casUnique: bigint
+  readonly isLock: boolean
+}
+
+/** @returns null if the key has no item. */
+export async function occupantOf(
+  client: TransferClient,
+  key: string,
+  options: CallOptions,
+): Promise<Occupant | null> {
+  const state = await client[INSPECT](key, options)
+  if (!state) return null
+  const { casUnique, hasExpiry, isLock } = state
+  if (isLock !== null) return { casUnique, isLock }
+  // An older server does not report locks, so they are recognized by their form.
+  const value = hasExpiry ? await client.get(key, options) : null
+  return { casUnique, isLock: value !== null && HOLDER.test(value.toString('latin1')) }
+}
+
+/** @returns false if the key is a held lock, which is left alone. */
+export async function overwrite(
+  client: TransferClient,
+  { key, value }: TransferItem,
+  options: WriteOptions,
+): Promise<boolean> {
+  const { flags: _flags, expiresAt: _expiresAt, ...callOptions } = options
+  for (let conflicts = 0; ; conflicts++) {
+    if (await client.add(key, value, options)) return true
+    const occupant = await occupantOf(client, key, callOptions)
+    if (occupant?.isLock) return false
+    if (conflicts === ATTEMPTS_MAX) {
+      throw new StoreError(
+        'conflict',
+        'other clients keep creating and deleting the key: try again',
+      )
+    }
+    if (!occupant) continue
+    const isStored =
+      conflicts < CONFLICTS_MAX
+        ? (await client.cas(key, value, occupant.casUnique, options)) === 'stored'
+        : await client.replace(key, value, options)
+    if (isStored) return true
+  }
+}
