@@ -25,7 +25,7 @@ import type { ClientStore } from '../service/client-store.ts'
 import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
-import { actionOf, flushAction } from './actions.ts'
+import { actionOf, auditedAction, flushAction } from './actions.ts'
 import { answerAbout, answerDiscovery } from './answers.ts'
 import { Backlog } from './backlog.ts'
 import { ConnectionWatches } from './connection-watches.ts'
@@ -336,12 +336,6 @@ export class Connection implements StreamHandler, Context {
     return { user: this.#access?.name ?? null, from: this.#stream.remote }
   }
 
-  /** @returns a function that records the outcome of an action of the current user. */
-  #auditing(action: string): (outcome: string) => void {
-    const actor = this.#actor
-    return (outcome) => this.store.audit.record(actor, action, outcome)
-  }
-
   deny(action: string, why: string): void {
     this.store.stats.deniedCount++
     this.store.audit.denied(this.#actor, action, why)
@@ -439,8 +433,11 @@ export class Connection implements StreamHandler, Context {
       case 'answer':
         if (request.line === TOO_LARGE_LINE) this.store.stats.add('store_too_large')
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
-      case 'stats':
+      case 'stats': {
+        const action = auditedAction(request)
+        if (action !== null) this.store.audit.record(this.#actor, action, 'OK')
         return answerStats(this.#readQueue(), request)
+      }
       case 'shutdown':
         return this.#shutDown(request.isValid, request.noreply)
       case 'quit':
@@ -454,7 +451,7 @@ export class Connection implements StreamHandler, Context {
 
   #sendBackup(request: Request): void {
     this.#backup = new BackupReply(this.#stream, this.#timers)
-    const audit = this.#auditing(actionOf(request))
+    const audit = this.store.audit.begin(this.#actor, actionOf(request))
     void this.#backup
       .send(() => this.store.openBackup())
       .then((outcome) => {
@@ -598,7 +595,8 @@ export class Connection implements StreamHandler, Context {
     const kind = stats.kindOf(asked)
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
-    if (kind.verb === 'flush_all') slot.audit = this.#auditing(flushAction(asked))
+    if (kind.verb === 'flush_all')
+      slot.audit = this.store.audit.begin(this.#actor, flushAction(asked))
     slot.hasPinnedReads = this.#isAnyReadWaiting()
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true

@@ -145,7 +145,9 @@ test('an export is logged as one', async () => {
   client.say('backup export\r\n')
   await expect
     .poll(() => client.store.audited)
-    .toEqual(['audit: user anna at client:1: export: failed: none'])
+    .toEqual(
+      ['started', 'failed: none'].map((end) => `audit: user anna at client:1: export: ${end}`),
+    )
 })
 
 test("a client's text is escaped and shortened", () => {
@@ -159,17 +161,22 @@ test('flushes, backups and changes are logged with their outcome; other requests
   client.say('set k 0 0 1\r\nv\r\nget k\r\nstatus\r\neviction version 1\r\n')
   client.say('flush_all noreply\r\n')
   client.receive('flush_all 60\r\n')
+  expect(client.store.audited.at(-1)).toContain('flush_all 60: started')
   client.store.finishWrite({ kind: 'unknown', why: 'no reply' })
-  client.say('cache_memlimit 64 noreply\r\n')
+  client.say('cache_memlimit 64 noreply\r\nstats reset\r\n')
   client.say('remove-server a\r\nhand-over b\r\nread-mode lease\r\nshard-count 2\r\nbackup\r\n')
-  await expect.poll(() => client.store.audited.length).toBe(8)
+  await expect.poll(() => client.store.audited.length).toBe(12)
   expect(client.store.audited.map((line) => line.split('user anna at client:1: ')[1])).toEqual([
+    'flush_all: started',
     'flush_all: OK',
+    'flush_all 60: started',
     'flush_all 60: SERVER_ERROR outcome unknown: no reply',
     'cache_memlimit 64: OK',
+    'stats reset: OK',
     ...['remove-server a', 'hand-over b', 'read-mode lease', 'shard-count 2'].map((action) =>
       expect.stringMatching(`^${action}: \\w`),
     ),
+    'backup: started',
     'backup: failed: none',
   ])
 })
