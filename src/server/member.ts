@@ -342,6 +342,7 @@ export class Member {
         clusterId: cluster,
         self: this.#self,
         requestTimeoutMs,
+        metrics: this.#options.gateway.metrics,
         ...(timing ? { timing } : {}),
         ...(membership ? { membership } : {}),
         ...(segmentBytes ? { segmentBytes } : {}),
@@ -441,6 +442,7 @@ export class Member {
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES, protocol = PROTOCOL } = this.#options
     return new ShardRouter({
       ...{ io, replica, group, place, views, requestTimeoutMs, protocol, self: this.#self },
+      logger: this.#options.logger,
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       zones: () => this.#link.zones,
       heldBytesMax: clientMemoryBytes * HELD_PART,

@@ -228,6 +228,18 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - place)', '0']],
   },
   {
+    name: 'move-retired-claims',
+    what: 'a shard is retired while it recovers, and then claims hashes from old reports',
+    edits: [
+      ['server/shards/migration/planner.js', '!isPaused(situation) && isOver(', 'isOver('],
+      [
+        'server/shards/migration/recovery.js',
+        'pausesOf(other.state, other.group).includes(group)',
+        'their.heard?.groups.includes(group)',
+      ],
+    ],
+  },
+  {
     name: 'move-still-written',
     what: 'a shard accepts writes for keys that have migrated away',
     edits: [['server/replica/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],

@@ -96,6 +96,21 @@ test('a server with a new disk is not mistaken for the member that had its addre
   )
 })
 
+test('a server reports the requests that it refused while it was loading its data', async () => {
+  const { cluster, followers } = await started()
+  const [server] = followers
+  const untilMs = cluster.world.nowMs + 4_000
+  server.host.isLoadDelayed = () => cluster.world.nowMs < untilMs
+  server.kill(50)
+  await cluster.pass(1_000)
+  const talk = cluster.connect(server)
+  talk.send(SET)
+  await cluster.pass(4_500)
+  expect(talk.replies).toContain('this server is starting')
+  const codes = server.server && diagnoseSelf(server.server.gateway).map(({ code }) => code)
+  expect(codes).toEqual(['requestsFailed'])
+})
+
 test('the checks fail if the diagnosis is wrong', async () => {
   const all = await started()
   const { cluster, operator } = all

@@ -72,6 +72,7 @@ export class FailureWatch {
   #dueMs = 0
   #failingS = 0
   #last = { refusedCount: 0, storedCount: 0 }
+  #running: readonly ServerProcess['server'][] = []
 
   /** To be called after each event. */
   check(nowMs: number, stats: ClientStats, servers: readonly ServerProcess[]): void {
@@ -82,8 +83,12 @@ export class FailureWatch {
       refusedCount > this.#last.refusedCount && storedCount === this.#last.storedCount
     this.#last = { refusedCount, storedCount }
     this.#failingS = isFailing ? this.#failingS + 1 : 0
+    const before = this.#running
+    this.#running = servers.map(({ server }) => server)
     if (this.#failingS < FAILING_S) return
-    // A server that is down cannot be asked, which `store status` reports by itself.
+    // A server that is down cannot be asked, which `store status` reports by itself. If it was down
+    // during this second, its record of the refusals has ended with the process.
+    if (this.#running.some((server) => !before.includes(server))) return
     if (servers.some(({ server }) => !server || diagnoseSelf(server.gateway).length > 0)) return
     fail('requests that keep failing have a diagnosis', `refused for ${this.#failingS} s`)
   }

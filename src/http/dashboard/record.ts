@@ -42,7 +42,7 @@ export function keepRecord(
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {
       ...seconds.last(isAll ? SECONDS_MAX : INCREMENT_S, nowMs),
-      refusals: server.replica?.metrics.recentRefusals(nowMs) ?? [],
+      refusals: server.gateway.metrics.recentRefusals(nowMs),
       reigns: server.replica?.info.leaderHistory.asOf(nowMs) ?? [],
       events: recentEvents(events, isAll, clock.wallMs()),
       ...(withAudit && { audit: recentEvents(events, isAll, clock.wallMs(), 'audit') }),
@@ -75,15 +75,15 @@ function countOf(times: Durations | undefined): number {
 
 function cacheTotalsOf({ gateway, replica }: Server): Omit<CacheCounts, 'spanMs'> {
   const { get_hits: hits, get_misses: misses } = gateway.stats.counts
-  const { readTimes, writeTimes } = replica?.metrics ?? {}
+  const { readTimes, writeTimes } = gateway.metrics
   return {
     hits,
     misses,
     evictions: replica?.machine.items.removals.evicted ?? 0,
     reads: countOf(readTimes),
-    readUs: 1e6 * (readTimes?.sumS ?? 0),
+    readUs: 1e6 * readTimes.sumS,
     writes: countOf(writeTimes),
-    writeUs: 1e6 * (writeTimes?.sumS ?? 0),
+    writeUs: 1e6 * writeTimes.sumS,
   }
 }
 
@@ -94,7 +94,7 @@ function countersOf({ gateway, replica }: Server): Counters {
   return {
     reads: sum(READS),
     writes: sum(WRITES),
-    refused: { ...replica?.metrics.refused },
+    refused: { ...gateway.metrics.refused },
     syncs: countOf(replica?.info.logSyncTimes),
     syncS: replica?.info.logSyncTimes.sumS ?? 0,
   }

@@ -265,7 +265,7 @@ export interface ShardView {
 export interface MemoryUse {
   /** The size of the items that cannot be evicted. */
   readonly keptBytes: number
-  /** Absent if there is no limit. */
+  /** The most that the memory limit and the disk allow; absent if there is no limit. */
   readonly limitBytes?: number | undefined
 }
 

@@ -19,6 +19,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { RaftTiming } from '../raft/raft.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import type { Config, HardState, ServerId } from '../raft/types.ts'
+import type { RequestMetrics } from '../requests/metrics.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 
 export interface ReplicaOptions {
@@ -30,6 +31,7 @@ export interface ReplicaOptions {
   readonly clusterId: string
   readonly self: ServerAddress
   readonly requestTimeoutMs: number
+  readonly metrics?: RequestMetrics
   readonly timing?: RaftTiming
   readonly membership?: MembershipRules
   /** Maximum size of a log segment, and the minimum log growth between snapshots. */

@@ -60,7 +60,7 @@ export class Replica {
   readonly proposer: Proposer
   readonly clocks: GroupClocks
   readonly batching: Batching
-  readonly metrics = new RequestMetrics()
+  readonly metrics: RequestMetrics
   /** Its requests are sent together with those for this group. */
   router: CrossShardRouter | null = null
 
@@ -102,6 +102,7 @@ export class Replica {
     this.#io = io
     this.#parts = parts
     this.raft = raft
+    this.metrics = options.metrics ?? new RequestMetrics()
     this.members = parts.members
     this.keystore = parts.keystore
     this.clocks = parts.clocks

@@ -29,6 +29,7 @@ import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
+import { RequestMetrics } from '../requests/metrics.ts'
 import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
@@ -85,6 +86,8 @@ const LOADING = 'this server is loading a snapshot: try again, or ask another se
 
 export class ClientGateway implements ClientStore {
   readonly stats = new Stats()
+  /** Shared with the replica, because requests also fail while there is none. */
+  readonly metrics = new RequestMetrics()
   readonly watches: Watches
   readonly audit: Audit
   replica: Replica | null = null
@@ -247,7 +250,8 @@ export class ClientGateway implements ClientStore {
   }
 
   countTimeout(): void {
-    this.replica?.metrics.refuse('no_leader')
+    this.metrics.at(this.#options.io.clock.monotonicMs())
+    this.metrics.refuse('no_leader')
   }
 
   get whyNoLocalReads(): string | null {
@@ -403,7 +407,7 @@ export class ClientGateway implements ClientStore {
     const views = shards?.gossip.views ?? []
     const memoryOf = (shard: number) => shards?.gossip.memoryOf(shard) ?? { isRecent: true }
     const situation = { replica, group, liveCount, ...balancers, shards: views, memoryOf }
-    return reshard(situation, wanted, submitted)
+    return reshard({ ...situation, cancellation: shards?.cancellation }, wanted, submitted)
   }
 
   /** The number of running servers in all shards. */
@@ -498,7 +502,7 @@ export class ClientGateway implements ClientStore {
   status(): ClusterStatus {
     const { io, serverId, heardBalancers } = this.#options
     const status = this.#status()
-    const refusals = this.replica?.metrics.recentRefusals(io.clock.monotonicMs()) ?? []
+    const refusals = this.metrics.recentRefusals(io.clock.monotonicMs())
     const evicts = isEvicting(this.replica?.machine.config.eviction)
     const own = ownConditions(refusals, heardBalancers(), evicts)
     const conditions = [...(status.conditions ?? []), ...own]
@@ -579,6 +583,7 @@ export class ClientGateway implements ClientStore {
       }
       isDone = true
       this.#waiting.delete(tryNow)
+      this.countTimeout()
       refuse(this.replica && !admission.isServing ? admission.whyNotServing : whyNoReplica())
     }
     let timer = io.timers.after(requestTimeoutMs, giveUp)

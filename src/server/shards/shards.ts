@@ -3,6 +3,7 @@
  * migration, and dispatches messages from the servers of other shards.
  */
 import type { Address, Timer } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
 import { bootstrapState, type Plan, type ShardState } from '../../protocol/cluster/shard-map.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
@@ -12,9 +13,9 @@ import type { ServerId } from '../raft/types.ts'
 import type { CrossShardRouter } from '../replica/replica.ts'
 import type { Waiter } from '../requests/writes.ts'
 import { Migrator } from './migration/migrator.ts'
-import { hasEnded, newestPlan } from './migration/planner.ts'
+import { hasEnded, isReplaced, newestPlan } from './migration/planner.ts'
 import { Rebalancer, type RebalancerOptions } from './migration/rebalance.ts'
-import type { ReshardResult } from './migration/reshard.ts'
+import type { Cancellation, ReshardResult } from './migration/reshard.ts'
 import { Retirement } from './migration/retire.ts'
 import { Destinations, type RoutingOptions } from './routing/destinations.ts'
 import { Lists } from './routing/lists.ts'
@@ -25,6 +26,7 @@ import { Gossip } from './topology/gossip.ts'
 import { ShardTable } from './topology/shard-table.ts'
 
 export interface ShardRouterOptions extends RoutingOptions {
+  readonly logger: Logger
   readonly group: string
   /** This server's peer protocol version. */
   readonly protocol: number
@@ -90,7 +92,14 @@ export class ShardRouter implements CrossShardRouter {
     })
     const { group } = options
     this.#migrator = new Migrator({
-      ...{ io, self: self.id, replica, group, send, flush },
+      io,
+      logger: options.logger,
+      self: self.id,
+      replica,
+      group,
+      send,
+      flush,
+      memoryOf: (shard) => this.gossip.memoryOf(shard),
       isReadyForKeys: (to) => this.rebalancer.isReadyForKeys(to),
       others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
       surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
@@ -148,11 +157,12 @@ export class ShardRouter implements CrossShardRouter {
   }
 
   #maybeLeave(): void {
-    const { io, replica, hasBalancer, onEnded } = this.#options
+    const { io, replica, group, hasBalancer, onEnded } = this.#options
     const { term, log, leaderId } = replica.raft
     const { configIndex = 0, members = [] } = this.#table.reportedOwnView ?? {}
     const situation = {
       hasEnded: this.#hasEnded,
+      isReplaced: this.#plan !== null && isReplaced(group, this.#plan),
       hasPlace: this.place.index < this.place.count,
       isNamed: this.#isNamed,
       isEmpty: log.lastIndex === 0 && leaderId === null,
@@ -206,6 +216,10 @@ export class ShardRouter implements CrossShardRouter {
       this.#retry()
     }
     this.#poll()
+  }
+
+  get cancellation(): Cancellation | null {
+    return this.#migrator.cancellation
   }
 
   /** Whether all requests of this server's clients have been answered. */

@@ -15,8 +15,7 @@ export function reshardRandomly(
   servers: readonly ServerProcess[],
   least = 1,
 ): boolean {
-  const first = servers.find(({ shard, replica }) => shard === 0 && replica?.raft.role === 'leader')
-  const { gateway, replica } = first?.server ?? {}
+  const { gateway, replica } = firstLeader(servers)?.server ?? {}
   if (!gateway || !replica) return false
   const { plan } = replica.machine.config.shard?.moves ?? {}
   const before = plan?.firsts.length ?? replica.machine.config.shard?.count ?? 1
@@ -28,4 +27,13 @@ export function reshardRandomly(
   const derived = layoutOf(count, world.integer(1, BASE_MAX))
   const wanted = world.chance(0.1) ? null : world.pick([count, contiguous, derived, derived])
   return gateway.reshard(wanted).isRefused !== true
+}
+
+export function reshardTo(servers: readonly ServerProcess[], count: number): boolean {
+  const result = firstLeader(servers)?.server?.gateway.reshard(count)
+  return result !== undefined && result.isRefused !== true
+}
+
+function firstLeader(servers: readonly ServerProcess[]): ServerProcess | undefined {
+  return servers.find(({ shard, replica }) => shard === 0 && replica?.raft.role === 'leader')
 }

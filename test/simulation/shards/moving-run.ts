@@ -4,6 +4,9 @@
  * requests for the migrating keys. Whole shards are also lost, and recovered from an older disk or
  * from none. That loses writes, so the clients use their own model (known-keys.ts).
  *
+ * A third of these seeds lose several shards at once while the shard count changes, and pause a
+ * recovering shard until the others have moved on.
+ *
  * The machines' wall clocks, and so the shards' log times, are hours apart. In some runs they are
  * also years behind; in others, a machine's clock is corrected before a shard is recovered on it.
  */
@@ -20,7 +23,7 @@ import { CRASH_POLICIES, type MemoryDisk } from '../../support/io/memory-disk.ts
 import { fail } from '../checkers.ts'
 import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess, Violation } from '../cluster.ts'
 import { EVICTION_EVERY, Evicting } from '../evicting.ts'
-import { reshardRandomly } from '../faults/move-keys.ts'
+import { reshardRandomly, reshardTo } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
 import { SimNetwork } from '../network.ts'
 import { Ownership } from '../ownership.ts'
@@ -41,6 +44,7 @@ const BATCH_MS = 2_000
 /** Minimum duration of a restore. */
 const RESTORE_MS = 10
 const RECOVERIES_MAX = 3
+const RESIZING_SEEDS = { first: 8, step: 16 } as const
 const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
 
 export class MovingRun {
@@ -61,6 +65,7 @@ export class MovingRun {
   /** The correct time, by the load balancer's clock. */
   readonly #wallMs: () => number
   readonly #clocks: 'unset' | 'corrected' | 'apart'
+  readonly #losesWhileResizing: boolean
   #recoveryCount = 0
   #faultyUntilMs = 0
   #hasFaults = false
@@ -75,7 +80,8 @@ export class MovingRun {
     this.#world = world
     this.#network = network
     const balancer = new BalancerProcess(world, network, 'lb')
-    balancer.shards = world.pick([2, 3, 3])
+    this.#losesWhileResizing = seed % RESIZING_SEEDS.step === RESIZING_SEEDS.first
+    balancer.shards = this.#losesWhileResizing ? 3 : world.pick([2, 3, 3])
     const zoneCount = world.pick([2, 3, 9])
     const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % zoneCount}`
     const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]), zoneOf }
@@ -152,6 +158,7 @@ export class MovingRun {
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
       if (world.chance(0.12)) this.#reshard()
+      if (this.#losesWhileResizing && world.chance(0.04)) this.#loseWhileResizing()
       keys.askAny()
       if (this.#evicting && world.chance(0.08)) this.#overflow(this.#evicting)
       await this.#pass()
@@ -262,6 +269,9 @@ export class MovingRun {
     soon(this.#ratios.fault, () => this.#disturb(origin))
     soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#ratios.loss, () => this.#lose(origin))
+    if (this.#losesWhileResizing && moves?.isUnsure && moves.heard && world.chance(0.5)) {
+      world.after(world.between(2, 10), () => this.#stall(originOf(group)))
+    }
     soon(this.#ratios.flush, () => {
       this.#count('flush at a step')
       this.#keys.flush()
@@ -279,8 +289,35 @@ export class MovingRun {
 
   #reshard(): void {
     // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
-    const least = this.#ratios.loss > 0 ? 2 : 1
+    const least = this.#ratios.loss > 0 || this.#losesWhileResizing ? 2 : 1
     if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
+  }
+
+  /** Changes the shard count, and loses up to two shards just before or after that. */
+  #loseWhileResizing(): void {
+    const world = this.#world
+    const origins = [
+      ...new Set(this.#servers.flatMap(({ group }) => (group ? originOf(group) : []))),
+    ]
+    const later = (mostMs: number, run: () => void) =>
+      world.after(world.between(0, mostMs), () => this.#hasFaults && run())
+    later(world.pick([50, 2_000]), () => {
+      if (reshardTo(this.#servers, origins.length > 2 ? 2 : 3)) this.#count('moved keys')
+    })
+    for (const origin of world.shuffle(origins).slice(0, world.pick([1, 2, 2]))) {
+      later(world.pick([50, 500]), () => this.#lose(origin))
+    }
+  }
+
+  /** Pauses a shard that is recovering, so that it decides late and from old reports. */
+  #stall(origin: string): void {
+    const lastsMs = this.#world.between(100, 3_000)
+    this.#count('pause', lastsMs)
+    for (const { host } of this.#serversOf(origin)) {
+      const { epoch } = host
+      host.pause()
+      this.#world.after(lastsMs, () => host.epoch === epoch && host.resume())
+    }
   }
 
   #serversOf(origin: string): ServerProcess[] {

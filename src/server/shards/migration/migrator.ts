@@ -3,6 +3,7 @@
  * ownership changes and pulls items from source shards. A new leader can rebuild all of its state.
  */
 import type { Io, Timer } from '../../../io/io.ts'
+import type { Logger } from '../../../io/logger.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
 import {
@@ -22,7 +23,9 @@ import type { PeerMessage, Pull, PullResp } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
+import type { MemoryReport } from './memory-check.ts'
 import {
+  isUnused,
   type KnownShard,
   nextStep,
   type Offer,
@@ -31,6 +34,7 @@ import {
   withDeclined,
   withImported,
 } from './planner.ts'
+import type { Cancellation } from './reshard.ts'
 import { type BatchSize, Throttle } from './throttle.ts'
 
 /** Delay before a refused pull is retried. */
@@ -56,6 +60,7 @@ const SESSIONS_MS = 5_000
 
 export interface MigratorOptions {
   readonly io: Io
+  readonly logger: Logger
   readonly self: ServerId
   readonly replica: Replica
   readonly group: string
@@ -66,6 +71,7 @@ export interface MigratorOptions {
   readonly unlisted: () => ShardState | null
   /** Whether a group has enough voters to receive keys. */
   readonly isReadyForKeys: (group: string) => boolean
+  readonly memoryOf: (shard: number) => MemoryReport
   readonly membersOf: (group: string) => readonly ServerId[]
   readonly send: (message: PeerMessage) => number | null
   readonly flush: () => void
@@ -88,6 +94,8 @@ interface Import extends Offer {
 export class Migrator {
   readonly #options: MigratorOptions
   readonly throttle = new Throttle()
+  /** The last plan that this server logged to cancel an impossible growth. */
+  cancellation: Cancellation | null = null
   #pauseTimer: Timer | null = null
   /** The term of the last poll as leader. */
   #term = 0
@@ -127,12 +135,20 @@ export class Migrator {
     if (!isSettled || (log.config?.index ?? 0) > replica.machine.appliedIndex) return
     const others = this.#options.others()
     // A new group has nothing to flush. With one voter it rejects commands, but must log the plan.
-    const isNew = replica.machine.config.shard?.moves?.had.length === 0
+    const isNew = isUnused(replica.machine.config.shard)
     const flush = Math.max(...others.map((other) => other?.flush ?? 0))
     if (!this.#flushUpTo(flush) && !isNew) return
     const step = this.#nextStep(others)
     if (step?.kind === 'take') this.#import(step.offers)
+    else if (step?.kind === 'cancel') this.#cancel(step.state, step.why)
     else if (step) this.#change(step.state, step.gone)
+  }
+
+  #cancel(shard: ShardState, why: string): void {
+    const { replica, logger } = this.#options
+    if (!replica.admin.changeConfig({ ...replica.raft.config, shard })) return
+    this.cancellation = { number: shard.moves?.plan?.number ?? 0, why }
+    logger.warn({}, `resharding is cancelled: ${why}`)
   }
 
   /**
@@ -172,6 +188,7 @@ export class Migrator {
       batchSize: this.throttle.size,
       fits: (range, size) => this.#fits(range, size),
       hasRetries: replica.machine.sessions.clientCount > 0 && nowMs < this.#ownedMs + SESSIONS_MS,
+      memoryOf: this.#options.memoryOf,
       mayMigrateTo: (to) =>
         pauseMs <= 0 &&
         nowMs >= (this.#declined.get(originOf(to)) ?? 0) &&

@@ -21,7 +21,7 @@ import {
   without,
   withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
-import { isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
+import { baseOf, isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
 import {
   ENDED_MAX,
   groupsOf,
@@ -37,8 +37,9 @@ import {
   shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
+import { type MemoryReport, whyUnfit } from './memory-check.ts'
 import {
-  isAnyRecovering,
+  isPaused,
   recoveredOwnership,
   storedRanges,
   withoutSuperseded,
@@ -83,6 +84,7 @@ export interface MigrationSituation {
   readonly hasRetries?: boolean
   /** Whether a shard may be offered another batch now. */
   readonly mayMigrateTo: (group: string) => boolean
+  readonly memoryOf: (shard: number) => MemoryReport
 }
 
 /** Another shard's outgoing migration to this shard. */
@@ -94,6 +96,8 @@ export interface Offer {
 export type Step =
   /** Delete the items in `gone`, which other shards own, and then log `state`. */
   | { readonly kind: 'change'; readonly state: ShardState; readonly gone: readonly HashRange[] }
+  /** Log `state`, which cancels a plan that cannot succeed. */
+  | { readonly kind: 'cancel'; readonly state: ShardState; readonly why: string }
   /** Pull these batches concurrently, and then log the ownership of each. */
   | { readonly kind: 'take'; readonly offers: readonly Offer[] }
 
@@ -113,6 +117,10 @@ export function nextStep(input: MigrationSituation): Step | null {
     const count = recovered?.plan?.groups.length ?? own.count
     return recovered && change(recovered, { ...own, count }, foreignRanges(recovered))
   }
+  const why = own.index === 0 && plan ? whyImpossible(plan, situation) : null
+  if (plan && why !== null) {
+    return { kind: 'cancel', state: planned(own, null, group, plan.flush), why }
+  }
   const updated = own.index === 0 && plan && updatedPlan(plan, situation)
   if (updated && updated !== plan) return withPlan(moves, updated, own)
   const outgoing = moves.gift
@@ -127,7 +135,8 @@ export function nextStep(input: MigrationSituation): Step | null {
     const next = first ? null : startNextBatch({ ...situation, own: rest })
     return change(next ?? rest.moves, own, [outgoing.range])
   }
-  const refused = offers.find((offer) => isAnyRecovering(situation) || !hasRoom(moves, offer))
+  const refusesAll = first && (isPaused(situation) || whyTooSmall(own.index, situation) !== null)
+  const refused = refusesAll ? first : offers.find((offer) => !hasRoom(moves, offer))
   if (refused) {
     const state = withDeclined(own, refused.outgoing, refused.from)
     return { kind: 'change', state, gone: [refused.outgoing.range] }
@@ -173,6 +182,28 @@ function offersTo({ own, group, others }: MigrationSituation): Offer[] {
     // A range cannot migrate back until its outgoing migration has completed.
     return leaving && overlap(leaving.range, outgoing.range) ? [] : [{ outgoing, from }]
   })
+}
+
+/** Why a shard cannot hold its part of the plan; null if it may. */
+function whyTooSmall(shard: number, { own, others, memoryOf }: MigrationSituation): string | null {
+  const plan = own.moves?.plan
+  const states = others.map((other, at) => (at === own.index ? own : (other?.state ?? null)))
+  return plan && !plan.isHeld ? whyUnfit(shard, plan, states, memoryOf) : null
+}
+
+/** A new shard's capacity is unknown until it has servers, so it is checked during the plan. */
+function whyImpossible({ groups }: Plan, situation: MigrationSituation): string | null {
+  for (const [shard, known] of situation.others.entries()) {
+    const isNew = groups[shard] && isUnused(known?.state)
+    const why = isNew ? whyTooSmall(shard, situation) : null
+    if (why !== null) return why
+  }
+  return null
+}
+
+/** Whether a shard has never owned a key. */
+export function isUnused(state: ShardState | null | undefined): boolean {
+  return state?.moves?.had.length === 0
 }
 
 /** Whether a shard stays within `RANGES_MAX` with a batch, even if its own batch returns. */
@@ -224,12 +255,18 @@ export function hasEnded(
   states: readonly (ShardState | null)[],
 ): boolean {
   const origin = originOf(group)
-  if ((plan.groups[shardOfGroup(group)] ?? origin) !== origin) return true
   if (!plan.ended.includes(origin)) return false
+  if (isReplaced(group, plan)) return true
   const witnesses = states.filter((_, shard) => shard > 0 && plan.groups[shard])
   return (
     witnesses.length === 0 || witnesses.some((state) => state?.moves?.plan?.ended.includes(origin))
   )
+}
+
+/** Whether the plan names another group for this group's shard. The plan may be the older one. */
+export function isReplaced(group: string, plan: Plan): boolean {
+  const origin = originOf(group)
+  return (plan.groups[shardOfGroup(group)] ?? origin) !== origin
 }
 
 /** Whether the target has accepted or declined an outgoing migration; null if undecided. */
@@ -246,12 +283,11 @@ export function outcomeOf(
 
 /**
  * Shard 0's automatic updates to the plan: it records the IDs of bootstrapped groups, and retires
- * groups that own no keys and can receive none.
+ * groups that own no keys and can receive none. Those include the unused shards of a cancelled
+ * growth, whose servers are needed where the keys are.
  */
-function updatedPlan(
-  plan: Plan,
-  { own, others, surplus = [], settings }: MigrationSituation,
-): Plan {
+function updatedPlan(plan: Plan, situation: MigrationSituation): Plan {
+  const { own, others, surplus = [], settings } = situation
   const groups = plan.groups.map((group, shard) => {
     const known = others[shard]
     // Its state may have a newer plan, which shard 0 has lost in a recovery.
@@ -260,9 +296,10 @@ function updatedPlan(
   })
   const needless = surplus.filter((each) => isNeedless(each, plan))
   const ended = [...new Set([...plan.ended, ...needless.map(({ group }) => originOf(group))])]
-  const isLast = groups.length > plan.firsts.length
   const last = groups.at(-1) ?? null
-  if (isLast && (last === null || isOver(last, plan, own, others))) {
+  const isAbandoned = plan.isHeld && (last === null || isUnused(others[groups.length - 1]?.state))
+  const mayEnd = groups.length > plan.firsts.length || isAbandoned
+  if (mayEnd && (last === null || (!isPaused(situation) && isOver(last, plan, own, others)))) {
     groups.pop()
     if (last !== null) ended.push(last)
   }
@@ -274,13 +311,22 @@ function updatedPlan(
     settings.itemSizeMax === itemSizeMax &&
     settings.reads === reads
   if (isSame) return plan
-  return { ...plan, number: plan.number + 1, groups, ended: ended.slice(-ENDED_MAX), settings }
+  const layout = groups.length < plan.firsts.length ? layoutOf(groups.length, baseOf(plan)) : plan
+  return {
+    ...plan,
+    number: plan.number + 1,
+    firsts: layout.firsts,
+    base: layout.base,
+    groups,
+    ended: ended.slice(-ENDED_MAX),
+    settings,
+  }
 }
 
 /** Whether a group was bootstrapped for a plan that was replaced or lost before it named it. */
 function isNeedless({ state }: KnownShard, { number, groups }: Plan): boolean {
   if (!state?.moves || state.index < groups.length) return false
-  return state.moves.had.length === 0 && state.moves.plan?.number === number
+  return isUnused(state) && state.moves.plan?.number === number
 }
 
 /** Whether a group has finished its last batch, and all shards know that it must receive none. */
@@ -370,7 +416,7 @@ function startNextBatch(situation: MigrationSituation): MigrationState | null {
 function nextBatch(situation: MigrationSituation): Pick<OutgoingMigration, 'range' | 'to'> | null {
   const { own, others } = situation
   const { plan, ranges } = migrationStateOf(own)
-  if (!plan || plan.isHeld || isAnyRecovering(situation)) return null
+  if (!plan || plan.isHeld || isPaused(situation)) return null
   const candidates = movesOf(plan, own.index, ranges).flatMap(({ range, to }) => {
     const target = others[to]
     if (!target?.state || !isReady(target, to, plan, situation)) return []
@@ -401,7 +447,7 @@ function isReady(
   // An older leader would send the keys on to their contiguous ranges.
   if (protocol < SINCE.layouts && !isContiguous(plan)) return false
   if (leader === null || !situation.mayMigrateTo(group)) return false
-  return state.moves.had.length > 0 || isKnownToAll(shard, plan, situation)
+  return !isUnused(state) || isKnownToAll(shard, plan, situation)
 }
 
 /** A new shard gets keys only once all shards have logged its ID, so a recovery can find it. */

@@ -20,6 +20,7 @@ import { configProtocol, memberOf, quorumSize, voterIds } from '../../raft/confi
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Gossip } from '../topology/gossip.ts'
+import { isUnused } from './planner.ts'
 import { type ReshardResult, WHY_NO_BALANCER } from './reshard.ts'
 
 /** How long shards may be uneven: a server may be restarting, or about to join. */
@@ -119,6 +120,9 @@ export class Rebalancer {
       // A shard that is being retired needs only enough servers to migrate its keys.
       if (plan && !plan.isHeld && shard >= plan.firsts.length)
         return { servers, sizeMax: leader ? this.#sizeMin : 0 }
+      // A cancelled growth sends no keys to its new shards.
+      if (plan?.isHeld && (plan.groups[shard] === null || isUnused(state)))
+        return { servers, sizeMax: 0 }
       return { servers, sizeMax: this.#canAdmit(shard) ? state?.serversMin : 0 }
     })
   }

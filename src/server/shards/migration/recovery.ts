@@ -2,13 +2,18 @@
  * Decides which hash ranges a shard owns after `store recover`, whose data may predate any number
  * of migrations. Pure.
  *
- * 1. The shard is recovering (`isUnsure`): it owns no keys, and its outgoing range is not imported.
- * 2. Every other shard logs the recovery (`heard`). From that entry on, it ignores the group's
- *    earlier reports and imports nothing until the recovery ends. So any later report from that
- *    shard lists all of its ranges, however late the report arrives.
- * 3. The recovered shard claims every hash that no other shard owns, with the items that it has.
+ * There is one rule: a recovered shard claims hashes only while the whole cluster is paused for it.
  *
- * Shards that recover at the same time decide in order of their index.
+ * 1. The shard is recovering (`isUnsure`): it owns no keys, and its outgoing range is not imported.
+ * 2. Every other shard logs the recovery (`heard`), and is paused from that entry on: it ignores
+ *    the group's earlier reports, neither offers nor imports a batch, and retires no shard. Any
+ *    report of a paused shard therefore lists all of its ranges, however late the report arrives.
+ * 3. With such a report from every shard, the recovered shard claims the hashes that none of them
+ *    owns. Only that ends the pause.
+ *
+ * `pausesOf` defines the pause for both sides. No shard pauses for a group that its plan does not
+ * name, so the log of shard 0 has either the recovery or the retirement first, and a retired group
+ * never claims a hash. Shards that recover at the same time decide in order of their index.
  */
 import { epochOf, isSuccessor, originOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
@@ -24,6 +29,7 @@ import {
   migrationStateOf,
   type Plan,
   type ShardState,
+  shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
 import { GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
 import { CLOCKLESS_INDEX_MAX, clockIndex, INDEX_GAP } from '../../../protocol/index-gap.ts'
@@ -79,12 +85,17 @@ export function withRecoveryLogged({
   return { ...migrationStateOf(own), heard: { groups, place: highest } }
 }
 
-/** Whether another shard may still be recovering. */
-export function isAnyRecovering({ own, group, others }: Situation): boolean {
-  return (own.moves?.heard?.groups ?? []).some((heard) => {
-    const shard = groupsOf(own, group).indexOf(originOf(heard))
-    const state = others[shard]?.state
-    return shard !== -1 && (!state || state.moves?.isUnsure)
+/** The recovered groups for which a shard pauses until they have claimed their ranges. */
+function pausesOf(state: ShardState, group: string): string[] {
+  const named = groupsOf(state, group)
+  return (state.moves?.heard?.groups ?? []).filter((heard) => named.includes(originOf(heard)))
+}
+
+/** Whether this shard is paused, because another shard may still be recovering. */
+export function isPaused({ own, group, others }: Situation): boolean {
+  return pausesOf(own, group).some((recovered) => {
+    const state = others[shardOfGroup(recovered)]?.state
+    return !state || state.moves?.isUnsure
   })
 }
 
@@ -129,7 +140,12 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
   const highest = theirs + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
   return {
     ...moves,
-    ...{ epoch, since: epoch, returned: null, had: [ALL_HASHES], gift: null, taken },
+    epoch,
+    since: epoch,
+    returned: null,
+    had: [ALL_HASHES],
+    gift: null,
+    taken,
     ranges: difference([ALL_HASHES], held),
     firstPlace: moves.firstPlace + Math.max(0, highest - place),
     plan: own.index === 0 ? planAfterGap(own, [self, ...answers.keys()]) : moves.plan,
@@ -148,7 +164,7 @@ function planAfterGap(own: ShardState, groups: readonly string[]): Plan | null {
   return { ...plan, number: plan.number + PLAN_GAP }
 }
 
-/** The other shards' states by original group ID; null until all have logged this recovery. */
+/** The other shards' states by original group ID; null until all have paused for this shard. */
 function answersTo({ own, group, others }: Situation): Map<string, MigrationState> | null {
   const answers = new Map<string, MigrationState>()
   let count = Number.POSITIVE_INFINITY
@@ -156,13 +172,13 @@ function answersTo({ own, group, others }: Situation): Map<string, MigrationStat
     if (origin === null || shard === own.index || shard >= count) continue
     const other = others[shard]
     const their = other?.state?.moves
-    if (!other || !their?.heard?.groups.includes(group)) return null
+    if (!other?.state || !their || !pausesOf(other.state, other.group).includes(group)) return null
     if (their.isUnsure && shard < own.index) return null
     answers.set(originOf(other.group), their)
     // `store recover --lost` may have taken its count from a plan that no surviving log has. The
     // shards that such a plan added own no keys, and may not exist.
     const isOriginal = !own.moves?.plan && !their.isUnsure && originOf(other.group) === origin
-    if (isOriginal) count = other.state?.count ?? count
+    if (isOriginal) count = other.state.count
   }
   return answers
 }

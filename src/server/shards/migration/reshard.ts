@@ -29,7 +29,7 @@ import { configProtocol } from '../../raft/config.ts'
 import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { checkMemory, type MemoryReport } from './memory-check.ts'
-import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
+import { isEnding, isUnused, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
 import { storedRanges } from './recovery.ts'
 
 /** A shard with fewer servers rejects writes. */
@@ -52,6 +52,12 @@ export interface BalancersNow {
   readonly olderBalancers: readonly string[]
 }
 
+/** A plan with which shard 0 stopped resharding by itself. */
+export interface Cancellation {
+  readonly number: number
+  readonly why: string
+}
+
 export interface ReshardSituation extends BalancersNow {
   readonly replica: Replica
   readonly group: string
@@ -60,6 +66,7 @@ export interface ReshardSituation extends BalancersNow {
   /** By index; null if unknown. */
   readonly shards: readonly (KnownShard | null)[]
   readonly memoryOf: (shard: number) => MemoryReport
+  readonly cancellation?: Cancellation | null | undefined
 }
 
 /**
@@ -89,7 +96,10 @@ export function reshard(
   // A recovered shard may not have the newest plan yet.
   if (shard.moves?.isUnsure) return { isDone: false, why: whyRecovering(0, shards) }
   if (isPlanned) return { ...progressOf(plan, shards), number: plan?.number }
-  if (plan && submitted > 0 && plan.number >= submitted) return refuse(whyReplaced(plan))
+  if (plan && submitted > 0 && plan.number >= submitted) {
+    const { number = 0, why } = situation.cancellation ?? {}
+    return refuse(number > submitted ? `resharding was cancelled: ${why}` : whyReplaced(plan))
+  }
   const older = layout === null ? null : whyOlder(situation)
   if (older !== null) return refuse(older)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
@@ -138,7 +148,7 @@ function unheardShard(plan: Plan | null, shards: Known): number {
 
 function whyReplaced({ isHeld, firsts }: Plan): string {
   return isHeld
-    ? 'resharding was cancelled by another command: repeat this one to resume it'
+    ? 'resharding was cancelled by another command, or because a new shard is too small: repeat this command to resume it'
     : `another command has requested ${firsts.length} shard(s) since: store shards shows its progress`
 }
 
@@ -284,8 +294,7 @@ function whyBlocked(flow: Flow, plan: Plan, shards: Known): string | null {
   if (!target || groups[to] === null) return null
   if (isDeclined(flow, plan, shards)) return whyDeclined(to)
   const voters = target.members.filter(({ voter }) => voter).length
-  const isBegun =
-    target.state?.moves?.had.length !== 0 || shards[from]?.state?.moves?.gift?.to === groups[to]
+  const isBegun = !isUnused(target.state) || shards[from]?.state?.moves?.gift?.to === groups[to]
   const isWaiting = voters < 3 && !isBegun
   return isWaiting ? `shard ${to} waits for servers: it has ${voters} of 3 voters` : null
 }

@@ -16,6 +16,8 @@ const UNADMITTED_MS = 10_000
 export interface RetirementSituation {
   /** Whether the plan has retired the server's group. */
   readonly hasEnded: boolean
+  /** Whether the plan names another group for the server's shard. */
+  readonly isReplaced: boolean
   /** Whether the plan has a shard with the server's shard index. */
   readonly hasPlace: boolean
   /** Whether the plan names the server's group. */
@@ -44,9 +46,10 @@ export class Retirement {
 
 /** @returns null if there is no reason to leave. */
 function staysMsIn(situation: RetirementSituation): number | null {
-  const { hasEnded, hasPlace, isNamed, isEmpty, isUnadmitted } = situation
+  const { hasEnded, isReplaced, hasPlace, isNamed, isEmpty, isUnadmitted } = situation
   // The group that replaces this one needs servers.
   if (hasEnded) return hasPlace ? 0 : ENDED_MS
+  if (isReplaced) return UNUSED_MS
   // The group never started, so no plan will retire it. An empty log has nothing to lose.
   if (isEmpty && !isNamed) return UNUSED_MS
   return isEmpty && isUnadmitted ? UNADMITTED_MS : null

@@ -23,7 +23,7 @@ import type {
 } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
-import type { MemoryReport } from '../migration/memory-check.ts'
+import { capacityOf, type MemoryReport } from '../migration/memory-check.ts'
 import { progressMark } from '../migration/reshard.ts'
 import type { ShardTable } from './shard-table.ts'
 
@@ -139,9 +139,8 @@ export class Gossip {
   }
 
   get #ownMemory(): MemoryUse {
-    const { machine, proposer } = this.#options.replica
-    const { memoryLimitBytes: limit } = proposer
-    const limitBytes = Number.isSafeInteger(limit) ? limit : undefined
+    const { machine, proposer, info } = this.#options.replica
+    const limitBytes = capacityOf(proposer.memoryLimitBytes, info.diskFacts, machine.items.bytes)
     return { keptBytes: machine.items.keptBytes, limitBytes }
   }
 

@@ -101,7 +101,7 @@ class Leaders {
       ...{ own, group: this.#shards[index]?.group ?? '', settings: {}, others },
       ...{ itemCount: widthOf(rangesOf(own)), itemBytes: 0, place: 0, wallMs: 0 },
       ...{ batchSize: { count: this.#batchWidth, bytes: 1 }, fits: () => true },
-      ...{ mayMigrateTo: () => true },
+      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
     })
     if (step?.kind === 'change') this.#log(index, step.state)
     for (const { outgoing, from } of step?.kind === 'take' ? step.offers.slice(0, 1) : []) {

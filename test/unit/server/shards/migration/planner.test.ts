@@ -66,10 +66,10 @@ class Shards {
         itemBytes: 0,
       },
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ mayMigrateTo: () => true },
+      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
     })
     if (!step) return false
-    if (step.kind === 'change') this.states[index] = step.state
+    if (step.kind !== 'take') this.states[index] = step.state
     else {
       const { outgoing, from } = step.offers[0] as Offer
       // A group sends only what it still gives. One that is lost may have done so just before.

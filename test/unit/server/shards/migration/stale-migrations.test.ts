@@ -48,10 +48,10 @@ class Pair {
     const step = nextStep({
       ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ itemBytes: 0, mayMigrateTo: () => true },
+      ...{ itemBytes: 0, mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
     })
     if (!step) return
-    if (step.kind === 'change') this.states[index] = step.state
+    if (step.kind !== 'take') this.states[index] = step.state
     else {
       const { outgoing, from } = step.offers[0] as Offer
       const isThere = rangesOf(own).some((range) => overlap(range, outgoing.range))
@@ -102,7 +102,12 @@ function nextOfFirst(own: ShardState, others: (KnownShard | null)[]): ShardState
       place: 0,
       wallMs: 0,
     },
-    ...{ batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true, mayMigrateTo: () => true },
+    ...{
+      batchSize: { count: 1_000, bytes: 1e6 },
+      fits: () => true,
+      mayMigrateTo: () => true,
+      memoryOf: () => ({ isRecent: true }),
+    },
   })
   return step?.kind === 'change' ? step.state : own
 }
@@ -149,7 +154,7 @@ test('a migration older than the last one is not accepted again', () => {
     ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
     others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
     ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-    ...{ mayMigrateTo: () => true },
+    ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
   })
   expect(step).toBe(null)
 })
@@ -177,7 +182,7 @@ test('a group bootstrapped for an earlier plan retires once it learns the curren
         { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
       ],
       ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ mayMigrateTo: () => true },
+      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
     })
     return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
   }
