@@ -69,10 +69,14 @@ export class Keys {
     }
   }
 
+  named(isIncluded: (key: string) => boolean): string[] {
+    return this.#keys.filter(isIncluded)
+  }
+
   /** Counts the keys that exist, optionally filtered by name and by value size. */
   async count(isCounted = (_key: string) => true, bytes?: number): Promise<number> {
     const server = leaderOf(this.#cluster, 0)
-    const keys = this.#keys.filter(isCounted)
+    const keys = this.named(isCounted)
     const reply = await this.#cluster.ask(`get ${keys.join(' ')}\r\n`, server, 'END\r\n')
     const found = [...reply.matchAll(/^VALUE \S+ 0 (\d+)/gm)]
     return found.filter(([, length]) => bytes === undefined || Number(length) === bytes).length
