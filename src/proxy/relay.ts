@@ -7,7 +7,7 @@
  * the reply is complete if the server's stream ends with `MN`.
  */
 import { backoffMs } from '../client/backoff.ts'
-import type { Stream, Timer } from '../io/io.ts'
+import { addressText, type Stream, type Timer } from '../io/io.ts'
 import { whyClosed } from './link.ts'
 import type { Pool } from './pool.ts'
 import { BACKOFF_STEPS_MAX, SILENCE_MS_MAX } from './route.ts'
@@ -28,6 +28,7 @@ const TRAILER = Buffer.from('MN\r\n')
 const CONNECT_MS = 1_000
 /** How long a server may be silent. Before it sends a backup, it writes a snapshot. */
 const SILENT_MS_MAX = 600_000
+const BACKUP = /^ *backup( |$)/
 const EMPTY = Buffer.alloc(0)
 
 export class Relay {
@@ -76,11 +77,23 @@ export class Relay {
       else this.#options.onEnd(failure, this.#isAnyRelayed)
     }
     const awaitData = (ms: number) => this.#after(ms, () => end('does not answer'))
+    const leader = this.#leader()
+    // A server that writes a snapshot is silent too, but it remains the leader.
+    const awaitBackup = (): void =>
+      this.#after(SILENCE_MS_MAX, () => {
+        if (io.clock.monotonicMs() >= this.#deadlineMs + SILENT_MS_MAX)
+          return end('does not answer')
+        if (this.#leader() === leader) return awaitBackup()
+        this.cancel()
+        this.#attemptCount = 0
+        this.#connect()
+      })
     const stream: Stream = io.network.connect(address, {
       onOpen: () => {
         isSent = true
         stream.write(`${line}\r\nmn\r\nquit\r\n`)
-        awaitData(isRepeatable ? SILENCE_MS_MAX : SILENT_MS_MAX)
+        if (BACKUP.test(line)) awaitBackup()
+        else awaitData(isRepeatable ? SILENCE_MS_MAX : SILENT_MS_MAX)
       },
       onData: (chunk) => {
         awaitData(SILENT_MS_MAX)
@@ -95,6 +108,11 @@ export class Relay {
     this.#stream = stream
     this.#tail = EMPTY
     awaitData(CONNECT_MS)
+  }
+
+  /** The address of shard 0's leader, as far as it is known. */
+  #leader(): string | undefined {
+    return this.#pool.routeTo(0).addresses.map(addressText)[0]
   }
 
   #take(chunk: Buffer): void {

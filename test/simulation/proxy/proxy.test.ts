@@ -235,6 +235,17 @@ test('a relayed reply waits for a client that does not read', async () => {
   expect((await client.ask('mn\r\n', 'MN\r\n')).length).toBeGreaterThan(3_600_000)
 })
 
+test('a backup is requested from the next leader if the leader freezes', async () => {
+  const { cluster, connect } = await start(1)
+  const client = connect()
+  await client.ask(set('k', 'v'))
+  const { leader } = cluster
+  client.stream.write('backup\r\n')
+  await cluster.pass(5)
+  leader?.host.pause()
+  expect(await client.ask('', 'END\r\n')).toMatch(/^BACKUP \d+/)
+})
+
 test('the writes of a client that has disconnected are applied, and its reads skipped', async () => {
   const { cluster, connect } = await start(1)
   const [gone, other] = [connect(), connect()]
