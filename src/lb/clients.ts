@@ -19,6 +19,7 @@ import type {
   StreamHandler,
   Timer,
 } from '../io/io.ts'
+import { RefusedStreams } from '../io/refused-streams.ts'
 
 /** The limits on one client's replies in one slice. */
 const SLICE_LINES_MAX = 16
@@ -26,8 +27,10 @@ const SLICE_BYTES = 16 * 1024
 /** The number of slices before yielding to the event loop. */
 const TURN_SLICES_MAX = 16
 
-/** A longer line closes the connection. Reading pauses while more than this is unanswered. */
+/** A longer line ends the connection. Reading pauses while more than this is unanswered. */
 const LINE_BYTES_MAX = 1_024
+const LINE_TOO_LONG = `CLIENT_ERROR line too long: a request may have ${LINE_BYTES_MAX} bytes\r\nend\r\n`
+const TOO_MANY_CONNECTIONS = 'ERROR Too many open connections\r\nend\r\n'
 const NEWLINE = 10
 const NO_BYTES = Buffer.alloc(0)
 
@@ -40,8 +43,6 @@ const REMAINDER_FRACTION = 1 / 64
 const IDLE_MS = 60_000
 /** The interval between checks for idle, stalled and resumable clients. */
 const CHECK_MS = 1_000
-/** How many excess connections get an error; each holds a file descriptor, so others are closed. */
-const REFUSED_MAX = 32
 
 /** Answers one line, given without its line ending. */
 export type Answer = (line: string) => string
@@ -60,7 +61,7 @@ export class Clients {
   readonly #clients = new Set<Client>()
   /** Clients with unanswered lines, in serving order. */
   readonly #due = new Set<Client>()
-  readonly #refused = new Set<Stream>()
+  readonly #refused: RefusedStreams
   /** The sum of `countedBytes`. */
   #unsentBytes = 0
   #isTurnDue = false
@@ -69,6 +70,7 @@ export class Clients {
 
   constructor(options: ClientsOptions) {
     this.#options = options
+    this.#refused = new RefusedStreams(options.io.timers)
   }
 
   async listen(): Promise<void> {
@@ -80,27 +82,19 @@ export class Clients {
   async stop(): Promise<void> {
     this.#checkTimer?.cancel()
     for (const client of this.#clients) client.destroy()
-    for (const stream of this.#refused) stream.destroy()
+    this.#refused.destroy()
     await this.#listener?.close()
   }
 
   #accept(stream: Stream): void {
     const { io, connectionsMax } = this.#options
-    if (this.#clients.size >= connectionsMax) return this.#refuse(stream)
+    if (this.#clients.size >= connectionsMax)
+      return this.#refused.refuse(stream, TOO_MANY_CONNECTIONS)
     const client: Client = new Client(stream, io, {
       onDue: () => this.#addDue(client),
       onClosed: () => this.#remove(client),
     })
     this.#clients.add(client)
-  }
-
-  #refuse(stream: Stream): void {
-    if (this.#refused.size >= REFUSED_MAX) return stream.destroy()
-    this.#refused.add(stream)
-    const onClose = () => void this.#refused.delete(stream)
-    stream.handle({ onData: () => {}, onEnd: () => {}, onClose })
-    stream.write('ERROR Too many open connections\r\nend\r\n')
-    endStream(stream, this.#options.io.timers)
   }
 
   #remove(client: Client): void {
@@ -175,6 +169,8 @@ class Client implements StreamHandler {
   #at = 0
   #isPaused = false
   #isEnded = false
+  /** Set after a line that is too long. Input is then discarded: left unread, it causes a reset. */
+  #isRejected = false
   /** Whether its requests wait until this client, or others, have read their replies. */
   #isWaiting = false
   /** When it last sent a request or had a reply pending. */
@@ -204,6 +200,7 @@ class Client implements StreamHandler {
   // ---------------------------------------------------------------- the stream
 
   onData(chunk: Buffer): void {
+    if (this.#isRejected) return
     this.#activeMs = this.#clock.monotonicMs()
     // This copies the chunk, whose buffer is reused.
     this.#input = Buffer.concat([this.#input.subarray(this.#at), chunk])
@@ -261,13 +258,21 @@ class Client implements StreamHandler {
 
   /** Resumes reading once all lines are answered. */
   #resumeReading(): void {
+    if (this.#input.length - this.#at > LINE_BYTES_MAX) this.#rejectLine()
     const rest = this.#input.subarray(this.#at)
-    if (rest.length > LINE_BYTES_MAX) return this.destroy()
     this.#input = rest.length > 0 ? Buffer.from(rest) : NO_BYTES // the rest of the chunk is freed
     this.#at = 0
     if (this.#isPaused) this.#stream.resume()
     this.#isPaused = false
     if (this.#isEnded) endStream(this.#stream, this.#io.timers)
+  }
+
+  #rejectLine(): void {
+    this.#isRejected = true
+    this.#isEnded = true
+    this.#at = this.#input.length
+    this.#stream.write(LINE_TOO_LONG)
+    this.#writtenBytes += LINE_TOO_LONG.length
   }
 
   /** Call it periodically. Disconnects a client that is idle or does not read its replies. */

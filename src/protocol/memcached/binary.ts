@@ -226,6 +226,8 @@ export class BinaryDecoder {
   /** Stops decoding. @returns the final request. */
   close(): Request {
     this.#closed = true
+    // Input that is still held could pause the connection, and closing with unread input resets it.
+    this.#start = this.#end
     return { kind: 'quit' }
   }
 

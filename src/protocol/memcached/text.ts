@@ -32,7 +32,7 @@ import { answer, parseLine, parseOther, type Request } from './requests.ts'
 
 export type { Request } from './requests.ts'
 
-/** A longer unterminated line closes the connection, unless it is a get. */
+/** A longer unterminated line gets an error and closes the connection, unless it is a get. */
 export const LINE_BYTES_MAX = 2_048
 const GET_LINE_BYTES_MAX = 1024 * 1024
 /** The keys of a longer line are decoded lazily. */
@@ -49,6 +49,8 @@ export const SETS_BYTES_MAX = 16 * 1024
 const BAD_CHUNK = 'CLIENT_ERROR bad data chunk'
 export const TOO_LARGE_LINE = errorLine(TOO_LARGE)
 const NO_MEMORY_FOR_LINE = 'SERVER_ERROR out of memory reading request'
+const LINE_TOO_LONG = `CLIENT_ERROR line too long: a request line may have ${LINE_BYTES_MAX} bytes`
+const GET_TOO_LONG = `CLIENT_ERROR line too long: a get may have ${GET_LINE_BYTES_MAX} bytes; request fewer keys at once`
 
 /** The length of `get `, with the space. */
 const GET_BYTES = 4
@@ -105,6 +107,8 @@ export class RequestDecoder {
   /** The end of the sets that `#readPlainSets` found last. */
   #setsEnd = 0
   #closed = false
+  /** Whether the decoder has closed with an error, and has yet to return the final `quit`. */
+  #isQuitDue = false
   readonly #limits: DecoderLimits
   /** Whether the client must authenticate before its requests are accepted. */
   needsAuth = false
@@ -257,12 +261,13 @@ export class RequestDecoder {
       const lineEnd = this.#buffer.indexOf(LF, this.#scanned)
       if (lineEnd === -1 || lineEnd >= this.#end) {
         this.#scanned = this.#end
-        return this.#isLineTooLong() ? this.close() : null
+        const error = this.#lineLengthError()
+        return error === null ? null : this.#closeWith(error)
       }
       const request = this.needsAuth ? this.#takeAuthLine(lineEnd) : this.#takeLine(lineEnd)
       if (request) return request
     }
-    return null
+    return this.#isQuitDue ? this.close() : null
   }
 
   /** Stops decoding and returns the unconsumed bytes. */
@@ -276,7 +281,17 @@ export class RequestDecoder {
   /** Stops decoding. @returns the final request. */
   close(): Request {
     this.#closed = true
+    this.#isQuitDue = false
+    // Input that is still held could pause the connection, and closing with unread input resets it.
+    this.#advance(this.#end)
     return { kind: 'quit' }
+  }
+
+  /** Stops decoding. @returns the error reply; the next request is the final one. */
+  #closeWith(line: string): Request {
+    this.close()
+    this.#isQuitDue = true
+    return answer(line)
   }
 
   /** Consumes the bytes up to `offset`. */
@@ -311,12 +326,13 @@ export class RequestDecoder {
     return answer(NO_MEMORY_FOR_LINE)
   }
 
-  #isLineTooLong(): boolean {
+  /** The reply if the unterminated line is too long; otherwise null. */
+  #lineLengthError(): string | null {
     const length = this.#end - this.#start
-    if (length <= LINE_BYTES_MAX) return false
-    if (this.needsAuth) return true
+    if (length <= LINE_BYTES_MAX) return null
     const begin = this.#buffer.toString('latin1', this.#start, this.#start + 106)
-    return !/^ {0,100}get(s|-local)? /.test(begin) || length > GET_LINE_BYTES_MAX
+    if (this.needsAuth || !/^ {0,100}get(s|-local)? /.test(begin)) return LINE_TOO_LONG
+    return length > GET_LINE_BYTES_MAX ? GET_TOO_LONG : null
   }
 
   /**

@@ -3,8 +3,8 @@
  * and drains all of them on shutdown.
  */
 
-import { endStream } from '../../io/end-stream.ts'
 import type { Address, Io, Listener, ServerTls, SocketFile, Stream, Timer } from '../../io/io.ts'
+import { RefusedStreams } from '../../io/refused-streams.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import type { Stats } from '../service/stats.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
@@ -14,11 +14,6 @@ import { GcTrigger } from './garbage.ts'
 import { Shared } from './shared.ts'
 import { PendingLogins } from './unauthenticated.ts'
 
-/**
- * The maximum number of rejected connections that get an error message at the same time. Further
- * ones are just closed, because each holds a file descriptor until it ends.
- */
-const REFUSED_MAX = 32
 /** How often connections are checked for idleness and stalls. */
 const CHECK_MS = 1_000
 /** Approximate memory per connection, excluding requests and replies. */
@@ -56,15 +51,16 @@ export class ClientListener {
   readonly #createConnection: Accept
   readonly #connections = new Set<Accepted>()
   readonly #unauthenticated = new PendingLogins<Accepted>()
+  readonly #refused: RefusedStreams
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
-  #refusedCount = 0
   #isStopped = false
 
   constructor(options: ClientsOptions, stats: Stats, createConnection: Accept) {
     this.#options = options
     this.#stats = stats
     this.#createConnection = createConnection
+    this.#refused = new RefusedStreams(options.io.timers)
     this.#shared = new Shared(options.io, options.memoryBytes)
   }
 
@@ -119,11 +115,11 @@ export class ClientListener {
     const { io, connectionsMax } = this.#options
     const stats = this.#stats
     const why = this.#options.whyRefused?.()
-    if (why) return this.#refuseConnection(stream, `SERVER_ERROR ${why}`)
+    if (why) return this.#refused.refuse(stream, `SERVER_ERROR ${why}\r\n`)
     if (this.#connections.size >= connectionsMax) {
       stats.add('rejected_connections')
       const evicted = this.#unauthenticated.takeOldest()
-      if (!evicted) return this.#refuseConnection(stream, 'ERROR Too many open connections')
+      if (!evicted) return this.#refused.refuse(stream, 'ERROR Too many open connections\r\n')
       this.#connections.delete(evicted) // its close event comes later
       evicted.destroy()
     }
@@ -141,14 +137,6 @@ export class ClientListener {
   get #heldBytes(): number {
     const { requests, replies } = this.#shared
     return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
-  }
-
-  #refuseConnection(stream: Stream, line: string): void {
-    if (this.#refusedCount >= REFUSED_MAX) return stream.destroy()
-    this.#refusedCount++
-    stream.handle({ onData: () => {}, onEnd: () => {}, onClose: () => void this.#refusedCount-- })
-    stream.write(`${line}\r\n`)
-    endStream(stream, this.#options.io.timers)
   }
 
   /** Checks all connections every second, as long as there are any. */

@@ -209,9 +209,14 @@ test('lines may be split anywhere, and the last needs no newline', async () => {
   expect(client.isEnded).toBe(true)
 })
 
-test('an unterminated line closes the connection', async () => {
+test('an unterminated line gets an error, and its rest is read before the connection closes', async () => {
   const client = new FakeClientStream(true).ask('x'.repeat(1_025))
   await turns()
+  client.ask(`${'x'.repeat(200_000)}\nstatus\n`)
+  await turns()
+  expect(client.text).toMatch(/^CLIENT_ERROR line too long: .*\r\nend\r\n$/)
+  expect(client.isPaused).toBe(false)
+  await pass(6)
   expect(client.isClosed).toBe(true)
 })
 
@@ -270,10 +275,8 @@ test('a connection over the limit gets the reason, and closing one frees a slot'
   const clients = Array.from({ length: CONNECTIONS_MAX }, () => new FakeClientStream(true))
   const refused = Array.from({ length: 100 }, () => new FakeClientStream(true).ask('status\n'))
   await turns()
-  const told = refused.filter(({ text }) => text !== '')
-  expect(told.length).toBeGreaterThan(10)
-  expect(told.length).toBeLessThan(50)
-  for (const { text } of told) expect(text).toBe('ERROR Too many open connections\r\nend\r\n')
+  expect(refused.filter(({ isClosed }) => !isClosed).length).toBeLessThan(50)
+  for (const { text } of refused) expect(text).toBe('ERROR Too many open connections\r\nend\r\n')
   await pass(6)
   expect(refused.filter(({ isClosed }) => !isClosed)).toEqual([])
   clients[0]?.destroy()

@@ -23,6 +23,7 @@ const LINE_MAX = 2_048
 const FORMAT = 'error CLIENT_ERROR bad command line format'
 const CHUNK = 'error CLIENT_ERROR bad data chunk'
 const LARGE = 'error SERVER_ERROR object too large for cache'
+const LONG = 'error CLIENT_ERROR line too long: a request line may have 2048 bytes'
 const ERROR = 'error ERROR'
 const SILENCE = 'silence'
 
@@ -498,15 +499,16 @@ const GROUPS: readonly [string, readonly Case[]][] = [
       'version',
     ],
     ['2048 bytes, no end yet', 'x'.repeat(LINE_MAX)],
-    ['2049 bytes, no end: closed', 'x'.repeat(LINE_MAX + 1), 'quit'],
-    ['2049 bytes of spaces, no end: closed', ' '.repeat(LINE_MAX + 1), 'quit'],
-    ['a set line, no end: closed', `set a 0 0 1${' '.repeat(LINE_MAX)}`, 'quit'],
-    ['get without its space, no end: closed', `get${'x'.repeat(LINE_MAX)}`, 'quit'],
-    ['GET, no end: closed', `GET ${'x'.repeat(LINE_MAX)}`, 'quit'],
+    ['2049 bytes, no end: closed', 'x'.repeat(LINE_MAX + 1), LONG, 'quit'],
+    ['2049 bytes of spaces, no end: closed', ' '.repeat(LINE_MAX + 1), LONG, 'quit'],
+    ['a set line, no end: closed', `set a 0 0 1${' '.repeat(LINE_MAX)}`, LONG, 'quit'],
+    ['get without its space, no end: closed', `get${'x'.repeat(LINE_MAX)}`, LONG, 'quit'],
+    ['GET, no end: closed', `GET ${'x'.repeat(LINE_MAX)}`, LONG, 'quit'],
     [
       'after other requests, no end: closed',
       `version\r\n${'x'.repeat(LINE_MAX + 1)}`,
       'version',
+      LONG,
       'quit',
     ],
     ['get and many spaces', `get ${' '.repeat(LINE_MAX)}a\r\n`, 'get a'],
@@ -521,6 +523,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     [
       '101 spaces before get, no end: closed',
       `${' '.repeat(101)}get ${'x'.repeat(LINE_MAX)}`,
+      LONG,
       'quit',
     ],
     ['get, one key of 3000 bytes', `get ${'x'.repeat(3_000)}\r\nversion\r\n`, FORMAT, 'version'],
@@ -872,7 +875,7 @@ describe('before authentication', () => {
     ['set x 0 0 16385\r\nversion\r\n', ['error CLIENT_ERROR auth token too long', UNKNOWN]],
     ['mn\r\nversion\r\n', ['quit']],
     ['\x80\r\nversion\r\n', ['binary']],
-    ['x'.repeat(2_049), ['quit']],
+    ['x'.repeat(2_049), [LONG, 'quit']],
   ])('%j', (text, requests) => {
     const bytes = Buffer.from(text, 'latin1')
     expect(guarded([bytes])).toEqual(requests)
@@ -889,7 +892,11 @@ describe('memory', () => {
       decoder.push(chunk)
       seen.push(...take(decoder).map(show))
     }
-    expect(seen).toEqual(['quit'])
+    expect(seen).toEqual([
+      expect.stringMatching(/^error CLIENT_ERROR line too long: a get /),
+      'quit',
+    ])
+    expect(decoder.heldBytes).toBe(0)
   })
 
   test('a canonical command that arrives whole is a view of its chunk', () => {

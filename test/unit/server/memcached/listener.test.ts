@@ -113,3 +113,11 @@ test('without authentication, existing connections are never evicted', async () 
   expect(server.connect().text).toBe(REFUSED)
   expect(first.map(({ isOpen }) => isOpen)).toEqual([true, true])
 })
+
+test('every connection of a burst beyond the limit gets the error, and few stay open', async () => {
+  const server = await serverWith(1, null)
+  server.connect()
+  const refused = Array.from({ length: 100 }, () => server.connect())
+  expect(refused.filter(({ text }) => text !== REFUSED)).toEqual([])
+  expect(refused.filter(({ isOpen }) => isOpen).length).toBeLessThan(50)
+})

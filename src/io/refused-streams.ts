@@ -1,0 +1,34 @@
+/** Connections that get only an error reply, such as those beyond the connection limit. */
+import { endStream } from './end-stream.ts'
+import type { Stream, Timers } from './io.ts'
+
+/** Each holds a file descriptor until its client has read the error, so older ones are closed. */
+const OPEN_MAX = 32
+
+export class RefusedStreams {
+  readonly #timers: Timers
+  /** Oldest first. */
+  readonly #open = new Set<Stream>()
+
+  constructor(timers: Timers) {
+    this.#timers = timers
+  }
+
+  /** Sends the reply and ends the stream. Its input is discarded. */
+  refuse(stream: Stream, reply: string): void {
+    const [oldest] = this.#open
+    if (oldest && this.#open.size >= OPEN_MAX) {
+      this.#open.delete(oldest)
+      oldest.destroy()
+    }
+    this.#open.add(stream)
+    const onClose = () => void this.#open.delete(stream)
+    stream.handle({ onData: () => {}, onEnd: () => {}, onClose })
+    stream.write(reply)
+    endStream(stream, this.#timers)
+  }
+
+  destroy(): void {
+    for (const stream of this.#open) stream.destroy()
+  }
+}
