@@ -21,6 +21,8 @@ export class MemoryBudget {
   changingBytes = 0
   /** Reserved for the replies to pinned reads. */
   pinnedBytes = 0
+  /** Items of other shards that wait for their turn in a reply. */
+  prefetchedBytes = 0
   readonly #queue: ReplyQueue
   readonly #requests: Holding
   readonly #replies: Holding
@@ -48,7 +50,8 @@ export class MemoryBudget {
   count(partialBytes: number, heldBytes: number): void {
     const inputBytes = Math.max(this.awaitedBytes, partialBytes) + heldBytes
     this.#requests.set(this.#queue.requestBytes() + inputBytes)
-    this.#replies.set(this.#queue.unsentBytes() + this.changingBytes + this.pinnedBytes)
+    const reservedBytes = this.changingBytes + this.pinnedBytes + this.prefetchedBytes
+    this.#replies.set(this.#queue.unsentBytes() + reservedBytes)
     this.isAnyCounted = this.#requests.isAny || this.#replies.isAny
   }
 

@@ -14,6 +14,7 @@ import { failureOf } from '../service/outcome-lines.ts'
 import type { Context } from './context.ts'
 import type { Keys } from './keys.ts'
 import { bytesToPin, keysOf, type Pinning, WHY_SKIPPED, whyNotNow } from './pinned-reads.ts'
+import { PrefetchedItems } from './prefetched-items.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import type { Reply, Slot } from './slots.ts'
 import { StreamedReply, type StreamOptions } from './streamed-reply.ts'
@@ -81,6 +82,9 @@ export class ReadQueue {
   #unpinnedTurn = 0
   /** The view with which the read that is being added was admitted. */
   #overlap: OverlapView | null = null
+  readonly #prefetched: PrefetchedItems
+  /** The view of the read that is being executed. */
+  #executing: ReadView | null = null
   /** A change made by a read is being logged. Later reads wait. */
   isChanging = false
   /** Later reads wait until this reply is complete. */
@@ -88,6 +92,7 @@ export class ReadQueue {
 
   constructor(context: Context) {
     this.context = context
+    this.#prefetched = new PrefetchedItems(context)
   }
 
   isAnyWaiting(): boolean {
@@ -173,15 +178,23 @@ export class ReadQueue {
     this.resume()
   }
 
-  #confirm(batch: Batch): void {
+  /** Confirms the first batch again, because its view lacks the next key. */
+  #confirmRest(first: Batch): void {
+    const previous = this.#prefetched.handOver(first.view)
+    this.#confirm(first, previous)
+    previous?.prefetch?.release()
+  }
+
+  #confirm(batch: Batch, previous?: ReadView): void {
     const { store, client, writes } = this.context
     const count = ++batch.barrierCount
-    batch.view = null
+    this.#setView(batch, null)
     batch.isUnasked = false
     batch.fetchCount = client.fetchCount
     const done = (failure: string | null, view = store.localView) => {
       if (batch.barrierCount !== count) return // a later barrier has replaced this one
       batch.view = view
+      this.#prefetched.keep(view)
       batch.failure = failure
       if (view.isFromLeader) batch.fetchCount = client.fetchCount
       this.resume()
@@ -195,14 +208,19 @@ export class ReadQueue {
     }
     // Items from another server would have no known order relative to the writes in flight.
     const keys = () => (writes.inFlightCount > 0 ? [] : remainingKeys(batch))
-    store.barrier(readerOf(done, client, keys, batch.turn, position))
+    store.barrier(readerOf(done, client, keys, batch.turn, position, previous))
+  }
+
+  #setView(batch: Batch, view: ReadView | null): void {
+    if (batch.view !== this.streamed?.view) this.#prefetched.release(batch.view)
+    batch.view = view
   }
 
   /** Ends the batch's wait for a barrier. */
   #decide(batch: Batch, view: ReadView, failure: string | null): void {
     batch.barrierCount++
     batch.isUnasked = false
-    batch.view = view
+    this.#setView(batch, view)
     batch.failure = failure
   }
 
@@ -269,7 +287,7 @@ export class ReadQueue {
         } else if (kind === 'applied' && !batch.isUnasked) {
           // Its barrier may not include the write, and this server may not have applied it.
           batch.barrierCount++
-          batch.view = null
+          this.#setView(batch, null)
           batch.isUnasked = true
         }
       }
@@ -328,7 +346,7 @@ export class ReadQueue {
         }
         if (!budget.hasRoomForValue(view, read.key, context)) return
         const items = batch.failure ?? this.#failureOf(view, read) ?? view.itemsFor(read.key)
-        if (items === null) return this.#confirm(batch)
+        if (items === null) return this.#confirmRest(batch)
         this.#takeNext(batch)
         if (typeof items === 'string') this.#fail(read, items)
         else this.#execute(read, items, view)
@@ -339,6 +357,8 @@ export class ReadQueue {
 
   /** Removes the first batch. @returns the next one. */
   #shift(): Batch | undefined {
+    const first = this.#batches?.[0]
+    if (first?.view?.prefetch) this.#setView(first, null)
     if (this.#batches?.length === 1) this.#batches = null
     else this.#batches?.shift()
     return this.#batches?.[0]
@@ -380,11 +400,14 @@ export class ReadQueue {
     first.pinnedBytes.splice(0, first.executedCount)
     first.reads.splice(0, first.executedCount)
     first.executedCount = 0
+    this.#prefetched.releaseAll()
     this.#confirm(first)
   }
 
   #execute(read: Read, items: Items, view: ReadView): void {
+    this.#executing = view
     const reply = read.execute(items, view)
+    this.#executing = null
     if (reply === null) this.context.replies.scheduleFlush()
     else this.context.replies.fill(read.slot, reply)
   }
@@ -400,11 +423,14 @@ export class ReadQueue {
 
   stream(options: StreamOptions): void {
     const { slot } = options
-    this.streamed = new StreamedReply(this.context, options, (end) => {
+    const view = this.#executing?.prefetch?.isKept ? this.#executing : null
+    const streamed = new StreamedReply(this.context, options, this.#prefetched, view, (end) => {
+      if (streamed.view !== this.#batches?.[0]?.view) this.#prefetched.release(streamed.view)
       this.streamed = null
       this.context.replies.fill(slot, end)
       this.resume()
     })
+    this.streamed = streamed
   }
 
   /**

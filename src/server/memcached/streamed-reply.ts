@@ -5,6 +5,7 @@ import { readerOf } from '../requests/reads.ts'
 import type { Context } from './context.ts'
 import { END_REPLY, type Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
+import type { PrefetchedItems } from './prefetched-items.ts'
 import type { Fragment } from './reply-buffer.ts'
 import type { Slot } from './slots.ts'
 
@@ -23,15 +24,20 @@ export class StreamedReply {
   readonly #onEnd: (end: string) => void
   #part: readonly Fragment[] | null
   #end: string | null = null
-  /** The view of the last barrier, which may know the size of the next value. */
-  #view: ReadView | null = null
+  readonly #prefetched: PrefetchedItems
+  /** The view of the last barrier, which may have the next values or know their sizes. */
+  view: ReadView | null
   #isBuilding = false
 
   constructor(
     context: Context,
     { firstPart, ...options }: StreamOptions,
+    prefetched: PrefetchedItems,
+    view: ReadView | null,
     onEnd: (end: string) => void,
   ) {
+    this.#prefetched = prefetched
+    this.view = view
     this.#context = context
     this.#options = options
     this.#part = firstPart
@@ -59,10 +65,11 @@ export class StreamedReply {
     this.#part = null
     if (part) replies.writePart(part)
     if (this.#end !== null) return this.#onEnd(this.#end)
-    const view = this.#view ?? store.localView
+    const view = this.view ?? store.localView
     if (!replies.hasRoom() || !budget.hasRoomForValue(view, keys?.next, this.#context)) return
     this.#isBuilding = true
-    this.#view = null
+    if (this.#prefetched.has(view)) return this.#context.shared.makeSoon(() => this.#build(view))
+    this.view = null
     // In a sharded cluster, the previous part's barrier may not have covered this server's shard.
     // If the leader has served that part, this server's items may be older.
     const needsBarrier = store.isSharded || this.#context.client.fetchCount > 0
@@ -74,14 +81,17 @@ export class StreamedReply {
     const { store, client, replies } = this.#context
     const done = (why: string | null, view = store.localView) => {
       if (replies.isClosed) return
-      this.#view = view
+      this.view = view
+      this.#prefetched.keep(view)
       const failure = why ?? keys.upcoming.map((key) => view.failureOf(key)).find(Boolean)
       if (!failure) return this.#build(view)
       this.#context.deadlines.noteFailure()
       this.send([], `SERVER_ERROR ${failure}\r\n`.repeat(keys.isBatch ? keys.upcoming.length : 1))
     }
+    const previous = this.#prefetched.handOver(this.view)
     // Turn 0 comes before all later requests.
-    store.barrier(readerOf(done, client, () => keys.upcoming, 0))
+    store.barrier(readerOf(done, client, () => keys.upcoming, 0, undefined, previous))
+    previous?.prefetch?.release()
   }
 
   #build(view: ReadView): void {

@@ -13,6 +13,15 @@ export interface Items {
   find(key: string, nowS?: number): FoundItem | null
 }
 
+/** The items that a view has from other shards. */
+export interface Prefetch {
+  /** The approximate memory that they take. */
+  readonly bytes: number
+  /** Set it during the barrier's `done` to use them afterwards, until `release`. */
+  isKept: boolean
+  release(): void
+}
+
 export interface ReadView {
   /**
    * Where to look up this key now. null if the read needs a new barrier: the key is in another
@@ -23,6 +32,8 @@ export interface ReadView {
   failureOf(key: string): string | null
   /** Whether it has this shard's items from the leader, because this server is behind. */
   readonly isFromLeader?: boolean
+  /** Absent if it has no items that may be kept. */
+  readonly prefetch?: Prefetch | undefined
 }
 
 /**

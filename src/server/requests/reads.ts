@@ -29,6 +29,11 @@ export interface Reader {
    */
   readonly position?: (() => 'first' | 'later' | 'obsolete') | undefined
   /**
+   * The view that has served the earlier keys of the same requests. Its unused items are not fetched
+   * again. Read only during the call of `barrier`.
+   */
+  readonly previous?: ReadView | undefined
+  /**
    * @param failure Why the reads cannot be executed; null if they can.
    * @param view Absent if the local replica alone confirmed the reads, and has their items.
    */
@@ -41,8 +46,9 @@ export function readerOf(
   keys?: () => readonly string[],
   turn = 0,
   position?: Reader['position'],
+  previous?: ReadView,
 ): Reader {
-  return { pace, deadlineMs: 0, arrivedUs: 0, done, keys, turn, position }
+  return { pace, deadlineMs: 0, arrivedUs: 0, done, keys, turn, position, previous }
 }
 
 /** Reads whose index is known but not applied here yet. */

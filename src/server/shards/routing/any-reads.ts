@@ -17,6 +17,9 @@ export interface AnyReadsOptions extends RouterOptions {
   isStopped: boolean
 }
 
+/** Looks up an item that is already prefetched: null for a miss, undefined if there is none. */
+export type PrefetchedLookup = (key: string) => SentItem | null | undefined
+
 export class AnyRead {
   /** Items of other shards. */
   readonly found = new Map<string, SentItem | null>()
@@ -55,7 +58,8 @@ export class AnyRead {
     this.#done = done
   }
 
-  start(): void {
+  /** @param prefetched The items of a barrier that began after the same requests had arrived. */
+  start(prefetched?: PrefetchedLookup): void {
     const { replica, destinations, isStopped } = this.#options
     if (isStopped) return this.#done('this server is stopping')
     // Earlier results may now be older than what the client has read in the meantime.
@@ -77,11 +81,12 @@ export class AnyRead {
     // A read behind a write names its keys only once that has ended.
     if (this.#keys.length === 0) return confirmOwn(this.#reader.keys, this.#done)
     const keysOf = this.#keysByShard()
+    if (prefetched) this.#reuse(prefetched, keysOf)
     this.#leftCount = keysOf.size
     if (keysOf.size === 0) return this.#finish()
     for (const [shard, keys] of keysOf) {
       const remote = destinations.remoteOf(shard)
-      if (remote) remote.read(keys, this.#startedMs, (items) => this.#answered(keys, items))
+      if (remote) remote.read(keys, pace, this.#startedMs, (items) => this.#answered(keys, items))
       else
         confirmOwn(
           () => keys,
@@ -100,6 +105,21 @@ export class AnyRead {
       else keysOf.set(shard, [key])
     }
     return keysOf
+  }
+
+  /**
+   * Removes the shards whose next key is prefetched, and adopts their items. A shard is either
+   * reused or fetched as a whole, so that its keys are never read from an older state after a newer.
+   */
+  #reuse(prefetched: PrefetchedLookup, keysOf: Map<number, string[]>): void {
+    for (const [shard, keys] of keysOf) {
+      for (const key of keys) {
+        const item = prefetched(key)
+        if (item === undefined) break
+        this.found.set(key, item)
+        keysOf.delete(shard)
+      }
+    }
   }
 
   #answered(keys: readonly string[], result: FoundItems | string): void {

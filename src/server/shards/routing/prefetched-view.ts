@@ -1,10 +1,17 @@
 /** The view of one cross-shard read: items prefetched from other shards, and this server's own. */
 import { hashOf } from '../../../protocol/key-hash.ts'
+import type { SentItem } from '../../peers/peer-messages.ts'
 import { FetchedItems } from '../../requests/fetched-items.ts'
-import type { Items, ReadView } from '../../requests/read-view.ts'
+import type { Items, Prefetch, ReadView } from '../../requests/read-view.ts'
 import type { AnyRead, AnyReadsOptions } from './any-reads.ts'
 
-export class PrefetchedView extends FetchedItems implements ReadView {
+/** Approximate memory of an item besides its value. */
+const ITEM_BYTES = 256
+
+export class PrefetchedView extends FetchedItems implements ReadView, Prefetch {
+  bytes = 0
+  isKept = false
+  readonly #sent = new Map<string, SentItem | null>()
   readonly #options: AnyReadsOptions
   readonly #read: AnyRead
 
@@ -13,11 +20,9 @@ export class PrefetchedView extends FetchedItems implements ReadView {
     super()
     this.#options = options
     this.#read = read
-    const { timeMs } = options.replica.machine
     for (const [key, sent] of isOvertaken ? [] : read.found) {
-      // If the key has migrated since, the client may have read it in its new shard.
-      if (options.destinations.routes.hasChanged(hashOf(key), read.version)) continue
-      this.add(key, sent, timeMs)
+      this.#sent.set(key, sent)
+      this.bytes += ITEM_BYTES + (sent?.value.length ?? 0)
     }
     read.found.clear()
   }
@@ -26,9 +31,33 @@ export class PrefetchedView extends FetchedItems implements ReadView {
     return this.#read.isFromLeader
   }
 
+  /** Items from this shard's leader are not kept: this server's own may soon be newer. */
+  get prefetch(): Prefetch | undefined {
+    return this.#sent.size > 0 && !this.isFromLeader ? this : undefined
+  }
+
+  /** The prefetched item, or null for a miss; undefined if the key must be fetched. */
+  sentItem(key: string): SentItem | null | undefined {
+    const sent = this.#sent.get(key)
+    if (sent === undefined) return undefined
+    // If the key has migrated since, the client may have read it in its new shard.
+    const { routes } = this.#options.destinations
+    return routes.hasChanged(hashOf(key), this.#read.version) ? undefined : sent
+  }
+
+  override release(): void {
+    super.release()
+    this.#sent.clear()
+  }
+
   itemsFor(key: string): Items | null {
-    if (this.has(key)) return this
     const { replica, destinations, isStopped } = this.#options
+    const sent = this.sentItem(key)
+    if (sent !== undefined) {
+      // Converted only now, so that the remaining lifetime is the one that the other shard reported.
+      this.add(key, sent, replica.machine.timeMs)
+      return this
+    }
     const { isOwnRead, version } = this.#read
     if (!isOwnRead || replica.isLoadingSnapshot || isStopped) return null
     const hash = hashOf(key)

@@ -59,10 +59,12 @@ export class ReadRouter {
       if (failure !== null) return reader.done(failure)
       const view = new PrefetchedView(this.#options, read, isOvertaken)
       reader.done(null, view)
-      view.release()
+      if (!view.isKept) view.release()
     }, reader.turn)
     read.onAgain = queued.again
-    read.start()
+    const { previous } = reader
+    const isReusable = previous instanceof PrefetchedView && previous.prefetch !== undefined
+    read.start(isReusable ? (key) => previous.sentItem(key) : undefined)
   }
 
   get isAnyHeld(): boolean {

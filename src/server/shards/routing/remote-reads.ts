@@ -1,7 +1,7 @@
 /**
  * Reads items from a member of another shard, which itself ensures that the read is linearizable.
- * Reads complete in order: if one is resent, so are all later ones. A client therefore never sees
- * an older state after a newer one.
+ * A client's reads complete in order: if a read is resent, so are that client's later reads. A
+ * client therefore never sees an older state after a newer one.
  */
 import type { ReadsResp, SentItem } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
@@ -18,6 +18,8 @@ export type FoundItems = ReadonlyMap<string, SentItem | null>
 
 export interface RemoteRead {
   readonly keys: readonly string[]
+  /** Identifies the client. */
+  readonly client: object
   readonly deadlineMs: number
   /** @param result The results for at least some keys, or the reason for a failure. */
   done(result: FoundItems | string): void
@@ -27,6 +29,8 @@ interface Request {
   readonly to: ServerId
   readonly sentMs: number
   readonly reads: readonly RemoteRead[]
+  /** The reads that are resent. Their items in the response to this request are ignored. */
+  readonly withdrawn: Set<RemoteRead>
   /** A response that arrived before the response to an earlier request. */
   answer: ReadsResp | null
 }
@@ -87,7 +91,7 @@ export class RemoteReads {
       const keys = reads.flatMap((read) => read.keys)
       if (!this.#options.send(to, id, keys)) return false
       this.#new = this.#new.slice(end)
-      this.#asked.set(id, { to, sentMs: nowMs, reads, answer: null })
+      this.#asked.set(id, { to, sentMs: nowMs, reads, withdrawn: new Set(), answer: null })
     }
     return true
   }
@@ -97,30 +101,45 @@ export class RemoteReads {
     const request = this.#asked.get(answer.id)
     if (!request) return true
     request.answer = answer
-    for (const [id, { reads, answer }] of this.#asked) {
-      if (!answer) return true
+    let isComplete = true
+    for (const [id, oldest] of this.#asked) {
+      if (!oldest.answer) break
       this.#heardMs = nowMs
       this.#asked.delete(id)
-      const left = this.#take(reads, answer).filter((read) => this.#open.has(read))
+      const left = this.#take(oldest, oldest.answer).filter((read) => this.#open.has(read))
       if (left.length === 0) continue
-      this.#askAgain()
-      this.#new = [...left, ...this.#new]
-      return false
+      isComplete = false
+      this.#new = [...left, ...this.#withdrawAfter(left), ...this.#new]
     }
-    return true
+    return isComplete
+  }
+
+  /** Withdraws and returns the reads in flight of the clients whose earlier reads are resent. */
+  #withdrawAfter(resent: readonly RemoteRead[]): RemoteRead[] {
+    const clients = new Set(resent.map(({ client }) => client))
+    const later: RemoteRead[] = []
+    for (const [id, request] of this.#asked) {
+      for (const read of awaitedReads(request)) {
+        if (!clients.has(read.client)) continue
+        request.withdrawn.add(read)
+        if (this.#open.has(read)) later.push(read)
+      }
+      if (request.withdrawn.size === request.reads.length) this.#asked.delete(id)
+    }
+    return later
   }
 
   /** Completes the reads that the response covers, and returns the rest. */
-  #take(reads: readonly RemoteRead[], { items }: ReadsResp): readonly RemoteRead[] {
+  #take({ reads, withdrawn }: Request, { items }: ReadsResp): readonly RemoteRead[] {
     let start = 0
     for (const [at, read] of reads.entries()) {
-      if (start >= items.length) return reads.slice(at)
+      if (start >= items.length) return reads.slice(at).filter((left) => !withdrawn.has(left))
       const found = new Map<string, SentItem | null>()
       for (const key of read.keys) {
         const item = items[start++]
         if (item !== undefined && item !== 'moved') found.set(key, item)
       }
-      this.#end(read, found)
+      if (!withdrawn.has(read)) this.#end(read, found)
     }
     return []
   }
@@ -150,7 +169,7 @@ export class RemoteReads {
   }
 
   #askAgain(): void {
-    const again = [...this.#asked.values()].flatMap(({ reads }) => reads)
+    const again = [...this.#asked.values()].flatMap(awaitedReads)
     this.#asked.clear()
     this.#new = [...again, ...this.#new].filter((read) => this.#open.has(read))
   }
@@ -189,4 +208,8 @@ export class RemoteReads {
     this.#new = []
     for (const read of all) this.#end(read, result)
   }
+}
+
+function awaitedReads({ reads, withdrawn }: Request): RemoteRead[] {
+  return reads.filter((read) => !withdrawn.has(read))
 }

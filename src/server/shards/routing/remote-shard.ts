@@ -8,6 +8,7 @@
 import type { Io, Timer } from '../../../io/io.ts'
 import type { ForwardResp, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
 import type { ServerId } from '../../raft/types.ts'
+import type { ClientPace } from '../../requests/batch-delay.ts'
 import { Forwarder, type ForwarderOptions } from '../../requests/forwarder.ts'
 import type { Waiter } from '../../requests/writes.ts'
 import { type FoundItems, RemoteReads } from './remote-reads.ts'
@@ -62,8 +63,13 @@ export class RemoteShard {
   }
 
   /** @param done Receives the results for at least some keys, or the reason for a failure. */
-  read(keys: readonly string[], nowMs: number, done: (result: FoundItems | string) => void): void {
-    this.#reads.add({ keys, deadlineMs: nowMs + this.#options.requestTimeoutMs, done })
+  read(
+    keys: readonly string[],
+    client: ClientPace,
+    nowMs: number,
+    done: (result: FoundItems | string) => void,
+  ): void {
+    this.#reads.add({ keys, client, deadlineMs: nowMs + this.#options.requestTimeoutMs, done })
   }
 
   get isIdle(): boolean {

@@ -9,6 +9,8 @@ import {
 import { PrefetchedView } from '../../../../../src/server/shards/routing/prefetched-view.ts'
 import { Routes } from '../../../../../src/server/shards/routing/routes.ts'
 
+const SENT = { value: Buffer.from('x'), leftMs: 50 } as SentItem
+
 /** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
 function finishedRead(isOvertaken = false) {
   const replica = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
@@ -22,16 +24,22 @@ function finishedRead(isOvertaken = false) {
     () => {},
   )
   read.version = options.destinations.routes.version
-  read.found.set('remote', { leftMs: 50 } as SentItem).set('missing', null)
+  read.found.set('remote', SENT).set('missing', null)
   return { options, read, view: new PrefetchedView(typed, read, isOvertaken) }
 }
 
 test('prefetched items are readable until the view is released, and are no misses afterwards', () => {
   const { view } = finishedRead()
-  expect(view.itemsFor('remote')?.get('remote')).toEqual({ expiresAtMs: 1_050 })
+  expect(view.itemsFor('remote')?.get('remote')).toEqual({ value: SENT.value, expiresAtMs: 1_050 })
   expect(view.itemsFor('missing')?.find('missing', 0)).toBeNull()
   view.release()
   expect([view.itemsFor('remote'), view.itemsFor('missing')]).toEqual([null, null])
+})
+
+test('a prefetched item is not readable once its key has migrated', () => {
+  const { options, view } = finishedRead()
+  options.destinations.routes.allChanged()
+  expect(view.itemsFor('remote')).toBeNull()
 })
 
 test('an overtaken read has no prefetched items', () => {
@@ -68,9 +76,9 @@ test('a read that began behind a write is served by the leader once its keys are
   read.start()
   expect(waiting[0]?.keys?.()).toEqual(['own'])
   const fromLeader = new LeaderView()
-  fromLeader.sent.set('own', { leftMs: 50 } as SentItem)
+  fromLeader.sent.set('own', SENT)
   waiting[0]?.done(null, fromLeader)
   const view = new PrefetchedView(options, read, false)
   expect(view.isFromLeader).toBe(true)
-  expect(view.itemsFor('own')?.get('own')).toEqual({ expiresAtMs: 1_050 })
+  expect(view.itemsFor('own')?.get('own')).toEqual({ value: SENT.value, expiresAtMs: 1_050 })
 })

@@ -6,10 +6,13 @@ let sent: { to: string; id: number; keys: readonly string[] }[]
 /** What became of each read, in the order in which they ended. */
 let ended: string[]
 let reads: RemoteReads
+/** The client of the next reads. */
+let client: object
 
 beforeEach(() => {
   sent = []
   ended = []
+  client = {}
   const send = (to: string, id: number, keys: readonly string[]) => {
     sent.push({ to, id, keys })
     return to !== 'gone'
@@ -26,7 +29,7 @@ function readUntil(deadlineMs: number, ...keys: string[]): void {
     const found = typeof result === 'string' ? result : [...result.keys()].join('+')
     ended.push(`${keys.join(' ')}: ${found}`)
   }
-  reads.add({ keys, deadlineMs, done })
+  reads.add({ keys, client, deadlineMs, done })
 }
 
 function answer(id: number, count: number, failure: string | null = null, nowMs = 0): boolean {
@@ -57,6 +60,26 @@ test('keys that did not fit in the reply are requested again, with all later one
   expect(sent.at(-1)?.keys).toEqual(['k4', 'k5'])
   answer(3, 2)
   expect(ended.slice(1)).toEqual(['k4: k4', 'k5: k5'])
+})
+
+test('a full reply does not repeat the later requests of other clients', () => {
+  const first = client
+  read('k1')
+  read('k2')
+  reads.ask('a', 0)
+  read('k3')
+  client = {}
+  read('other')
+  reads.ask('a', 1)
+  expect(answer(1, 1)).toBe(false)
+  client = first
+  read('k4')
+  reads.ask('a', 2)
+  expect(sent.at(-1)?.keys).toEqual(['k2', 'k3', 'k4'])
+  answer(2, 2)
+  expect(ended).toEqual(['k1: k1', 'other: other'])
+  answer(3, 3)
+  expect(ended.slice(2)).toEqual(['k2: k2', 'k3: k3', 'k4: k4'])
 })
 
 test('replies that arrive out of order wait for each other', () => {
