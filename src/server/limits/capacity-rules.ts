@@ -8,7 +8,7 @@
  */
 
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
-import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
+import { commandsIn } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes } from '../keystore/item-store.ts'
@@ -113,7 +113,7 @@ interface EntryLike {
 }
 
 /** Commands that modify no item. */
-const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
+export const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
 /** A leader's own lines that remove items. */
 const REMOVALS = ['wipe', 'evict', 'sweep']
 
@@ -159,17 +159,6 @@ export function makesRoom(command: Buffer): boolean {
 
 // ---------------------------------------------------------------- memory
 
-/** Maximum number of digits in an unsigned 64-bit integer. */
-const NUMBER_BYTES_MAX = 20
-
-export interface Memory {
-  /** Memory left after stored items and proposed but unapplied writes. */
-  readonly roomBytes: number
-  readonly isAnyInFlight: boolean
-  /** The length of the key's current value; undefined if there is none. */
-  readonly valueBytes: (key: string) => number | undefined
-}
-
 /** The most memory that `count` commands can add, judging only by their length. */
 export function costBound(commands: Buffer, count: number): number {
   return itemBytes(commands.length, 0) + (count - 1) * itemBytes(0, 0)
@@ -180,26 +169,6 @@ export function definitelyFit(commands: Buffer, count: number, roomBytes: number
   return costBound(commands, count) <= roomBytes
 }
 
-/**
- * Whether a command would exceed the memory limit. A command that does not grow its item is always
- * allowed, so that clients can shrink existing items.
- */
-export function lacksMemory(command: Buffer, memory: Memory): boolean {
-  const { key, options, value } = parseCommand(command)
-  const effect = specAt(command)?.effect
-  if (effect === 'removes' || (effect === 'keeps' && !options.has('vivify'))) return false
-  const before = memory.valueBytes(key)
-  let after = value.length
-  if (effect === 'extends') after += before ?? 0
-  if (effect === 'counts') after = Math.max(before ?? 0, NUMBER_BYTES_MAX)
-  const cost = itemBytes(key.length, after)
-  if (cost <= memory.roomBytes) return false
-  if (before !== undefined) return cost > itemBytes(key.length, before)
-  // An earlier write in flight may create the item. Without this check, commands pipelined behind
-  // the first write of a key would bypass the limit.
-  return effect === 'creates' || options.has('vivify') || memory.isAnyInFlight
-}
-
 // ---------------------------------------------------------------- slow disks
 
 export interface SlownessRules {
@@ -207,7 +176,7 @@ export interface SlownessRules {
   readonly lateMs: number
   /** A disk is slow if consecutive entries are late for this long. */
   readonly slowMs: number
-  /** How long a new leader waits before it evaluates its own disk. */
+  /** How long a new leader tolerates its own slow disk. */
   readonly graceMs: number
   /** Minimum interval between slow-disk leadership transfers, useless if all disks are slow. */
   readonly againMs: number

@@ -2,7 +2,7 @@ import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
-import { isCanonical, protocolFor } from '../../protocol/commands/commands.ts'
+import { isCanonical, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { MOVED } from '../../protocol/commands/migration-lines.ts'
 import {
   isOnceAt,
@@ -13,14 +13,9 @@ import {
   runLine,
   VOID,
 } from '../../protocol/commands/session-lines.ts'
+import { specAt } from '../../protocol/commands/table.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
-import {
-  costBound,
-  DEFAULT_LIMITS,
-  definitelyFit,
-  lacksMemory,
-  makesRoom,
-} from '../limits/capacity-rules.ts'
+import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import {
@@ -38,7 +33,8 @@ import type { EntryId } from '../raft/types.ts'
 import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import type { Parts } from './parts.ts'
-import { type Fit, Reclaimer } from './reclaimer.ts'
+import { PendingWrites } from './pending-writes.ts'
+import { evictableItem, type Fit, Reclaimer } from './reclaimer.ts'
 
 /** The write has to wait, and is sent again. */
 const BUSY: Refusal = { refused: 'busy' }
@@ -50,7 +46,9 @@ export class Proposer {
   readonly #proposals: () => Proposals
   readonly #raft: Raft<LogEntry>
   readonly #reclaimer: Reclaimer
-  /** The most memory that the commands accepted so far by `proposeRun` can take. */
+  readonly #pendingWrites: PendingWrites
+  /** The commands accepted so far by `proposeRun`, and the most memory that they can take. */
+  #runCommands: Buffer[] = []
   #runBytes = 0
 
   constructor(parts: Parts, proposals: () => Proposals) {
@@ -58,6 +56,7 @@ export class Proposer {
     this.#proposals = proposals
     this.#parts = parts
     this.#raft = parts.raft
+    this.#pendingWrites = new PendingWrites(parts)
     this.#reclaimer = new Reclaimer(parts, (command) => {
       const id = parts.raft.propose({ kind: 'command', command })
       if ('refused' in id) return null
@@ -96,8 +95,12 @@ export class Proposer {
       const isRefused = 'kind' in ready
       parts.push(isRefused ? VOID : ready)
       refusals.push(isRefused ? ready : null)
-      if (!isRefused) this.#runBytes += costBound(ready, 1)
+      if (isRefused) continue
+      this.#runCommands.push(ready)
+      this.#runBytes += costBound(ready, 1)
     }
+    this.#pendingWrites.endBatch()
+    this.#runCommands = []
     this.#runBytes = 0
     if (refusals.length < commands.length) return { id: BUSY, refusals: [] }
     const command = Buffer.concat(parts)
@@ -161,18 +164,36 @@ export class Proposer {
   /** Frees memory for this command if necessary. Returns null if it may be proposed. */
   #lackFor(command: Buffer): WriteOutcome | Refusal | null {
     if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return lackOutcome('disk')
-    const freeBytes = this.#freeBytes
-    if (definitelyFit(command, 1, freeBytes)) return null
-    const { machine } = this.#parts
-    const isLacking = lacksMemory(command, {
-      roomBytes: freeBytes,
-      isAnyInFlight: this.#inFlightBytes > 0,
-      valueBytes: (key) => machine.look(key)?.value.length,
-    })
-    if (!isLacking) return null
-    const fit = this.#fitOf(command, 1)
+    if (definitelyFit(command, 1, this.#freeBytes) || makesRoom(command)) return null
+    const fit = this.#fitOfGrowth(command)
     if (fit !== 'never') return fit === 'now' ? null : BUSY
-    return machine.items.evictable ? NOTHING_TO_EVICT : lackOutcome('memory')
+    return this.#parts.machine.items.evictable ? NOTHING_TO_EVICT : lackOutcome('memory')
+  }
+
+  /**
+   * Whether what the command adds to its item fits, after the writes before it. A command that adds
+   * nothing always fits, so that clients can shrink existing items.
+   */
+  #fitOfGrowth(command: Buffer): Fit {
+    const { machine } = this.#parts
+    const { items } = machine
+    const { key } = parseCommand(command)
+    const fitOf = (growthBytes: number, freeBytes: number, runBytes: number): Fit => {
+      if (growthBytes <= Math.max(0, freeBytes)) return 'now'
+      return this.#reclaimer.makeRoom(growthBytes, freeBytes, this.#limitBytes - runBytes, key)
+    }
+    // A cache is always full, so its sets first try to do without parsing the writes in flight.
+    // That can underestimate the growth of an existing item, which must therefore be evictable.
+    const isCacheSet = items.evictable !== null && specAt(command)?.effect === 'creates'
+    if (isCacheSet && (!machine.look(key) || evictableItem(items, key))) {
+      const growthBytes = this.#pendingWrites.withoutLog().growthOf(command)
+      const fit = fitOf(growthBytes, this.#freeBytes, this.#runBytes)
+      if (fit !== 'never') return fit
+    }
+    const { projection, batchBytes } = this.#pendingWrites.after(this.#runCommands)
+    const usedBytes = items.bytes + projection.growthBytes - this.#reclaimer.pendingBytes
+    const freeBytes = this.#limitBytes - usedBytes
+    return fitOf(projection.growthOf(command), freeBytes, Math.max(0, batchBytes))
   }
 
   /**

@@ -12,6 +12,7 @@ import {
   sweepLine,
   type Victim,
 } from '../../protocol/commands/removal-lines.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
 import type { Evictable } from '../keystore/evictable.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS, bucketOf } from '../keystore/expiry-bounds.ts'
@@ -76,8 +77,9 @@ export class Reclaimer {
   /**
    * Frees memory for a write. Nothing is evicted for a write that could never fit.
    * @param freeBytes The free memory, including `pendingBytes`; less than `costBytes`.
+   * @param key The item that the write changes, if `costBytes` is only its growth. It is not evicted.
    */
-  makeRoom(costBytes: number, freeBytes: number, limitBytes: number): Fit {
+  makeRoom(costBytes: number, freeBytes: number, limitBytes: number, key?: string): Fit {
     const { items } = this.#parts.machine
     const { evictable } = items
     const lacking = costBytes - freeBytes
@@ -85,12 +87,14 @@ export class Reclaimer {
       Math.min(lacking, costBytes + STEP_BYTES) +
       Math.min(AHEAD_SHARE * limitBytes, AHEAD_BYTES_MAX)
     const before = this.#pendingBytes
-    const isSwept = this.#sweep(before + wanted, this.#mayFit(items, costBytes, limitBytes))
+    const spared = key === undefined ? null : evictableItem(items, key)
+    const neededBytes = costBytes + (spared?.bytes ?? 0)
+    const isSwept = this.#sweep(before + wanted, this.#mayFit(items, neededBytes, limitBytes))
     if (this.#pendingBytes - before >= lacking) return 'now'
-    if (!evictable || !this.#mayFit(items, costBytes, limitBytes)) {
+    if (!evictable || !this.#mayFit(items, neededBytes, limitBytes)) {
       return isSwept ? 'never' : 'soon'
     }
-    this.#evict(evictable, before + wanted)
+    this.#evictExcept(spared?.hash ?? null, evictable, before + wanted)
     // Above the limit, a write that adds no more than was freed for it need not wait.
     const isFreed = this.#pendingBytes - before >= Math.min(lacking, costBytes)
     return isFreed && items.smallBytes <= SMALL_BYTES_MAX ? 'now' : 'soon'
@@ -150,6 +154,13 @@ export class Reclaimer {
     return this.#log(lines, bytes, buckets, this.#sweeping) && isSwept
   }
 
+  #evictExcept(hash: number | null, evictable: Evictable, goalBytes: number): void {
+    if (hash === null || this.#chosen.has(hash | 0)) return this.#evict(evictable, goalBytes)
+    this.#chosen.add(hash | 0)
+    this.#evict(evictable, goalBytes)
+    this.#chosen.delete(hash | 0)
+  }
+
   /** Proposes to evict items until `pendingBytes` reaches the goal or none are left. */
   #evict({ policy }: Evictable, goalBytes: number): void {
     const { raft, machine } = this.#parts
@@ -190,4 +201,14 @@ export class Reclaimer {
     } else for (const member of members) set.delete(member)
     return id !== null
   }
+}
+
+/** The hash and size of the key's item; null if it is absent or not evictable. */
+export function evictableItem(
+  items: ItemStore,
+  key: string,
+): { hash: number; bytes: number } | null {
+  const hash = hashOf(key)
+  const found = items.evictable && items.findEvictable(hash)
+  return found?.key === key ? { hash, bytes: itemBytes(key.length, found.valueBytes) } : null
 }

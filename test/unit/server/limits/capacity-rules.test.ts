@@ -11,7 +11,6 @@ import {
   isHealthy,
   keptBytes,
   Lag,
-  lacksMemory,
   lacksQuorum,
   type Room,
   roomOf,
@@ -127,73 +126,6 @@ describe('disk space', () => {
 })
 
 describe('memory', () => {
-  const cost = itemBytes(1, 100)
-  const value = 'x'.repeat(100)
-  const memory = (limitBytes: number, heldBytes = 0, inFlightBytes = 0, present?: number) => ({
-    roomBytes: limitBytes - heldBytes - inFlightBytes,
-    isAnyInFlight: inFlightBytes > 0,
-    valueBytes: () => present,
-  })
-  const set = Buffer.from(`set k 0 0 100\r\n${value}\r\n`)
-
-  test.each([
-    ['fits exactly', memory(cost), false],
-    ['is one byte too large', memory(cost - 1), true],
-    ['fits beside what is held', memory(1_000 + cost, 1_000), false],
-    ['does not fit beside what is held', memory(1_000 + cost - 1, 1_000), true],
-    ['does not fit beside what is in flight', memory(1_000 + cost - 1, 500, 500), true],
-    ['replaces a larger one at the limit', memory(1_000, 1_000, 0, 101), false],
-    ['replaces one as large, past the limit', memory(1_000, 1_500, 0, 100), false],
-    ['replaces a smaller one at the limit', memory(1_000, 1_000, 0, 50), true],
-    ['meets no limit', memory(Number.POSITIVE_INFINITY, 1e15), false],
-  ])('a set that %s', (_, state, isLacking) => {
-    expect(lacksMemory(set, state)).toBe(isLacking)
-  })
-
-  test.each([
-    [`add k 0 0 100\r\n${value}\r\n`, true],
-    [`set k 0 0 100\r\n${value}\r\n`, true],
-    [`append k 0 0 100 vivify=0\r\n${value}\r\n`, true],
-    ['incr k 1 vivify=0\r\n', true],
-    ['get k vivify=30\r\n', true],
-    // These make no item.
-    [`replace k 0 0 100\r\n${value}\r\n`, false],
-    [`cas k 0 0 100 7\r\n${value}\r\n`, false],
-    [`append k 0 0 100\r\n${value}\r\n`, false],
-    ['incr k 1\r\n', false],
-    ['get k exptime=30\r\n', false],
-    ['touch k 30\r\n', false],
-    ['delete k\r\n', false],
-    ['flush_all 0\r\n', false],
-  ])('for an absent key, at the limit %j is refused: %s', (command, isLacking) => {
-    expect(lacksMemory(Buffer.from(command), memory(0, 1_000))).toBe(isLacking)
-  })
-
-  test.each([
-    [`replace k 0 0 100\r\n${value}\r\n`, true],
-    [`append k 0 0 100\r\n${value}\r\n`, true],
-    ['incr k 1\r\n', true],
-    ['touch k 30\r\n', false],
-    ['get k exptime=30\r\n', false],
-    ['delete k\r\n', false],
-  ])('with a write possibly in flight, at the limit %j is refused: %s', (command, isLacking) => {
-    expect(lacksMemory(Buffer.from(command), memory(1_000, 900, 100))).toBe(isLacking)
-  })
-
-  test.each([
-    ['replace k 0 0 1\r\nx\r\n', 1, false],
-    ['append k 0 0 1\r\nx\r\n', 1, true],
-    ['prepend k 0 0 0\r\n\r\n', 1, false],
-    // A number may become as long as any.
-    ['incr k 1\r\n', 1, true],
-    ['incr k 1\r\n', 20, false],
-    ['get k exptime=30 recache=1\r\n', 5, false],
-    ['touch k 0\r\n', 5, false],
-    ['delete k stale exptime=30\r\n', 5, false],
-  ])('at the limit %j over a value of %d bytes is refused: %s', (command, bytes, isLacking) => {
-    expect(lacksMemory(Buffer.from(command), memory(0, 1_000, 0, bytes))).toBe(isLacking)
-  })
-
   test('a store knows the size of its items', () => {
     const items = new ItemStore()
     const put = (key: string, bytes: number) => {
@@ -208,13 +140,6 @@ describe('memory', () => {
     items.delete('bc')
     items.delete('bc')
     expect(items.bytes).toBe(itemBytes(1, 5))
-  })
-
-  test('the replaced item is looked up by its key', () => {
-    const valueBytes = (key: string) => (key === 'k' ? 100 : undefined)
-    expect(lacksMemory(set, { ...memory(0), valueBytes })).toBe(false)
-    const other = Buffer.from(set.toString().replace(' k ', ' j '))
-    expect(lacksMemory(other, { ...memory(0), valueBytes })).toBe(true)
   })
 })
 
