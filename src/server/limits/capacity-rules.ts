@@ -182,6 +182,11 @@ export interface SlownessRules {
   readonly againMs: number
 }
 
+/** A disk hangs, and neither `graceMs` nor `againMs` applies, if one entry is delayed this long. */
+export function hungMs({ slowMs }: SlownessRules): number {
+  return 2 * slowMs
+}
+
 export const DEFAULT_SLOWNESS: SlownessRules = {
   lateMs: 300,
   slowMs: 1_000,
@@ -223,6 +228,11 @@ export class Lag {
     if (!late || nowMs - late.toMs > this.#rules.slowMs) return 0
     const forMs = late.toMs - late.fromMs
     return forMs >= this.#rules.slowMs ? forMs : 0
+  }
+
+  /** How long the position has failed to reach its current target; 0 if it has none. */
+  stalledForMs(nowMs: number): number {
+    return this.#mark ? nowMs - this.#mark.sinceMs : 0
   }
 
   #noteLate(sinceMs: number, nowMs: number): void {

@@ -10,6 +10,7 @@ import { noted } from '../../protocol/cluster/conditions.ts'
 import {
   type Condition,
   diskFaults,
+  hungMs,
   isHealthy,
   Lag,
   lacksQuorum,
@@ -158,14 +159,17 @@ export class DiskConditions {
     const { room } = this.#options.disk
     const isFull = room !== 'enough' && !this.isQuorumShort && nowMs >= this.#fullAgainAtMs
     const slowForMs = this.#leaderLag.slowForMs(nowMs)
-    const { graceMs, againMs } = this.#options.slowness
+    const stalledForMs = this.#leaderLag.stalledForMs(nowMs)
+    const { slowness } = this.#options
+    const { graceMs, againMs } = slowness
     const mayJudge = nowMs >= this.#slowAgainAtMs && nowMs - this.#followedMs >= graceMs
-    const isSlow = slowForMs > 0 && mayJudge
+    const isSlow = (slowForMs > 0 && mayJudge) || stalledForMs >= hungMs(slowness)
     if (!isFull && !isSlow) return
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {
-      if (!this.#isHealthy(id)) return false
-      return isFull || (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
+      const isAhead = (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
+      // After a long hang, even a voter with a slow, full or repaired disk is the better leader.
+      return this.#isHealthy(id) ? isFull || isAhead : isAhead && stalledForMs >= graceMs
     }
     if (!raft.transferLeadership(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)

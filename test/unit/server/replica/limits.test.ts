@@ -5,6 +5,7 @@ import {
   type Condition,
   DEFAULT_LIMITS,
   DEFAULT_SLOWNESS,
+  hungMs,
   type Limits,
 } from '../../../../src/server/limits/capacity-rules.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
@@ -34,6 +35,7 @@ class Leading {
   /** How the disks of those are that answer. */
   readonly peers = new Map<string, Condition>(PEERS.map((id) => [id, WELL]))
   readonly timeoutNow: string[] = []
+  term = 3
 
   private constructor(member: Member) {
     this.member = member
@@ -55,7 +57,7 @@ class Leading {
     for (let passed = 0; passed < ms; passed += 50) {
       await this.machine.advance(Math.min(50, ms - passed))
       for (const [from, condition] of this.peers) {
-        const route = { from, to: SELF, term: 3 }
+        const route = { from, to: SELF, term: this.term }
         replica.receive({ type: 'heartbeatResp', ...route, round: 1e6 })
         replica.receive({ type: 'appendResp', ...route, matchIndex: replica.raft.log.lastIndex })
         replica.receive({ type: 'condition', ...route, ...condition })
@@ -277,6 +279,41 @@ test('a leader whose disk hangs transfers leadership to a follower', async () =>
   expect(leading.timeoutNow).toHaveLength(1)
   await leading.pass(1_000)
   expect(leading.member.replica.raft.role).toBe('follower')
+  release()
+})
+
+test('a new leader whose disk hangs does not wait for its grace period to end', async () => {
+  const leading = await Leading.start()
+  const release = leading.machine.hold('datasync', LOG)
+  expect(await leading.set('k', 'x')).toBeNull()
+  await leading.pass(hungMs(DEFAULT_SLOWNESS) - 200)
+  expect(leading.timeoutNow).toEqual([])
+  await leading.pass(400)
+  expect(leading.timeoutNow).toHaveLength(1)
+  release()
+})
+
+test('a leader whose disk hangs again soon after a transfer transfers leadership again', async () => {
+  const leading = await Leading.start()
+  for (const round of [1, 2]) {
+    await leading.pass(DEFAULT_SLOWNESS.graceMs)
+    const release = leading.machine.hold('datasync', LOG)
+    await leading.set('k', 'x')
+    await leading.pass(3_500)
+    expect(leading.timeoutNow).toHaveLength(round)
+    release()
+    await leading.machine.advance()
+    await leading.member.becomeLeader(++leading.term, 'c')
+  }
+})
+
+test('a leader whose disk hangs for long also accepts a successor with a repaired disk', async () => {
+  const leading = await Leading.start()
+  for (const id of PEERS) leading.peers.set(id, { ...WELL, mendedCount: 1 })
+  const release = leading.machine.hold('datasync', LOG)
+  await leading.set('k', 'x')
+  await leading.pass(DEFAULT_SLOWNESS.graceMs + 300)
+  expect(leading.timeoutNow).toHaveLength(1)
   release()
 })
 
