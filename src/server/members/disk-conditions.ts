@@ -93,6 +93,11 @@ export class DiskConditions {
     }
   }
 
+  /** Leader: whether the lack of disk space prevents even time entries. */
+  get isLogFull(): boolean {
+    return this.#options.disk.room === 'none' || this.isQuorumFull
+  }
+
   /** @returns a server's disk health; null if it has not reported recently. */
   of(id: ServerId): Condition | null {
     if (id === this.#raft.id) return this.own

@@ -1,3 +1,8 @@
+/** A longer interval between two ticks is a pause; an election timeout is shorter. */
+const PAUSE_MS = 2_000
+/** How long a server may take to read the messages that arrived during a pause. */
+const BACKLOG_MS = 1_000
+
 /**
  * A server's estimate of log time: the timestamp of the newest entry plus the time elapsed since.
  * It uses `Clock.passedMs`, which continues during suspend and ignores changes to the wall clock.
@@ -5,6 +10,8 @@
 export class LogTime {
   #timeMs: number
   #passedMs: number
+  /** Until this clock reading, received entries may have waited in a socket during a pause. */
+  #backlogUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(timeMs: number, passedMs: number) {
     this.#timeMs = timeMs
@@ -15,6 +22,19 @@ export class LogTime {
   set(timeMs: number, passedMs: number): void {
     this.#timeMs = timeMs
     this.#passedMs = passedMs
+  }
+
+  /** Call on each tick, with the clock readings of the previous tick and of this tick. */
+  ticked(beforeMs: number, passedMs: number): void {
+    if (passedMs - beforeMs > PAUSE_MS) this.#backlogUntilMs = passedMs + BACKLOG_MS
+  }
+
+  /**
+   * Adopts the timestamp of an entry from the leader. An entry that waited during a pause must not
+   * set the estimate back: the next leader would continue from it, and items would expire late.
+   */
+  received(timeMs: number, passedMs: number): void {
+    if (passedMs >= this.#backlogUntilMs || timeMs > this.at(passedMs)) this.set(timeMs, passedMs)
   }
 
   at(passedMs: number): number {

@@ -111,6 +111,8 @@ const APPLY_BYTES_MAX = 4 * 1024 * 1024
 const UNAPPLIED_BYTES_MAX = 64 * 1024 * 1024
 /** Commands share their entry's timestamp, so a command this much later starts a new entry. */
 const JOIN_MS = 10
+/** A leader ticks with each heartbeat, so after this long without a tick it was paused. */
+const TICK_OVERDUE_MS = 250
 /** Maximum size of the entries cached in memory for lagging followers. */
 const TAIL_BYTES_MAX = 64 * 1024 * 1024
 
@@ -339,6 +341,7 @@ export class Raft<E extends Entry> {
   tick(nowMs: number, wallMs: number, passedMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
     this.#wallMs = wallMs
+    this.#logTime.ticked(this.#passedMs, passedMs)
     this.#passedMs = passedMs
     if (this.#role === 'leader') {
       const isOverdue = this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs
@@ -357,6 +360,16 @@ export class Raft<E extends Entry> {
     } else if (this.#savingSinceMs === null && this.#nowMs >= this.#askAgainMs) {
       this.#askForVotes(this.#term)
     }
+  }
+
+  /**
+   * Advances log time if a tick is overdue. After a pause, requests arrive before the next tick, and
+   * must not get the time from before the pause.
+   */
+  accountForPause(passedMs: number): void {
+    if (passedMs - this.#passedMs <= TICK_OVERDUE_MS) return
+    this.#logTime.ticked(this.#passedMs, passedMs)
+    this.#passedMs = passedMs
   }
 
   /**
@@ -1016,7 +1029,7 @@ export class Raft<E extends Entry> {
       this.#newEntries.push(entry)
     }
     const newest = entries.at(-1)
-    if (newest) this.#logTime.set(newest.timeMs, this.#passedMs)
+    if (newest) this.#logTime.received(newest.timeMs, this.#passedMs)
     const lastNew = newest?.index ?? prev.index
     this.#matchedIndex = Math.max(this.#matchedIndex, lastNew)
     this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))

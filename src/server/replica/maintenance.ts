@@ -22,7 +22,7 @@ export class Maintenance {
 
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
-    const { raft, machine, disk, conditions, catchingUp, logDistance, members } = this.#parts
+    const { raft, machine, conditions, catchingUp, logDistance, members } = this.#parts
     conditions.watch(nowMs, writtenIndex)
     if (nowMs >= this.#clocksAtMs) {
       this.checkClocks(nowMs)
@@ -36,8 +36,7 @@ export class Maintenance {
       members.change()
     }
     if (nowMs >= this.#conditionAtMs) this.#sendConditions(nowMs)
-    const isStuck = disk.room === 'none' || conditions.isQuorumFull
-    if (machine.hasExpiring && nowMs >= this.#timeEntryAtMs && !isStuck) {
+    if (machine.hasExpiring && nowMs >= this.#timeEntryAtMs && !conditions.isLogFull) {
       this.#timeEntryAtMs = nowMs + TIME_ENTRY_MS
       raft.propose({ kind: 'time' })
     }

@@ -25,6 +25,7 @@ import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
+import { ExpiryBarrier } from './expiry-barrier.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recover } from './open.ts'
@@ -69,6 +70,7 @@ export class Replica {
   readonly #parts: Parts
   readonly #maintenance: Maintenance
   readonly #accessHints: AccessHints
+  readonly #expiryBarrier: ExpiryBarrier
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
@@ -111,6 +113,7 @@ export class Replica {
     const proposer = new Proposer(parts, () => this.#proposals)
     this.#maintenance = new Maintenance(parts)
     this.#accessHints = new AccessHints(parts)
+    this.#expiryBarrier = new ExpiryBarrier(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({ timers: io.timers, nowMs: () => this.#nowMs, wake })
     const forwarder = new Forwarder({
@@ -160,7 +163,7 @@ export class Replica {
     })
     this.#reads = new Reads({
       firstId,
-      ask: (id) => raft.readIndex(id),
+      ask: (id) => this.#requestReadIndex(id),
       onServed: ({ pace, arrivedUs = 0 }) => {
         this.metrics.read(arrivedUs)
         this.batching.clientAnswered(pace)
@@ -221,6 +224,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
+    this.#accountForPause()
     this.#forwarder.write(command, waiter, this.batching.requestArrived(waiter.client), deadlineMs)
   }
 
@@ -232,11 +236,16 @@ export class Replica {
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     const { client, count } = waiter
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
+    this.#accountForPause()
     const id = this.proposer.proposeSets(commands, count)
     if (id === null) return false
     this.#forwarder.accept(waiter, this.batching.requestArrived(client))
     this.#proposals.trackOwn(id, waiter)
     return true
+  }
+
+  #accountForPause(): void {
+    if (this.raft.role === 'leader') this.raft.accountForPause(this.#io.clock.passedMs())
   }
 
   /** As the leader: proposes migration commands. Returns false, with no effect, if refused. */
@@ -261,20 +270,32 @@ export class Replica {
     this.#reads.add(reader)
   }
 
+  #requestReadIndex(id: number): boolean {
+    if (!this.#expiryBarrier.isClosed) return this.raft.readIndex(id)
+    this.#expiryBarrier.delay(() => this.raft.readIndex(id))
+    return true
+  }
+
   /** Whether reads need no barrier: the lease is valid, and all committed entries are applied. */
   canReadNow(): boolean {
     if (this.raft.config.reads !== 'lease' || this.machine.appliedIndex < this.raft.log.commitIndex)
       return false
     const { clock } = this.#io
     const holdsLease = this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
-    if (holdsLease) this.metrics.readTimes.add(0)
-    return holdsLease
+    if (!holdsLease || this.#expiryBarrier.isClosed) return false
+    this.metrics.readTimes.add(0)
+    return true
   }
 
-  /** Whether this server can be expected to apply a write soon after it is submitted. */
+  /** Whether this server leads, and must apply a later time before even its local reads. */
+  get isExpiryOverdue(): boolean {
+    return this.#expiryBarrier.isClosed
+  }
+
+  /** Whether a write can confirm reads: it will be applied here soon, and log time is recent. */
   get isCurrent(): boolean {
     const { role, leaderId } = this.raft
-    if (role === 'leader') return true
+    if (role === 'leader') return !this.#expiryBarrier.isClosed
     return leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs)
   }
 
@@ -332,7 +353,14 @@ export class Replica {
           message.from,
           this.#forwardServer.hasAnyOf(message.from),
         )
+        this.#accountForPause()
         this.#forwardServer.receive(message)
+        break
+      case 'readIndex':
+        this.batching.followerRequestArrived(message.from, true)
+        this.#parts.tick()
+        if (this.#expiryBarrier.isClosed) this.#expiryBarrier.delay(() => this.raft.step(message))
+        else this.raft.step(message)
         break
       case 'forwardResp':
         this.#forwarder.receiveOutcomes(message)
@@ -353,7 +381,6 @@ export class Replica {
         break
       }
       default:
-        if (message.type === 'readIndex') this.batching.followerRequestArrived(message.from, true)
         this.#parts.tick()
         this.raft.step(message)
         if (message.type === 'voteResp' && message.clockMs !== undefined) {
@@ -483,6 +510,7 @@ export class Replica {
         if (!this.#reads.isIdle) this.metrics.at(this.#nowMs)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
+      if (this.#expiryBarrier.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
       if (this.machine.items.evictable) this.#maintainEviction(nowMs)
       if (!mayWait) this.#forwarder.sendForwards()
