@@ -200,7 +200,7 @@ function compared(now: Item, value: Bytes): Saved {
     return { outcome: 'done', text: 'The key has this value already.', now }
   return {
     outcome: 'never',
-    text: 'Another client changed the key. Your text is above, and the current value is below.',
+    text: 'Another client changed the key. Its current value is shown below your text.',
     now,
   }
 }

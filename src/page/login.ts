@@ -1,10 +1,14 @@
 /** The login form. Credentials are verified by the next poll. */
 import { byId, draw, onSubmit, show } from './dom.ts'
 import { whyOnlyReading } from './replies.ts'
+import { basePathAt } from './send.ts'
 import type { Sources } from './sources.ts'
 import type { Watch } from './watch.ts'
 
 const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
+const NO_SERVER_NOTE =
+  'No server answers this browser, and a load balancer can’t check a login. ' +
+  'Behind a reverse proxy, point the proxy at a server, or list it with its port in --http-host.'
 
 /** @returns a function to call after each poll. */
 export function setUpLogin(sources: Sources, watch: Watch): () => void {
@@ -21,7 +25,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
     // Hide the page at once, because the reload may be slow.
     sources.authorization = null
     document.body.hidden = true
-    location.replace(`//${sources.current}/`)
+    location.replace(`//${sources.current}${basePathAt(sources.current)}/`)
   })
   return () => {
     const access = watch.state === 'login' ? undefined : watch.snapshot?.access
@@ -36,7 +40,7 @@ export function setUpLogin(sources: Sources, watch: Watch): () => void {
       draw('login-note', 'Wrong user or password.')
       password.focus()
     } else if (isWanted && sources.authorization !== null) {
-      draw('login-note', 'No server answers this browser, and a load balancer can’t check a login.')
+      draw('login-note', NO_SERVER_NOTE)
     }
     const isIn = right === 'read' || right === 'write' || right === 'admin'
     show('logout', isIn && sources.authorization !== null)

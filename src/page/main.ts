@@ -8,7 +8,7 @@ import { setUpKeys } from './key-list.ts'
 import { setUpLogin } from './login.ts'
 import { whyOnlyReading } from './replies.ts'
 import { requestsChart } from './requests.ts'
-import { send } from './send.ts'
+import { basePathAt, send } from './send.ts'
 import { serversTable } from './servers.ts'
 import { shardsMap } from './shards.ts'
 import type { Snapshot } from './snapshot.ts'
@@ -86,8 +86,7 @@ function say(tone: keyof typeof MARKS, sentence: string, ...more: Tree[]): void 
 }
 
 function link(address: string, text: string): Tree {
-  const path = address === location.host ? location.pathname : '/'
-  return tag('a', { href: `${location.protocol}//${address}${path}` }, text)
+  return tag('a', { href: `${location.protocol}//${address}${basePathAt(address)}/` }, text)
 }
 
 function drawCluster(snapshot: Snapshot): void {

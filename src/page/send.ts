@@ -2,17 +2,19 @@
 import { NO_REPLY } from './replies.ts'
 import type { Send } from './sources.ts'
 
+/** The path of the page at an address, without the last slash. A reverse proxy may add a path. */
+export function basePathAt(address: string): string {
+  return address === location.host ? location.pathname.replace(/\/[^/]*$/, '') : ''
+}
+
 export const send: Send = async (address, path, question, timeoutMs) => {
-  const isOwn = address === location.host
-  // A reverse proxy may serve the page below a path.
-  const base = isOwn ? location.pathname.replace(/\/[^/]*$/, '') : ''
   // This header proves the request's origin behind a reverse proxy, and keeps a 401 from opening the
   // browser's own login dialog.
-  const own = isOwn ? { 'x-requested-with': 'page' } : {}
+  const own = address === location.host ? { 'x-requested-with': 'page' } : {}
   const abort = new AbortController()
   const timer = setTimeout(() => abort.abort(), timeoutMs)
   try {
-    const response = await fetch(`${location.protocol}//${address}${base}${path}`, {
+    const response = await fetch(`${location.protocol}//${address}${basePathAt(address)}${path}`, {
       ...question,
       headers: { ...question.headers, ...own },
       redirect: 'error',
