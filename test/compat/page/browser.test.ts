@@ -294,7 +294,7 @@ describe('with users', () => {
   test('only an administrator sees the audit trail among the events', async () => {
     await page.getByLabel('Search events').fill('audit rita')
     await expectText(page, '#events').toMatch(
-      /user rita at \S+: POST \/v1\/changes\/reshard: denied/,
+      /user rita at \S+: POST \/v1\/changes\/reshard\?count=2: denied/,
     )
     const overviewFor = async (user: string) =>
       (await stage.ask('/v1/overview?history', {}, user)).text()
