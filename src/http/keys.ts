@@ -2,7 +2,9 @@
 
 import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
+import { splitAddress } from '../client/where.ts'
 import { httpDate, STALLED_MS } from '../io/http.ts'
+import { isLoopback, isOnThisMachine } from '../io/io.ts'
 import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
@@ -78,6 +80,9 @@ export function redirects(origin: (asked: string) => string | null): Route[] {
   const handle = (call: Call) => {
     const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no known server has an HTTP port')
+    if (isLoopback(splitAddress(to)?.host ?? '') && !isOnThisMachine(call.request.socket)) {
+      return call.fail('notRead', 'the servers accept only local clients: start them with --cip')
+    }
     call.reply(307, ['Location', `${call.scheme}://${to}${redirectTarget(call)}`])
   }
   const routes = METHODS.map((method) => ({ method, path: KEY_PATH, handle }))

@@ -233,6 +233,11 @@ export const TLS_WANTED = 'CLIENT_ERROR this port speaks TLS'
 export type OnSendError = (error: Error & { readonly code?: string }, to: Address) => void
 
 export interface Network {
+  /** Resolves a host, possibly before it returns. Absent if names serve as addresses. */
+  readonly findAddresses?: (
+    host: string,
+    onFound: (error: Error | null, found: readonly { readonly address: string }[]) => void,
+  ) => void
   /** @throws Error with `code` `EADDRINUSE`, `EADDRNOTAVAIL`, `ENOTFOUND`, ... */
   bindDatagrams(
     local: Address,
@@ -335,4 +340,12 @@ export function isWildcardAddress(host: string): boolean {
 /** Whether this address or name means the machine of whoever uses it. */
 export function isLoopback(host: string): boolean {
   return /^((::ffff:)?127(\.\d+){3}|::1|(.+\.)?localhost\.?)$/i.test(host)
+}
+
+/** Whether a socket's peer is local. A connection to a machine's own address also comes from it. */
+export function isOnThisMachine(socket: {
+  readonly localAddress?: string | undefined
+  readonly remoteAddress?: string | undefined
+}): boolean {
+  return socket.remoteAddress === socket.localAddress || isLoopback(socket.remoteAddress ?? '')
 }

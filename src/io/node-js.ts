@@ -26,7 +26,7 @@ import { performance } from 'node:perf_hooks'
 import { promisify } from 'node:util'
 import v8 from 'node:v8'
 import vm from 'node:vm'
-import { listenOnEachFamily, lookUpAll } from './addresses.ts'
+import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { TLS_WANTED } from './io.ts'
@@ -268,6 +268,7 @@ function dropBytes(chunks: readonly Uint8Array[], count: number): Uint8Array[] {
 }
 
 const nodeNetwork: Network = {
+  findAddresses,
   bindDatagrams: NodeDatagramSocket.bind,
 
   async listen({ host, port }, onStream, hasSharedReads = false, tls = undefined) {

@@ -1,7 +1,7 @@
 /** A `Stream` over one of Node's sockets. */
 import fs from 'node:fs'
 import net from 'node:net'
-import { type Address, isLoopback, type Stream, type StreamHandler } from './io.ts'
+import { type Address, isOnThisMachine, type Stream, type StreamHandler } from './io.ts'
 import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
@@ -48,10 +48,8 @@ export class NodeStream implements Stream {
     return this.#socket.localPort
   }
 
-  /** A connection to one of this machine's own addresses also comes from that address. */
   get isLocal(): boolean {
-    const { localAddress, remoteAddress } = this.#socket
-    return remoteAddress === localAddress || isLoopback(remoteAddress ?? '')
+    return isOnThisMachine(this.#socket)
   }
 
   handle(handler: StreamHandler): void {

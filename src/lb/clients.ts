@@ -14,6 +14,7 @@ import type {
   Clock,
   Io,
   Listener,
+  LocalEnd,
   ServerTls,
   Stream,
   StreamHandler,
@@ -45,7 +46,7 @@ const IDLE_MS = 60_000
 const CHECK_MS = 1_000
 
 /** Answers one line, given without its line ending. */
-export type Answer = (line: string) => string
+export type Answer = (line: string, end: LocalEnd) => string
 
 export interface ClientsOptions {
   readonly io: Io
@@ -236,7 +237,7 @@ class Client implements StreamHandler {
       if (!hasRoom(unsentBytes + text.length, unsentMax)) break
       line = this.#nextLine()
       if (line === null) break
-      text += answer(line)
+      text += answer(line, this.#stream)
     }
     if (text !== '') this.#stream.write(text)
     this.#writtenBytes += text.length

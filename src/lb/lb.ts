@@ -21,6 +21,8 @@ import {
   asError,
   type DatagramSocket,
   type Io,
+  isLoopback,
+  type LocalEnd,
   type Lock,
   type ServerTls,
   type Timer,
@@ -311,10 +313,10 @@ export class Balancer {
   #beginTurn(): Answer {
     let status: string | null = null
     let noLeader: string | null = null
-    return (line) => {
+    return (line, end) => {
       switch (line) {
         case 'get-servers': {
-          const servers = this.#serverLines()
+          const servers = this.#serverLines(end)
           if (servers === null) noLeader ??= this.#noLeaderLine()
           return `${servers ?? noLeader}\r\nend\r\n`
         }
@@ -339,10 +341,18 @@ export class Balancer {
   }
 
   /** @returns null if no server is available. */
-  #serverLines(): string | null {
+  #serverLines({ isLocal, localHost }: LocalEnd): string | null {
     const servers = this.#shards.servers(this.#nowMs, this.#options.discover ?? 'leader')
     if (servers.length === 0) return null
-    return servers.map(({ cip, cport }) => addressText({ host: cip, port: cport })).join('\r\n')
+    const lines = servers.map(({ cip, cport, sip }) => {
+      // A loopback address would lead a remote client to its own machine.
+      const machine = isLoopback(sip) ? (localHost ?? cip) : sip
+      return addressText({
+        host: isLocal === false && isLoopback(cip) ? machine : cip,
+        port: cport,
+      })
+    })
+    return lines.join('\r\n')
   }
 
   #noLeaderLine(): string {

@@ -5,20 +5,21 @@
  */
 
 import { endStream } from '../io/end-stream.ts'
-import type { Address, Stream, StreamHandler } from '../io/io.ts'
+import type { Stream, StreamHandler } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { hashOf } from '../protocol/key-hash.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { BinaryDecoder } from '../protocol/memcached/binary.ts'
 import { missPacket, type Packet } from '../protocol/memcached/binary-replies.ts'
-import { discoveryReply } from '../protocol/memcached/discovery.ts'
+import type { Discovered } from '../protocol/memcached/discovery.ts'
 import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
 import type { Request } from '../protocol/memcached/requests.ts'
 import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import { REFUSALS_MAX } from '../server/memcached/access.ts'
 import { auditedAction } from '../server/memcached/actions.ts'
+import { answerDiscovery } from '../server/memcached/discovery.ts'
 import { Keys } from '../server/memcached/keys.ts'
 import type { Accepted } from '../server/memcached/listener.ts'
 import { MemoryBudget } from '../server/memcached/memory-budget.ts'
@@ -56,8 +57,8 @@ type RequestOf<Kind> = Extract<Request, { readonly kind: Kind }>
 
 export interface ConnectionOptions {
   readonly upstream: Upstream
-  /** The address that `config get cluster` reports to a client on this stream. */
-  readonly selfFor: (stream: Stream) => Address
+  /** What `config get cluster` reports to a client on this stream. */
+  readonly discover: (stream: Stream) => Promise<Discovered>
 }
 
 export class Connection implements StreamHandler, PipelineOwner, Accepted {
@@ -318,10 +319,8 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return
       case 'answer':
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
-      case 'discovery': {
-        const { host, port } = this.#options.selfFor(this.#stream)
-        return replies.add(discoveryReply(1, [{ host, ip: host, port }], request.packet))
-      }
+      case 'discovery':
+        return answerDiscovery(request, replies, this.#options.discover(this.#stream))
       case 'follow': // it covers one shard, and the client has to choose the server
         return replies.add(
           'SERVER_ERROR watches ended: this is a proxy, so connect to a server\r\n',

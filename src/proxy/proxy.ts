@@ -2,10 +2,11 @@
  * A proxy: one address for stock memcached clients, which stays up while servers fail. It is a
  * client of the cluster, with no data, no cluster key and no login of its own.
  */
-import { type Address, isWildcardAddress, type Stream } from '../io/io.ts'
+import { chooseIp, findIps, nodeAt } from '../io/find-ips.ts'
+import type { Stream } from '../io/io.ts'
+import type { Discovered } from '../protocol/memcached/discovery.ts'
 import { ClientListener, type ClientsOptions } from '../server/memcached/listener.ts'
 import { Connection } from './connection.ts'
-import { PROXY_PORT } from './defaults.ts'
 import type { ProxyMetrics } from './metrics.ts'
 import { Upstream, type UpstreamOptions } from './upstream.ts'
 
@@ -25,7 +26,7 @@ export class ProxyServer {
 
   private constructor(options: ProxyOptions) {
     const upstream = new Upstream(options)
-    const shared = { upstream, selfFor: (stream: Stream) => this.#selfFor(stream) }
+    const shared = { upstream, discover: (stream: Stream) => this.#discover(stream) }
     this.#options = options
     this.#upstream = upstream
     this.#clients = new ClientListener(options, upstream.metrics.stats, (stream, pools, closed) => {
@@ -74,10 +75,13 @@ export class ProxyServer {
     this.#upstream.close()
   }
 
-  #selfFor({ localHost }: Stream): Address {
-    const { addresses, advertisedHost } = this.#options
-    const { host, port } = addresses[0] ?? { host: '127.0.0.1', port: PROXY_PORT }
-    const own = isWildcardAddress(host) ? (localHost ?? '127.0.0.1') : host
-    return { host: advertisedHost ?? own, port }
+  /** Lists only the proxy, so the version never changes. */
+  async #discover(stream: Stream): Promise<Discovered> {
+    const { io, addresses, advertisedHost } = this.#options
+    const [address] = addresses
+    if (!address) return { version: 1, nodes: [] }
+    const host = advertisedHost ?? address.host
+    const ip = chooseIp(await findIps(io, host), true, stream)
+    return { version: 1, nodes: ip === undefined ? [] : [nodeAt(host, ip, address.port)] }
   }
 }

@@ -51,6 +51,7 @@ export class Server {
       logger: options.logger,
       version: options.version ?? null,
       client: address,
+      hasSeveralAddresses: (options.listen?.length ?? 0) > 1,
       socket,
       zone: options.zone,
       balancers: options.balancers,

@@ -144,7 +144,8 @@ export async function lead(
     const { config } = raft
     const isDone =
       config.members.every((member) => isSameAddress(member, self)) &&
-      configProtocol(config) === PROTOCOL
+      configProtocol(config) === PROTOCOL &&
+      config.membersVersion !== undefined
     const members = [{ ...self, voter: true }]
     if (!isDone) admin.changeConfig({ ...config, members, protocol: PROTOCOL })
     return { isDone, why: 'the configuration is not current' }

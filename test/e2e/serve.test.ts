@@ -1,4 +1,5 @@
 /** `store serve`, as real processes. */
+
 import {
   chmodSync,
   cpSync,
@@ -11,6 +12,7 @@ import {
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isOnlyStandalone } from '../../bin/lib/standalone.ts'
+import { ask } from '../../src/client/balancer-client.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { longTest } from '../support/long.ts'
@@ -89,6 +91,10 @@ test('commands and HTTP work with it, and a restored backup can be served', asyn
   ])
   expect(status.stdout).toContain('there is no failover')
   expect(await get('k', port + 2)).toBe('v')
+  const second = (request: string) => ask(io, local(port + 2), request, 'server', 5_000)
+  expect(await second('get-servers')).toEqual([`127.0.0.1:${port + 2}`])
+  expect((await second('status')).join()).toContain(`"cport":${port + 2}`)
+  expect((await second('config get cluster')).join()).toContain(`|127.0.0.1|${port + 2}\n`)
   expect(await (await fetch(`http://127.0.0.1:${port + 1}/v1/keys/k`)).text()).toBe('v')
   expect(await (await fetch(`http://127.0.0.1:${port + 1}/`)).text()).toContain('<html')
   // Commands default to it only if nothing listens at the load balancer's address.

@@ -56,4 +56,6 @@ export const SINCE = {
   backupRecord: 11,
   /** The configuration records lost servers, and every graceful stop sends `stopping`. */
   lostServers: 12,
+  /** The configuration records when its client addresses last changed. */
+  membersVersion: 12,
 } as const

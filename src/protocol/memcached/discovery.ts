@@ -8,9 +8,14 @@ import { type Packet, valueHeadPacket } from './binary-replies.ts'
 
 export interface DiscoveredNode {
   readonly host: string
-  /** Some clients use only this field. It may hold a name. */
+  /** Some clients use only this field, and skip a node unless it holds an IP address. */
   readonly ip: string
   readonly port: number
+}
+
+export interface Discovered {
+  readonly version: number
+  readonly nodes: readonly DiscoveredNode[]
 }
 
 /**

@@ -14,6 +14,7 @@ import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import { DEFAULT_CATCH_UP } from './catching-up.ts'
 import type { DiskConditions } from './disk-conditions.ts'
+import { withMembersVersion } from './members-version.ts'
 import {
   type Decision,
   type Health,
@@ -199,7 +200,9 @@ export class Members {
     })
     this.#decision = decision
     if (decision.transferLeadership) this.#options.conditions.transferLeadership()
-    const isProposed = decision.change && !('refused' in raft.proposeConfig(decision.change))
+    const wallMs = this.#options.clock.wallMs()
+    const next = decision.change && withMembersVersion(raft.config, decision.change, wallMs)
+    const isProposed = next && !('refused' in raft.proposeConfig(next))
     if (isProposed && decision.why !== this.#loggedWhy) {
       this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)
     }

@@ -1,17 +1,14 @@
 /** Answers requests about the server and its cluster. */
-import { discoveryReply } from '../../protocol/memcached/discovery.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { type Actor, isPolled } from '../service/audit.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { auditedAction } from './actions.ts'
-import { encoderOf } from './reply-encoders.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import { Slot } from './slots.ts'
 
 type Kind =
   | 'verbosity'
   | 'memoryLimit'
-  | 'cluster'
   | 'remove'
   | 'transferLeadership'
   | 'itemSizeMax'
@@ -51,18 +48,6 @@ export function answerAbout(
   )
 }
 
-/** @param localHost The address that the client connected to. */
-export function answerDiscovery(
-  request: Extract<Request, { readonly kind: 'discovery' }>,
-  store: ClientStore,
-  localHost: string | undefined,
-): string {
-  const found = store.discover(localHost)
-  return typeof found === 'string'
-    ? encoderOf(request).failure(request, { code: 'notRead', message: found })
-    : discoveryReply(found.version, found.nodes, request.packet)
-}
-
 function answerAtOnce(request: AdminRequest, store: ClientStore): string {
   switch (request.kind) {
     case 'verbosity':
@@ -71,8 +56,6 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
     case 'memoryLimit':
       store.setMemoryLimit(request.limitBytes)
       return request.noreply ? '' : 'OK\r\n'
-    case 'cluster':
-      return store.answer(request.question)
     case 'remove':
       return store.remove(request.server, request.isForced)
     case 'transferLeadership':

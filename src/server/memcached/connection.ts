@@ -26,11 +26,12 @@ import { replyLine } from '../service/outcome-lines.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { actionOf, auditedAction, flushAction } from './actions.ts'
-import { answerAbout, answerDiscovery } from './answers.ts'
+import { answerAbout } from './answers.ts'
 import { Backlog } from './backlog.ts'
 import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
+import { answerDiscovery } from './discovery.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { pinningOf } from './pinned-reads.ts'
 import { answerGet, answerStats, requestCountOf, startRead, valueReply } from './read-commands.ts'
@@ -443,7 +444,9 @@ export class Connection implements StreamHandler, Context {
       case 'quit':
         return this.#end()
       case 'discovery':
-        return replies.add(answerDiscovery(request, this.store, this.#stream.localHost))
+        return answerDiscovery(request, replies, this.store.discover(this.#stream))
+      case 'cluster':
+        return replies.add(this.store.answer(request.question, this.#stream))
       default:
         return answerAbout(request, this.store, replies, this.#actor)
     }

@@ -95,6 +95,7 @@ const GOSSIP: Shape = {
       members: listOf(shaped({ ...ADDRESS, voter: isBoolean }), MEMBERS_MAX),
       state: isShardStateOrNull,
       nextFlush: optional(isCount),
+      membersVersion: optional(isCount),
       protocol: optional(isCount),
     }),
     SHARDS_MAX,

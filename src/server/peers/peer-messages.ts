@@ -250,6 +250,8 @@ export interface ShardView {
   readonly leader: ServerId | null
   readonly configIndex: number
   readonly members: readonly ShardMember[]
+  /** The `membersVersion` of that configuration. Older versions drop this field. */
+  readonly membersVersion?: number | undefined
   /** The shard's applied range ownership; null if unknown. */
   readonly state: ShardState | null
   /** The log index at which `state` was current. */

@@ -46,6 +46,8 @@ export interface Config {
   readonly floor: number
   /** The peer protocol version whose features the log may use; never decreases. Default: 2. */
   readonly protocol?: number
+  /** When the members' client addresses last changed, in Unix seconds (members-version.ts). */
+  readonly membersVersion?: number
   /** Maximum value size in bytes; absent for the default. */
   readonly itemSizeMax?: number
   /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */

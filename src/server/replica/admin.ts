@@ -10,6 +10,7 @@ import type { ReadMode } from '../../protocol/cluster/status.ts'
 import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import type { LogEntry } from '../log/record.ts'
+import { withMembersVersion } from '../members/members-version.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -71,7 +72,9 @@ export class Admin {
 
   /** As the leader: proposes a configuration. Returns false, with no effect, if Raft refuses it. */
   changeConfig(next: Config): boolean {
-    return !('refused' in this.#begin().proposeConfig(next))
+    const raft = this.#begin()
+    const config = withMembersVersion(raft.config, next, this.#parts.options.io.clock.wallMs())
+    return !('refused' in raft.proposeConfig(config))
   }
 
   changeItemSizeMax(bytes: number): Changed {

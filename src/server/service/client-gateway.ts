@@ -6,7 +6,14 @@
 import type { PeerTransport } from '../../auth/peer-transport.ts'
 import { tlsStatusOf } from '../../auth/tls-mode.ts'
 import type { Users } from '../../auth/users.ts'
-import { type Address, addressText, type Io, type ServerTls, type SocketFile } from '../../io/io.ts'
+import {
+  type Address,
+  addressText,
+  type Io,
+  type LocalEnd,
+  type ServerTls,
+  type SocketFile,
+} from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { resultOfWords } from '../../protocol/cluster/backup-record.ts'
 import {
@@ -24,6 +31,7 @@ import {
 } from '../../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
@@ -42,7 +50,7 @@ import { Audit } from './audit.ts'
 import { type Backup, Backups } from './backup.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
-import { type Discovered, MemberList } from './member-list.ts'
+import { type ClientAddress, MemberList } from './member-list.ts'
 import { ownConditions } from './own-conditions.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
@@ -56,6 +64,8 @@ export interface ClientGatewayOptions {
   readonly version: string | null
   /** The address for clients. */
   readonly client: Address
+  /** Whether it listens on several addresses. Each client is then given the address that it used. */
+  readonly hasSeveralAddresses?: boolean
   /** An additional Unix socket for clients. */
   readonly socket: SocketFile | undefined
   /** The failure domain (machine, rack or site); defaults to the host. */
@@ -101,7 +111,7 @@ export class ClientGateway implements ClientStore {
   readonly #startedMs: number
   readonly #backups: Backups
   #verbosity = 0
-  readonly #memberList = new MemberList()
+  readonly #memberList: MemberList
   #overlapView: ReplicaView | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
@@ -109,6 +119,7 @@ export class ClientGateway implements ClientStore {
   constructor(options: ClientGatewayOptions) {
     const { io, logger, memoryLimitBytes } = options
     this.#options = options
+    this.#memberList = new MemberList(options.io)
     this.#startedMs = io.clock.monotonicMs()
     this.memoryLimitBytes = memoryLimitBytes
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
@@ -483,7 +494,7 @@ export class ClientGateway implements ClientStore {
     }
   }
 
-  discover(localHost: string | undefined): Discovered | string {
+  async discover(end: LocalEnd): Promise<Discovered | string> {
     const { members, shards = [] } = this.#status()
     if (!this.replica) return this.#options.whyNoReplica()
     // Clients would drop the servers that are missing from a partial list.
@@ -491,12 +502,25 @@ export class ClientGateway implements ClientStore {
     if (members.length === 0 || isPartial) {
       return 'this server does not know all members yet: try again, or ask another server'
     }
-    return this.#memberList.report(members, this.unixMs, localHost)
+    const configs = this.shards?.gossip.views ?? [this.replica.raft.config]
+    const loggedVersion = Math.max(...configs.map((each) => each?.membersVersion ?? 0))
+    const known = { members, self: this.#options.serverId(), loggedVersion, unixMs: this.unixMs }
+    return this.#memberList.report(known, end, this.#dialed(end))
   }
 
-  answer(question: 'get-servers' | 'status'): string {
-    if (question === 'get-servers') return `${this.#leaderLine()}\r\nend\r\n`
-    return `${JSON.stringify(this.status())}\r\nend\r\n`
+  answer(question: 'get-servers' | 'status', end: LocalEnd = {}): string {
+    const dialed = this.#dialed(end)
+    if (question === 'get-servers') return `${this.#leaderLine(dialed)}\r\nend\r\n`
+    const status = this.status()
+    const members = status.members.map((member) => {
+      return member.id === status.server ? { ...member, ...dialed } : member
+    })
+    return `${JSON.stringify({ ...status, members })}\r\nend\r\n`
+  }
+
+  /** The address to report to a client in place of the advertised address, if any. */
+  #dialed({ localHost: cip, localPort: cport }: LocalEnd): ClientAddress | undefined {
+    return this.#options.hasSeveralAddresses && cip && cport ? { cip, cport } : undefined
   }
 
   status(): ClusterStatus {
@@ -540,13 +564,13 @@ export class ClientGateway implements ClientStore {
     return this.#backups.open()
   }
 
-  #leaderLine(): string {
+  #leaderLine(dialed: ClientAddress | undefined): string {
     const leader = this.replica?.raft.leaderId ?? null
     const member =
       leader === null || !this.replica ? undefined : memberOf(this.replica.raft.config, leader)
-    return member
-      ? addressText({ host: member.cip, port: member.cport })
-      : 'SERVER_ERROR no leader: none is known here'
+    if (!member) return 'SERVER_ERROR no leader: none is known here'
+    const { cip, cport } = dialed && leader === this.#options.serverId() ? dialed : member
+    return addressText({ host: cip, port: cport })
   }
 
   #status(): ClusterStatus {

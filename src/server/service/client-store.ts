@@ -1,6 +1,8 @@
 /** The interface through which client connections use the server. See `ClientGateway`. */
 import type { Users } from '../../auth/users.ts'
+import type { LocalEnd } from '../../io/io.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
+import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -10,7 +12,6 @@ import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Watches } from '../watch/watches.ts'
 import type { Audit } from './audit.ts'
 import type { Backup } from './backup.ts'
-import type { Discovered } from './member-list.ts'
 import type { Stats } from './stats.ts'
 
 /** The parts of a long reply. The iterator's return value is the last line. */
@@ -67,10 +68,10 @@ export interface ClientStore {
   readonly needsAuth: boolean
   readonly users: Users | null
   readonly audit: Audit
-  /** This and the administrative methods below return a reply whose last line is `end`. */
   /** The members of all shards for `config get cluster`, or why they are not known. */
-  discover(localHost: string | undefined): Discovered | string
-  answer(question: 'get-servers' | 'status'): string
+  discover(end: LocalEnd): Promise<Discovered | string>
+  /** This and the administrative methods below return a reply whose last line is `end`. */
+  answer(question: 'get-servers' | 'status', end?: LocalEnd): string
   /**
    * Removes a server from the cluster, now or as soon as possible.
    * @param isForced Allows the removal even if it reduces the shard to two voters.

@@ -89,8 +89,8 @@ const TEXT = [
   'ma count N0 J5 v\r\nma count q v\r\nma count MD D2 v\r\nms YSBi 1 b k\r\nx\r\nmg YSBi b k v\r\n',
   'ms ED 1 k\r\nx\r\nms ED 1 ME k\r\ny\r\nmg none OED\r\n', // as long as STORED, and with its ending
   'me none\r\nbogus\r\nget\r\nset a\r\nversion\r\nverbosity 1 noreply\r\nverbosity 1\r\nmn\r\n',
-  'stats sizes\r\nstats bogus\r\nlru_crawler mgdump all\r\nshutdown\r\nquit\r\n',
 ].join('')
+const LISTINGS = 'stats sizes\r\nstats bogus\r\nlru_crawler mgdump all\r\nshutdown\r\nquit\r\n'
 
 const packet = (opcode: number, key = '', extras = '', value = '') =>
   requestPacket(opcode, { key, extras, value, opaque: opcode })
@@ -127,9 +127,15 @@ const BINARY = [
 test('replies in all three protocols are those of a server', async () => {
   const { cluster, process, connect } = await start(2)
   const server = cluster.servers[0] as ServerProcess
-  const text = await connect(server).ask(TEXT, null)
+  const textFrom = async (to: Process) => {
+    const client = connect(to)
+    const replies = await client.ask(TEXT, 'MN\r\n')
+    await cluster.pass(500) // a listing is a local read, so followers must have applied the writes
+    return replies + (await client.ask(LISTINGS, null))
+  }
+  const text = await textFrom(server)
   expect(text).toMatch(/shutdown not enabled\r\n$/)
-  expect((await connect().ask(TEXT, null)).split('\r\n')).toEqual(text.split('\r\n'))
+  expect((await textFrom(process)).split('\r\n')).toEqual(text.split('\r\n'))
   const packetsFrom = async (to: Process) =>
     replyPackets(await connect(to).ask(BINARY, null)).map(({ cas, ...rest }) => {
       return { ...rest, hasCas: Number(cas) > 0 }

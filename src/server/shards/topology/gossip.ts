@@ -135,7 +135,7 @@ export class Gossip {
     const configIndex = log.config?.index ?? 0
     const state = applied.shard ?? null
     const view = { group, term, leader, configIndex, members, state, stateIndex, flush, nextFlush }
-    return { ...view, protocol: applied.protocol }
+    return { ...view, protocol: applied.protocol, membersVersion: config.membersVersion }
   }
 
   get #ownMemory(): MemoryUse {

@@ -132,13 +132,20 @@ export class ShardTable {
     const isMoved = reported.configIndex > known.configIndex
     const flush = Math.max(reported.flush, known.flush)
     const protocol = Math.max(reported.protocol ?? 0, known.protocol ?? 0) || undefined
-    const isSame = flush === known.flush && protocol === known.protocol
+    const membersVersion =
+      reported.configIndex >= known.configIndex
+        ? (reported.membersVersion ?? known.membersVersion)
+        : known.membersVersion
+    const isSame =
+      flush === known.flush &&
+      protocol === known.protocol &&
+      membersVersion === known.membersVersion
     if (!isLed && !isMoved && reported.stateIndex <= known.stateIndex && isSame) return false
     const { term, leader } = isLed ? reported : known
     const { configIndex, members } = isMoved ? reported : known
     const { state, stateIndex } = reported.stateIndex > known.stateIndex ? reported : known
     const view = { group: known.group, term, leader, configIndex, members, state, stateIndex }
-    this.#views[shard] = { ...view, flush, protocol }
+    this.#views[shard] = { ...view, flush, protocol, membersVersion }
     return isMoved
   }
 

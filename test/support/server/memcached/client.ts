@@ -199,7 +199,7 @@ export class ReplicaStore implements ClientStore {
     return this.users !== null
   }
 
-  discover(): string {
+  async discover(): Promise<string> {
     return 'there is no cluster'
   }
 
