@@ -126,7 +126,8 @@ class Keys {
     const why = isLocal ? store.whyNoLocalReads : null
     if (why !== null) return call.fail('notRead', why)
     const items = store.localView.itemsFor(call.parameter)
-    if (items && (isLocal || store.canReadNow())) return this.#answer(call, items)
+    const needsNoBarrier = isLocal && !store.isExpiryOverdue
+    if (items && (needsNoBarrier || store.canReadNow())) return this.#answer(call, items)
     whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))
   }
 

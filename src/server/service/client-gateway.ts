@@ -269,6 +269,10 @@ export class ClientGateway implements ClientStore {
     return this.replica || this.#isChangingShard ? null : this.#options.whyNoReplica()
   }
 
+  get isExpiryOverdue(): boolean {
+    return this.replica?.isExpiryOverdue ?? false
+  }
+
   get isSharded(): boolean {
     return this.shards !== null || this.#isChangingShard
   }

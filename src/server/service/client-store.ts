@@ -55,6 +55,8 @@ export interface ClientStore {
   isUnavailable(key: string): boolean
   /** Why this server cannot serve even stale local reads; null if it can. */
   readonly whyNoLocalReads: string | null
+  /** Whether even a local read needs a barrier first, or it could return items that have expired. */
+  readonly isExpiryOverdue?: boolean
   /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: Item | undefined, options: Options): GetResult
   /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
