@@ -280,6 +280,8 @@ export class HttpFront {
     if (parameter === null) return fail('invalid', 'a % in the path needs two hexadecimal digits')
     const unknown = unknownParameter(found.route, query)
     if (unknown !== undefined) return fail('invalid', `there is no parameter ${unknown} here`)
+    const conflicting = conflictingParameter(method, query)
+    if (conflicting) return fail('invalid', `${conflicting}= has different values: give it once`)
     const { login, timers } = this.#options
     if (!login || found.route.isOpen) return found.route.handle(make())
     admit(make(), found.route, login, timers)
@@ -332,6 +334,17 @@ function isAmong(name: string, known: readonly string[]): boolean {
 function unknownParameter({ query: known }: Route, query: string): string | undefined {
   if (!known || query === '') return undefined
   return [...new URLSearchParams(query).keys()].find((name) => !known.includes(name))
+}
+
+/** A write must not guess which of two values was meant, such as which server to remove. */
+function conflictingParameter(method: string, query: string): string | undefined {
+  if (method === 'GET' || method === 'HEAD' || !query.includes('&')) return undefined
+  const values = new Map<string, string>()
+  for (const [name, value] of new URLSearchParams(query)) {
+    if ((values.get(name) ?? value) !== value) return name
+    values.set(name, value)
+  }
+  return undefined
 }
 
 function hasBody({ headers }: HttpRequest): boolean {

@@ -403,3 +403,9 @@ describe('keys', () => {
     expect((await ask('PUT', '/v1/keys/', { body: 'x' })).status).toBe(404)
   })
 })
+
+test('a write whose parameter has two values is rejected', async () => {
+  expect((await ask('PUT', `${path}?ttl=1&ttl=600`, { body: 'v' })).status).toBe(400)
+  expect((await ask('GET', path)).status).toBe(404)
+  expect((await ask('PUT', `${path}?ttl=60&ttl=60`, { body: 'v' })).status).toBe(204)
+})
