@@ -2,7 +2,10 @@
 import { constants } from 'node:os'
 import type { Client, Lock } from '../../src/client/api.ts'
 import { StoreError } from '../../src/client/errors.ts'
+import { sleep } from '../../src/io/io.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
+import { io } from '../lib/io.ts'
+import { HAS_TERMINAL, terminateIfHungUp } from '../lib/signals.ts'
 import { ignoringHangup, isHangupIgnored } from './job/hangup.ts'
 import { Job } from './job/job.ts'
 import { SignalRelay } from './job/relay.ts'
@@ -21,6 +24,11 @@ const SIGNALED = 128
 const GRACE_SHARE = 0.1
 /** How long the processes that a stopped command leaves behind get to end, while the lock is held. */
 const LEFTOVER_GRACE_MS = 5_000
+/**
+ * After a signal to the process group, such as Ctrl-C, Node may report the command's exit before
+ * this program's own copy of the signal, because different threads receive the two.
+ */
+const SIGNAL_LAG_MS = 250
 /** A process that outlasts SIGKILL by this long is reported. */
 const KILL_MS = 1_000
 
@@ -46,6 +54,7 @@ export async function runLock(
 ): Promise<number> {
   const ignoresHangup = isHangupIgnored()
   if (ignoresHangup) process.on('SIGHUP', ignore) // also while waiting and releasing
+  if (HAS_TERMINAL) process.once('exit', terminateIfHungUp)
   const limit = wait === undefined ? {} : { timeoutMs: 1_000 * wait }
   const lock = await client.lock(name, { expiresInS: expires, ...limit }).catch((error) => {
     if (error instanceof StoreError && error.code === 'conflict') return warn(error.message)
@@ -80,6 +89,7 @@ async function runUnder(
     const job = new Job(ignoresHangup ? ignoringHangup(command) : command, variables)
     relay.job = job
     const { code, signal } = await job.exited
+    if (!signal && !relay.wasStopped && job.pids().length > 0) await sleep(io.timers, SIGNAL_LAG_MS)
     if (!ending && (relay.wasStopped || signal)) await endJob(job, LEFTOVER_GRACE_MS, lock)
     await ending
     return signal ? SIGNALED + constants.signals[signal] : (code ?? EXIT.unknown)

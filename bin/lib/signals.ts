@@ -28,13 +28,17 @@ export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): vo
 }
 
 /**
- * Exits the process. Node restores the terminal's mode on exit, and aborts if the terminal is gone,
- * which may dump core. In that case the process terminates by SIGHUP instead.
+ * Node restores the terminal's mode on exit, and aborts if the terminal is gone, which may dump
+ * core. In that case this terminates the process by SIGHUP instead.
  */
+export function terminateIfHungUp(): void {
+  if (terminals.every((fd) => isatty(fd))) return
+  process.removeAllListeners('SIGHUP')
+  process.kill(process.pid, 'SIGHUP')
+}
+
+/** Exits the process, even if its terminal is gone. */
 export function exit(code = process.exitCode): never {
-  if (terminals.some((fd) => !isatty(fd))) {
-    process.removeAllListeners('SIGHUP')
-    process.kill(process.pid, 'SIGHUP')
-  }
+  terminateIfHungUp()
   process.exit(code)
 }

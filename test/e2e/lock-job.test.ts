@@ -3,8 +3,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, type TestContext, test } from 'vitest'
-import { listProcesses } from '../../bin/client/job/process-table.ts'
+import { readProcess } from '../../bin/client/job/process-table.ts'
 import { type Client, connect } from '../../src/client/client.ts'
 import { eventually } from '../support/eventually.ts'
 import { commandPath } from '../support/processes.ts'
@@ -48,7 +49,7 @@ function prepare({ onTestFinished }: TestContext, script: string) {
     const file = `${path}.${suffix}`
     return existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : []
   }
-  const workers = () => listProcesses().filter(({ pid }) => lines('pids').includes(`${pid}`))
+  const workers = () => lines('pids').flatMap((pid) => readProcess(Number(pid)) ?? [])
   onTestFinished(() => {
     for (const { pid } of workers()) process.kill(pid, 'SIGKILL')
   })
@@ -85,6 +86,24 @@ describe.concurrent('without a terminal', () => {
     await job.started(FAMILY_SIZE)
     await client.delete(job.name)
     expect([await status, job.workers()]).toEqual([4, []])
+  })
+
+  test('a lost lock ends a job that keeps moving to new processes', async (context) => {
+    const job = prepare(
+      context,
+      `trap '' TERM
+      echo hop >>"$0.hops"
+      sleep 0.02
+      [ "$(wc -l <"$0.hops")" -lt 1000 ] && { setsid sh "$0" hop & }
+      [ "$1" ] || ${WORKER}`,
+    )
+    const { status } = start(job.words)
+    await job.started(1)
+    await client.delete(job.name)
+    await status
+    const hops = job.lines('hops')
+    await delay(300)
+    expect(job.lines('hops')).toEqual(hops)
   })
 
   test.for([

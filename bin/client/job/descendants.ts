@@ -22,13 +22,14 @@ type Stdio = ('inherit' | 'ignore' | number)[]
 
 export class Descendants {
   readonly #jobId = io.random.hex(JOB_ID_BYTES)
-  readonly #list: () => ProcessEntry[]
+  readonly #list: () => Iterable<ProcessEntry>
   /** Start times by process ID, as of the latest scan. */
   #known = new Map<number, number>()
   #self: ProcessEntry | undefined
 
   constructor(list = listProcesses) {
     this.#list = list
+    this.#self = [...list()].find(({ pid }) => pid === process.pid)
   }
 
   /** This process, as of the latest scan. */
@@ -57,24 +58,23 @@ export class Descendants {
    * @returns the command and its descendants, parents first.
    */
   scan(root: number | null, readsMarkers = true): ProcessEntry[] {
-    const all = this.#list()
-    this.#self = all.find(({ pid }) => pid === process.pid)
-    if (!this.#self) return []
-    const sinceTime = this.#self.startTime
-    const candidates = all
-      .filter(({ pid, startTime }) => startTime >= sinceTime && pid !== process.pid)
-      .sort((a, b) => a.startTime - b.startTime)
-    const counts = (entry: ProcessEntry) =>
-      entry.pid === root ||
-      this.#known.get(entry.pid) === entry.startTime ||
-      (readsMarkers && this.#isMarked(entry))
-    const found = new Set(candidates.filter(counts))
+    const candidates: ProcessEntry[] = []
+    const found = new Set<ProcessEntry>()
+    // Markers are read as each process is listed, because it may be about to fork and exit.
+    for (const entry of this.#list()) {
+      const { pid, startTime } = entry
+      if (pid === process.pid) this.#self = entry
+      if (pid === process.pid || startTime < (this.#self?.startTime ?? 0)) continue
+      candidates.push(entry)
+      const isKnown = pid === root || this.#known.get(pid) === startTime
+      if (isKnown || (readsMarkers && this.#isMarked(entry))) found.add(entry)
+    }
     // The loop also visits the entries that it adds.
     for (const { pid } of found) {
       for (const entry of candidates) if (entry.parent === pid) found.add(entry)
     }
     this.#known = new Map([...found].map(({ pid, startTime }) => [pid, startTime]))
-    return candidates.filter((entry) => found.has(entry))
+    return [...found].sort((a, b) => a.startTime - b.startTime)
   }
 
   #isMarked(entry: ProcessEntry): boolean {

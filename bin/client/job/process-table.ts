@@ -5,7 +5,6 @@ import fs from 'node:fs'
 export interface ProcessEntry {
   readonly pid: number
   readonly parent: number
-  readonly group: number
   /** Whether its group receives the signals that are typed on its terminal. */
   readonly isInForeground: boolean
   readonly isSuspended: boolean
@@ -15,12 +14,13 @@ export interface ProcessEntry {
   environmentIncludes(text: string): boolean
 }
 
+const ROUNDS_MAX = 20
 const PS_OUTPUT_BYTES_MAX = 256 * 1024 * 1024
 const PS_TIMEOUT_MS = 5_000
-const PS_LINE = /^ *(\d+) +(\d+) +(\d+) +(\S+) +(\w+ \w+ +\d+ [\d:]+ \d+)(.*)$/
+const PS_LINE = /^ *(\d+) +(\d+) +(\S+) +(\w+ \w+ +\d+ [\d:]+ \d+)(.*)$/
 
 /** Omits zombies, which have exited. Empty if the system offers no list. */
-export function listProcesses(): ProcessEntry[] {
+export function listProcesses(): Iterable<ProcessEntry> {
   return fs.existsSync('/proc/self/stat') ? listFromProc() : listWithPs()
 }
 
@@ -42,32 +42,44 @@ export function pathOfDescriptor(pid: number, fd: number): string | null {
   }
 }
 
-function listFromProc(): ProcessEntry[] {
-  const pids = fs.readdirSync('/proc').map(Number).filter(Number.isInteger)
-  return pids.flatMap((pid) => {
-    // See proc_pid_stat(5). The fields follow the program's name, which may contain anything.
-    const text = readProcFile(pid, 'stat')
-    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
-    const [state, parent, group, , , foregroundGroup] = fields
-    const [threadCount, , startTime] = fields.slice(17)
-    // A process whose main thread has exited looks like a zombie while its other threads run.
-    const hasExited = (state === 'Z' || state === 'X') && Number(threadCount) <= 1
-    if (startTime === undefined || hasExited) return []
-    return {
-      pid,
-      parent: Number(parent),
-      group: Number(group),
-      isInForeground: group === foregroundGroup,
-      isSuspended: state === 'T',
-      startTime: Number(startTime),
-      environmentIncludes: (part: string) => readProcFile(pid, 'environ').includes(part),
+/** A process may fork and exit before it is read, so this continues with the IDs that are new. */
+function* listFromProc(): Generator<ProcessEntry> {
+  const seen = new Set<number>()
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const pids = fs.readdirSync('/proc').map(Number)
+    const added = pids.filter((pid) => Number.isInteger(pid) && !seen.has(pid))
+    if (added.length === 0) return
+    for (const pid of added) {
+      seen.add(pid)
+      const entry = readProcess(pid)
+      if (entry) yield entry
     }
-  })
+  }
+}
+
+/** See proc_pid_stat(5). @returns null if the process has exited. */
+export function readProcess(pid: number): ProcessEntry | null {
+  const text = readProcFile(pid, 'stat')
+  // The fields follow the program's name, which may contain anything.
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  const [state, parent, group, , , foregroundGroup] = fields
+  const [threadCount, , startTime] = fields.slice(17)
+  // A process whose main thread has exited looks like a zombie while its other threads run.
+  const hasExited = (state === 'Z' || state === 'X') && Number(threadCount) <= 1
+  if (startTime === undefined || hasExited) return null
+  return {
+    pid,
+    parent: Number(parent),
+    isInForeground: group === foregroundGroup,
+    isSuspended: state === 'T',
+    startTime: Number(startTime),
+    environmentIncludes: (part) => readProcFile(pid, 'environ').includes(part),
+  }
 }
 
 export function listWithPs(): ProcessEntry[] {
   const withEnvironment = process.platform === 'darwin' ? '-E' : 'e'
-  const columns = ['pid', 'ppid', 'pgid', 'stat', 'lstart', 'command'].map((name) => `-o${name}=`)
+  const columns = ['pid', 'ppid', 'stat', 'lstart', 'command'].map((name) => `-o${name}=`)
   const ps = spawnSync('/bin/ps', ['-A', '-ww', ...columns, withEnvironment], {
     encoding: 'latin1',
     env: { LC_ALL: 'C', TZ: 'UTC' },
@@ -76,12 +88,11 @@ export function listWithPs(): ProcessEntry[] {
   })
   if (ps.status !== 0) return []
   return ps.stdout.split('\n').flatMap((line) => {
-    const [, pid, parent, group, state = '', started, command = ''] = PS_LINE.exec(line) ?? []
+    const [, pid, parent, state = '', started, command = ''] = PS_LINE.exec(line) ?? []
     if (pid === undefined || state.startsWith('Z')) return []
     return {
       pid: Number(pid),
       parent: Number(parent),
-      group: Number(group),
       isInForeground: state.includes('+'),
       isSuspended: state.startsWith('T'),
       startTime: Date.parse(`${started} UTC`),

@@ -1,9 +1,20 @@
 /** `client lock` with real commands and a lock that the test controls. */
-import { afterEach, expect, test, vi } from 'vitest'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { readProcess } from '../../../bin/client/job/process-table.ts'
 import { runLock } from '../../../bin/client/lock.ts'
 import type { Client } from '../../../src/client/api.ts'
+import { makeDirectory } from '../../support/processes.ts'
 
-afterEach(() => void vi.restoreAllMocks())
+const hangupListeners = process.listeners('SIGHUP')
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  for (const listener of process.listeners('SIGHUP')) {
+    if (!hangupListeners.includes(listener)) process.off('SIGHUP', listener)
+  }
+})
 
 function run(command: string[], wasHeld = true) {
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
@@ -27,4 +38,13 @@ test('SIGUSR2 goes to the command', async () => {
   await new Promise(setImmediate)
   process.emit('SIGUSR2', 'SIGUSR2')
   expect((await running)[0]).toBeGreaterThan(128)
+})
+
+test('a stop signal that is reported after the exit still ends the leftover processes', async () => {
+  const directory = makeDirectory()
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'pid')
+  process.once('SIGCHLD', () => setImmediate(() => process.emit('SIGINT', 'SIGINT')))
+  await run(['sh', '-c', 'sleep 20 & echo $! >"$0"', path])
+  expect(readProcess(Number(readFileSync(path, 'utf8')))).toBeNull()
 })
