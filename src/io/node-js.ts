@@ -27,6 +27,7 @@ import { promisify } from 'node:util'
 import v8 from 'node:v8'
 import vm from 'node:vm'
 import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
+import { cgroupMemoryBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { TLS_WANTED } from './io.ts'
@@ -353,11 +354,19 @@ function listenerOf(servers: readonly net.Server[]): Listener {
   }
 }
 
-/** The memory of the machine, or of the container that this process runs in. */
+/** The memory of the machine, or the lowest limit of the cgroups that this process runs in. */
 export function machineMemoryBytes(): number {
   // 0 if unknown; larger than the machine's memory if there is no limit.
-  const constrained = process.constrainedMemory() ?? 0
-  return constrained > 0 ? Math.min(os.totalmem(), constrained) : os.totalmem()
+  const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY
+  return Math.min(os.totalmem(), constrained, cgroupMemoryBytes(readOrEmpty))
+}
+
+function readOrEmpty(file: string): string {
+  try {
+    return fs.readFileSync(file, 'utf8')
+  } catch {
+    return ''
+  }
 }
 
 /** How many files and sockets this process may have open; null if the system does not say. */
