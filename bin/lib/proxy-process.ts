@@ -31,7 +31,7 @@ export function proxyArguments(flags: BalancerFlags): string[] {
   return ['proxy', ...argumentsOf({ lb, cip, cport: proxy, ...http, ...tls })]
 }
 
-/** Starts the proxy, and stops the load balancer if that fails. A proxy that crashes is restarted. */
+/** Starts the proxy, and stops the load balancer if that fails. It is restarted if it crashes or hangs. */
 export function withProxy(
   balancer: Stoppable,
   logger: Logger,
@@ -43,7 +43,8 @@ export function withProxy(
       await supervisor.stop()
       await balancer.stop()
     }
-    const supervisor = new Supervisor([{ name: 'the proxy', args: proxyArguments(flags) }], {
+    const proxy = { name: 'the proxy', args: proxyArguments(flags), isWatched: true }
+    const supervisor = new Supervisor([proxy], {
       io,
       fork: (args) =>
         forkMember(programPath('store'), args, false).on('message', (message) => {

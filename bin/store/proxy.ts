@@ -19,6 +19,7 @@ import {
 import { io } from '../lib/io.ts'
 import { connectionsFor, createLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
+import { answerPings } from '../lib/watchdog.ts'
 
 interface ProxyFlags extends BalancersFlags, ClientsFlags, HttpFlags, SecurityFlags {
   readonly server?: readonly Address[]
@@ -98,6 +99,7 @@ async function run(flags: ProxyFlags, hasTcp: boolean): Promise<void> {
     })
     return withProxyHttp(proxy, { io, tls, logger, client, flags, httpConnectionsMax })
   })
+  answerPings()
   const places = [...(hasTcp ? [addressText(client)] : []), ...(path === undefined ? [] : [path])]
   logger.info({}, `proxy for clients at ${places.join(' and ')}`)
 }

@@ -229,7 +229,12 @@ function membersOf(
     const limits = argumentsOf({ maxConnections, idleTimeout, clientMemory, verbose })
     const advertised = argumentsOf({ advertiseCip: options.advertiseCip })
     const args = [...proxyArguments({ ...options, cport: lbcport }), ...limits, ...advertised]
-    rest.push({ name: `proxy-${options.proxy}`, args, isOptional: isProxyOptional })
+    rest.push({
+      name: `proxy-${options.proxy}`,
+      args,
+      isOptional: isProxyOptional,
+      isWatched: true,
+    })
   }
   // A load balancer waits before it bootstraps a cluster. Starting it first overlaps that delay
   // with the servers' startup, and not with their first requests.

@@ -1,6 +1,7 @@
-/** Starts the processes of a local cluster, restarts those that crash, and stops them. */
+/** Starts the processes of a local cluster, restarts those that crash or hang, and stops them. */
 import type { ChildProcess } from 'node:child_process'
 import type { Io } from '../../../src/io/io.ts'
+import { watchForHang } from '../../lib/watchdog.ts'
 
 /** A member sends this to its parent once it has bound its ports and loaded its data. */
 export const STARTED = 'started'
@@ -18,6 +19,8 @@ export interface MemberOptions {
   readonly after?: string
   /** Whether the others keep running if it fails to start. */
   readonly isOptional?: boolean
+  /** Whether it answers pings (watchdog.ts). Nothing else would notice that a proxy has hung. */
+  readonly isWatched?: boolean
 }
 
 export interface SupervisorOptions {
@@ -109,9 +112,19 @@ export class Supervisor {
       child.on('exit', (code, signal) => {
         onEnd(signal ? `was ended by ${signal}` : `ended with exit status ${code}`, code === 0)
       })
+      if (member.isWatched && child.pid) {
+        watchForHang(child, io.timers, () => this.#handleHang(member))
+      }
     } catch (error) {
       onRefused(error as Error)
     }
+  }
+
+  #handleHang(member: Member): void {
+    const { say, restart } = this.#options
+    if (this.isStopping) return
+    say(`${member.name} does not respond${restart ? ': killing it' : ''}`)
+    if (restart) member.process?.kill('SIGKILL')
   }
 
   /** @param isGraceful Whether it exited with status 0: it was removed or shut down. */

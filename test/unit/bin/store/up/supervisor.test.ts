@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter } from 'node:events'
 import { describe, expect, test } from 'vitest'
+import { PONG } from '../../../../../bin/lib/watchdog.ts'
 import { STARTED, Supervisor } from '../../../../../bin/store/up/supervisor.ts'
 import { ManualTimers, settle } from '../../../../support/io/manual-timers.ts'
 
@@ -8,6 +9,10 @@ import { ManualTimers, settle } from '../../../../support/io/manual-timers.ts'
 class FakeChild extends EventEmitter {
   pid: number | undefined = 1
   readonly signals: string[] = []
+
+  send(): boolean {
+    return true
+  }
 
   kill(signal: string): boolean {
     return this.signals.push(signal) > 0
@@ -93,6 +98,44 @@ test('a member that dies is restarted with growing backoff, until it stays up', 
   story.child('srv').end(1)
   expect(story.said.at(-1)).toBe('srv ended with exit status 1: starting it again in 1 s')
   expect([story.count('lb'), story.count('srv')]).toEqual([1, 8])
+})
+
+describe('a watched member', () => {
+  const srv = { isWatched: true }
+  const pass = (story: Story, seconds: number) => {
+    for (let second = 0; second < seconds; second++) story.timers.advance(1_000)
+  }
+
+  test('is replaced once it stops answering, and so is a successor that never starts', () => {
+    const story = ready({ srv })
+    const first = story.child('srv')
+    for (let round = 0; round < 10; round++) {
+      pass(story, 5)
+      first.emit('message', PONG)
+    }
+    expect(first.signals).toEqual([])
+    pass(story, 6)
+    expect(first.signals).toEqual(['SIGKILL'])
+    expect(story.said).toEqual(['srv does not respond: killing it'])
+    first.end(null, 'SIGKILL')
+    pass(story, 31)
+    expect([story.count('srv'), story.child('srv').signals]).toEqual([2, []])
+    pass(story, 1)
+    expect(story.child('srv').signals).toEqual(['SIGKILL'])
+    expect(story.child('lb').signals).toEqual([])
+  })
+
+  test('survives a pause of the whole machine', () => {
+    const story = ready({ srv })
+    story.timers.advance(3_600_000)
+    expect(story.child('srv').signals).toEqual([])
+  })
+
+  test('is only reported if it must not be restarted', () => {
+    const story = ready({ srv, restart: false })
+    pass(story, 60)
+    expect([story.said, story.child('srv').signals]).toEqual([['srv does not respond'], []])
+  })
 })
 
 test('a member that exited gracefully, or must not be restarted, stays down', () => {
