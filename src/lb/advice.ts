@@ -10,6 +10,10 @@ import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 
+/** How to compare two clusters' data. A mistake may have bootstrapped or recovered the wrong one. */
+const COMPARE =
+  '"store status --server HOST:PORT" shows the cluster and the item count of a running server, and "store log DIR" the latest writes in a data directory'
+
 interface Facts {
   readonly cluster: string
   /** The ID of the server that may bootstrap the cluster; null once the cluster exists. */
@@ -29,7 +33,7 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
   const [other] = others
   if (other) {
     const those = `${listed(others)} of cluster ${other.cluster}`
-    return `this load balancer belongs to cluster ${cluster}, and only ${those} register: to serve that one, remove the load balancer's data directory, ${directory}, and start it again`
+    return `this load balancer belongs to cluster ${cluster}, and only ${those} register: to serve that one, remove the load balancer's data directory, ${directory}, and start it again; first check which cluster has your data: ${COMPARE}`
   }
   const missing =
     formedBy === null
@@ -40,7 +44,7 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
   const more = joined.length === 0 ? '' : `, and those of ${joined.join(', ')}`
   const them = joined.length === 0 ? 'it' : 'all of them'
   const lost = isSharded ? 'the data of every shard' : 'it'
-  return `${missing}: start the servers that have the data, or wait while they load it; only if ${lost} is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms`
+  return `${missing}: start the servers that have the data, or wait while they load it; only if ${lost} is lost, remove the load balancer's data directory, ${directory}${more}, and start ${them} again: a new cluster forms; first check that no server has your data: ${COMPARE}`
 }
 
 /** What to do when no server has a shard's data, while other shards have theirs. */
@@ -75,7 +79,7 @@ function directoryOf({ id, cip, cport, directory }: Report): string {
 /** Why a server of another cluster may not register. */
 export function refusalOfForeign({ cluster, directory }: Report, ours: string): string {
   const theirs = cluster ?? ''
-  const away = `move its data directory${directory ? `, ${directory},` : ''} away, and it joins as a new server`
+  const away = `check which cluster has your data (${COMPARE}); only if it is ${ours}, move this server's data directory${directory ? `, ${directory},` : ''} away, and it joins as a new server`
   if (isSuccessor(ours, theirs)) {
     return `cluster ${theirs} was recovered without it, as ${ours}: ${away}`
   }
@@ -86,7 +90,7 @@ export function refusalOfForeign({ cluster, directory }: Report, ours: string): 
 }
 
 export function refusalOfDuplicate({ report, copyOf }: Incarnation): string {
-  return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory`
+  return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "store log DIR" shows that the running server has its latest writes`
 }
 
 /** A process's address and data directory. */

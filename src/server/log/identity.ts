@@ -4,9 +4,11 @@
  *
  *     raftcached 1 <server id> <cluster id, or -> <crc32>\n
  */
+
 import type { Disk, Random } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
+import { adviceOnStartingOver } from './start-over.ts'
 
 const FORMAT = 1
 const COPY_COUNT = 2
@@ -37,9 +39,7 @@ export async function loadIdentity(
   }
   const identity = decodeIdentity(bytes)
   if (!identity) {
-    throw new Error(
-      `${path}: damaged; move ${directory} away and start again as a new server, or restore the file`,
-    )
+    throw new Error(`${path}: damaged; restore the file, or ${adviceOnStartingOver(directory)}`)
   }
   const isIntact = readIdentityCopies(bytes).every((copy) => copy.identity !== null)
   if (!isIntact) await saveIdentity(disk, directory, identity)
@@ -62,7 +62,7 @@ async function removeRestoreMarker(disk: Disk, directory: string): Promise<void>
 
 /** @throws Error on an unfinished restore, or on server data that has lost its identity. */
 function assertNew(directory: string, names: readonly string[]): void {
-  const otherwise = `move ${directory} away and start again as a new server`
+  const otherwise = adviceOnStartingOver(directory)
   if (names.includes(RESTORING)) {
     throw new Error(
       `${directory}: store restore has not finished here: run the same command again, or ${otherwise}`,

@@ -19,6 +19,7 @@
  *   an out-of-space write is retried (`withRoom`): first, and with the same bytes at the same
  *   offset, so that nothing of the failed attempt remains.
  */
+
 import { Durations } from '../../io/durations.ts'
 import {
   asError,
@@ -43,6 +44,7 @@ import {
   segmentName,
   segmentSequence,
 } from './segment.ts'
+import { adviceOnStartingOver } from './start-over.ts'
 import { LogCorruptError, StoredEntries } from './stored-entries.ts'
 
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
@@ -659,7 +661,7 @@ export class LogStore {
         if (!isUnreadable(error)) throw error
         if (this.#isOpen) return Buffer.alloc(Math.min(length, (await file.size()) - offset))
         throw new LogCorruptError(
-          `${path}: the disk can't read it at byte ${offset} (${error}): restore the file, or move the server's directory away and start again as a new server`,
+          `${path}: the disk can't read it at byte ${offset} (${error}): restore the file, or ${adviceOnStartingOver("the server's directory")}`,
         )
       }
     }

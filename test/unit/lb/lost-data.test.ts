@@ -18,7 +18,7 @@ describe('all servers are new, and the load balancer is not', () => {
     network.run(LONG_MS)
     expect(network.clusters()).toEqual(['none'])
     expect(lb.why()).toMatch(
-      /: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer's data directory, \/data\/lb, and start it again: a new cluster forms$/,
+      /: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer's data directory, \/data\/lb, and start it again: a new cluster forms; first check that no server has your data: /,
     )
     for (const { said } of servers) expect(said).toEqual([`load balancer lb:1 says: ${lb.why()}`])
     const next = network.balancer('lb')
@@ -62,7 +62,7 @@ test('servers that an earlier version let join without data must be wiped too', 
   for (const host of ['a', 'b']) network.server(host, { id: host, cluster: 'old', lastIndex: 0 })
   network.run(LONG_MS)
   expect(lb.why()).toMatch(
-    /remove the load balancer's data directory, \/data\/lb, and those of server a at a:1, \/data\/a, server b at b:1, \/data\/b, and start all of them again: a new cluster forms$/,
+    /remove the load balancer's data directory, \/data\/lb, and those of server a at a:1, \/data\/a, server b at b:1, \/data\/b, and start all of them again: a new cluster forms; first check that no server has your data: /,
   )
 })
 
@@ -131,7 +131,7 @@ test('unknown servers with data: the load balancer says what to do, and then ser
   const [first] = network.members('other', ...HOSTS)
   network.run(LONG_MS)
   expect(lb.why()).toBe(
-    `this load balancer belongs to cluster old, and only servers ${network.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again`,
+    `this load balancer belongs to cluster old, and only servers ${network.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again; first check which cluster has your data: "store status --server HOST:PORT" shows the cluster and the item count of a running server, and "store log DIR" the latest writes in a data directory`,
   )
   expect(first?.said[0]).toContain('give it a load balancer of its own')
   const next = network.balancer('lb')

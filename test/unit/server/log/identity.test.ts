@@ -114,7 +114,9 @@ test('corruption of both copies is detected', async () => {
     const damaged = disk.crash(KEEP)
     damaged.flipBit(PATH, offset)
     damaged.flipBit(PATH, 2 * half - 2 - offset)
-    await expect(load(damaged)).rejects.toThrow(/data\/identity: damaged; move data away/)
+    await expect(load(damaged)).rejects.toThrow(
+      /data\/identity: damaged; restore the file, or move data away .* only if store status/,
+    )
   }
 })
 
