@@ -3,6 +3,9 @@ import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import { lostServersOf } from '../../src/admin/missing-servers.ts'
+import { observe } from '../../src/admin/observe.ts'
+import { observedShards } from '../../src/admin/observed-shard.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
@@ -12,7 +15,10 @@ export function register(program: Command): void {
   addClusterFlags(program.command('remove <id>'))
     .description('remove a server from the cluster; the server stops, and its data is kept')
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
-    .addHelpText('after', '\nExample:\n  store remove 4e1b20c7')
+    .addHelpText(
+      'after',
+      '\nFor a server that failed and was removed automatically, it clears the problem serverLost.\n\nExample:\n  store remove 4e1b20c7',
+    )
     .action(async (id: string, flags: ClusterFlags & { timeout: number }) =>
       removeServer(await clusterOf(io, flags), id, flags.timeout),
     )
@@ -21,9 +27,18 @@ export function register(program: Command): void {
 /** @throws Error with the reason why the server is still a member. */
 async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Promise<void> {
   const { members } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
-  if (members.every((member) => member.id !== id)) {
-    throw new Error(`no server ${id} is known: see store status for the ids`)
-  }
-  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress)
+  const isListed = members.some((member) => member.id === id)
+  const formerShard = isListed ? undefined : await shardThatLost(cluster, id)
+  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress, formerShard)
   process.stdout.write(`server ${id} is out of the cluster\n`)
+}
+
+/** @throws Error if no shard reports the server as lost. */
+async function shardThatLost(cluster: Cluster, id: string): Promise<number> {
+  const observation = await observe(cluster, new Map())
+  const found = observedShards(observation).find((shard) => {
+    return lostServersOf(shard, observation).some((server) => server.id === id)
+  })
+  if (!found) throw new Error(`no server ${id} is known: see store status for the ids`)
+  return found.shard ?? 0
 }

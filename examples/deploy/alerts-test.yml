@@ -108,6 +108,10 @@ tests:
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="a"}', values: '2147483648x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="b"}', values: '5368709120x20' }
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="b"}', values: '2147483648x20' }
+      - { series: 'raftcached_log_bytes{cluster="main", instance="a"}', values: '1000x20' }
+      - { series: 'raftcached_disk_free_bytes{cluster="main", instance="cache"}', values: '3221225472x20' }
+      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="cache"}', values: '2147483648x20' }
+      - { series: 'raftcached_log_bytes{cluster="main", instance="cache"}', values: '1800000000x20' }
       - { series: 'raftcached_refused_total{cluster="main", instance="a", reason="memory"}', values: '0x10 60+60x10' }
       - { series: 'raftcached_refused_total{cluster="main", instance="a", reason="no_leader"}', values: '0x10 60+60x10' }
       - { series: 'raftcached_refused_total{cluster="main", instance="a", reason="other"}', values: '0+60x20' }
@@ -129,7 +133,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
               summary: 'The disk of server a has 3GiB left'
-              description: 'Writes are rejected once half of that is used. Free some space, or move the data to a larger disk.'
+              description: 'Writes are rejected once only the reserved space is left. Free some space, or move the data to a larger disk.'
       - { alertname: RaftcachedFull, eval_time: 9m }
       - alertname: RaftcachedFull
         eval_time: 16m
@@ -230,3 +234,51 @@ tests:
             exp_annotations:
               summary: 'The last good backup of cluster main is 1d 2h 10m 0s old'
               description: 'Check the job that runs `store backup`, and read its log.'
+
+  - name: a server that cannot join, and proxies that fail
+    interval: 1m
+    input_series:
+      - { series: 'raftcached_leader{cluster="main", instance="a"}', values: '1x20' }
+      - { series: 'raftcached_has_leader{cluster="main", instance="a"}', values: '1x20' }
+      - { series: 'raftcached_has_leader{cluster="main", instance="b"}', values: '0x20' }
+      - { series: 'raftcached_balancer_unjoined_servers{cluster="main", instance="l"}', values: '1x20' }
+      - { series: 'up{job="raftcached-proxy", cluster="main", instance="p"}', values: '0x20' }
+      - { series: 'raftcached_proxy_ready{cluster="main", instance="q"}', values: '0x20' }
+      - { series: 'raftcached_proxy_ready{cluster="main", instance="r"}', values: '1x20' }
+      - { series: 'raftcached_proxy_errors_total{cluster="main", instance="r", reason="definite"}', values: '0+60x20' }
+    alert_rule_test:
+      - alertname: RaftcachedServerOutside
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main, instance: b }
+            exp_annotations:
+              summary: 'Server b is running, but follows no leader'
+              description: 'It cannot join the cluster, or has lost contact with it. Read its log.'
+      - alertname: RaftcachedServerNotJoined
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main }
+            exp_annotations:
+              summary: 'A running server cannot join cluster main'
+              description: '`store status` names the server and the reason.'
+      - alertname: RaftcachedProxyDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: raftcached-proxy, cluster: main, instance: p }
+            exp_annotations:
+              summary: 'Proxy p does not answer'
+              description: 'Its clients get no replies. Restart it.'
+      - alertname: RaftcachedProxyNotReady
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: main, instance: q }
+            exp_annotations:
+              summary: 'Proxy q cannot reach a leader'
+              description: 'Requests of its clients fail. Its /readyz gives the reason.'
+      - alertname: RaftcachedProxyErrors
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main, instance: r }
+            exp_annotations:
+              summary: 'Proxy r fails 1 requests per second'
+              description: 'The error replies give the reason. Check that it can reach the servers of every shard.'

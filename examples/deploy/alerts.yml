@@ -20,7 +20,8 @@ groups:
           summary: 'No load balancer can reach a leader of shard {{ $labels.shard }} of cluster {{ $labels.cluster }}'
           description: 'Requests for its keys fail, unless the servers can reach a leader. `store shards` shows why.'
 
-      # Covers what the other rules do not: certificates, migrations, and shards that cannot reach each other.
+      # Covers what the other rules do not: lost servers, certificates, migrations, and shards
+      # that cannot reach each other.
       - alert: RaftcachedProblem
         expr: max by (cluster, code, severity) (raftcached_problems) > 0
         for: 5m
@@ -43,6 +44,23 @@ groups:
         annotations:
           summary: 'Server {{ $labels.instance }} does not answer'
           description: 'Restart it. If its disk is lost, start it with an empty data directory.'
+
+      # Also covers a server that no load balancer knows, because its --lb is wrong.
+      - alert: RaftcachedServerOutside
+        expr: raftcached_has_leader == 0 and on (cluster) raftcached_leader == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Server {{ $labels.instance }} is running, but follows no leader'
+          description: 'It cannot join the cluster, or has lost contact with it. Read its log.'
+
+      - alert: RaftcachedServerNotJoined
+        expr: max by (cluster) (raftcached_balancer_unjoined_servers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A running server cannot join cluster {{ $labels.cluster }}'
+          description: '`store status` names the server and the reason.'
 
       - alert: RaftcachedMemberSilent
         expr: raftcached_member_up == 0
@@ -85,12 +103,15 @@ groups:
           description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
 
       - alert: RaftcachedDiskLow
-        expr: raftcached_disk_free_bytes < 2 * raftcached_disk_kept_bytes
+        # The log counts as free space, because each snapshot compacts it.
+        expr: >-
+          raftcached_disk_free_bytes < 2 * raftcached_disk_kept_bytes
+          unless raftcached_disk_free_bytes + raftcached_log_bytes >= 2 * raftcached_disk_kept_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'The disk of server {{ $labels.instance }} has {{ $value | humanize1024 }}B left'
-          description: 'Writes are rejected once half of that is used. Free some space, or move the data to a larger disk.'
+          description: 'Writes are rejected once only the reserved space is left. Free some space, or move the data to a larger disk.'
 
       - alert: RaftcachedFull
         expr: sum by (cluster, reason) (rate(raftcached_refused_total{reason=~"memory|disk"}[5m])) > 0
@@ -160,3 +181,27 @@ groups:
         annotations:
           summary: 'Load balancer {{ $labels.instance }} does not answer'
           description: 'Reads and writes continue, but clients need it to discover servers.'
+
+      - alert: RaftcachedProxyDown
+        expr: up{job="raftcached-proxy"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Proxy {{ $labels.instance }} does not answer'
+          description: 'Its clients get no replies. Restart it.'
+
+      - alert: RaftcachedProxyNotReady
+        expr: raftcached_proxy_ready == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Proxy {{ $labels.instance }} cannot reach a leader'
+          description: 'Requests of its clients fail. Its /readyz gives the reason.'
+
+      - alert: RaftcachedProxyErrors
+        expr: sum by (cluster, instance) (rate(raftcached_proxy_errors_total[5m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Proxy {{ $labels.instance }} fails {{ $value | humanize }} requests per second'
+          description: 'The error replies give the reason. Check that it can reach the servers of every shard.'

@@ -17,3 +17,9 @@ scrape_configs:
     static_configs:
       - targets: ['10.0.0.9:8000']
         labels: { cluster: main }
+
+  # Every proxy: those of store proxy, store addlb --proxy and store up. Remove the job if there is none.
+  - job_name: raftcached-proxy
+    static_configs:
+      - targets: ['10.0.0.9:12211']
+        labels: { cluster: main }

@@ -65,15 +65,19 @@ export function withEndMarker(request: string): string {
   return `${request}\r\nget-servers`
 }
 
-/** Like `changeAllShards`, but only for the shard that `server` belongs to. */
+/**
+ * Like `changeAllShards`, but only for the shard that `server` belongs to.
+ * @param formerShard The shard to ask if none lists the server.
+ */
 export async function changeShardOf(
   cluster: Cluster,
   server: string,
   request: string,
   timeoutMs: number,
   say: (line: string) => void,
+  formerShard = 0,
 ): Promise<void> {
-  let shard = 0
+  let shard = formerShard
   const ask = async () => {
     const { status, shards } = await fetchShards(cluster)
     // A removed server is no longer listed, so remember its shard.

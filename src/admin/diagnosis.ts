@@ -22,6 +22,7 @@ import {
   memoryOf,
 } from './gauges.ts'
 import { processConditions } from './legacy-status.ts'
+import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
 import {
   addressOf,
@@ -57,6 +58,8 @@ export function diagnose(observation: Observation): Problem[] {
   return [
     ...reportedProblems(observation, shards),
     ...shards.flatMap(shardProblems),
+    ...shards.flatMap((shard) => lostServerProblems(shard, observation)),
+    ...shards.flatMap(unjoinedServerProblems),
     ...shards.flatMap((shard) => unreachableShard(shard, observation, members)),
     ...stalledMigration(observation, shards),
     ...unusedData(observation, shards),

@@ -31,8 +31,10 @@ export function connectionsOf(
   return gaugeOf(connections, Number(sample?.stats.get('max_connections')), countText)
 }
 
-export function isDiskLow({ diskFreeBytes: free, diskKeptBytes: kept }: MemberStats): boolean {
-  return free !== null && kept !== null && free < 2 * kept
+/** The log counts as free space: it grows into whatever is spare, and each snapshot compacts it. */
+export function isDiskLow(stats: MemberStats): boolean {
+  const { diskFreeBytes: free, diskKeptBytes: kept, logBytes } = stats
+  return free !== null && kept !== null && (free < kept || free + (logBytes ?? 0) < 2 * kept)
 }
 
 /** The gauge is full when only the reserved space is free. */

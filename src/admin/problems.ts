@@ -166,6 +166,17 @@ const DEFINITIONS = {
     summary: 'The cluster keys differ',
     advice: 'Give all servers and load balancers the same --cluster-key.',
   },
+  serverLost: {
+    ...WARNING,
+    kind: 'silent',
+    summary: '{server} failed and was removed',
+    advice: 'Start it again, replace it, or confirm its removal with store remove.',
+  },
+  serverNotJoined: {
+    ...WARNING,
+    summary: '{server} cannot join the cluster',
+    advice: 'Check its version and its --cluster-key, and read its log.',
+  },
   diskLow: { ...WARNING, kind: 'disk', summary: '{server} is low on disk space', advice: ADD_DISK },
   memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },
   connectionsLow: {

@@ -1,6 +1,7 @@
 /** Decides when `store status --wait` lets a rolling restart continue. Pure. */
 import { diagnose } from './diagnosis.ts'
 import { describeLag } from './format.ts'
+import { isUnjoined } from './missing-servers.ts'
 import type { Observation } from './observation.ts'
 import {
   isLagging,
@@ -32,8 +33,12 @@ export function whyNoneMayStop(observation: Observation): string | null {
 function whyNoneMayStopIn({ observation, status, members }: ObservedShard): string | null {
   const { cluster, leader } = status
   const voters = members.filter((member) => isMember(member) && member.voter)
+  const unjoined = new Set(status.members.filter(isUnjoined).map(({ id }) => id))
   const isComing = (member: MemberOverview) =>
-    !member.voter && member.alive === true && [null, cluster].includes(member.cluster)
+    !member.voter &&
+    member.alive === true &&
+    !unjoined.has(member.id) &&
+    [null, cluster].includes(member.cluster)
   const next = status.isSingle ? undefined : members.find(isComing)
   // Writes pause if one of two voters stops. That is avoidable only if a third is about to join.
   if (next && voters.length < 3) return `server ${next.id} is about to become the third voter`

@@ -5,6 +5,7 @@
 import { type Address, addressText, type Clock } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { DROP_REASONS, type DropReason } from '../protocol/cluster/status.ts'
+import { RejectedSenders } from './rejected-senders.ts'
 
 const PAUSE_MS = 60_000
 
@@ -20,6 +21,7 @@ const ADVICE: Readonly<Record<DropReason, string | null>> = {
 
 export class Dropped {
   readonly counts: Partial<Record<DropReason, number>> = {}
+  readonly senders = new RejectedSenders()
   readonly #loggedMs = new Map<DropReason, number>()
   readonly #clock: Clock
   readonly #logger: Logger
@@ -33,6 +35,7 @@ export class Dropped {
   add(reason: DropReason, from: Address, detail?: string): null {
     this.counts[reason] = (this.counts[reason] ?? 0) + 1
     const nowMs = this.#clock.monotonicMs()
+    this.senders.add(addressText(from), reason, nowMs)
     const advice = ADVICE[reason]
     const loggedMs = this.#loggedMs.get(reason) ?? Number.NEGATIVE_INFINITY
     if (advice === null || nowMs - loggedMs < PAUSE_MS) return null

@@ -1,7 +1,13 @@
 /** `GET /metrics`: this process's Prometheus metrics. */
+import { isUnjoined } from '../admin/missing-servers.ts'
 import { PROBLEMS, type Problem } from '../admin/problems.ts'
 import type { PeerTransport } from '../auth/peer-transport.ts'
-import { DROP_REASONS, type DropReason, type ShardStatus } from '../protocol/cluster/status.ts'
+import {
+  type ClusterStatus,
+  DROP_REASONS,
+  type DropReason,
+  type ShardStatus,
+} from '../protocol/cluster/status.ts'
 import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
 import type { Headers } from './call.ts'
@@ -32,12 +38,14 @@ export interface BalancerFacts {
   readonly whyNoLeader: string | null
   /** undefined in an unsharded cluster. */
   readonly shards: readonly Pick<ShardStatus, 'shard' | 'leader'>[] | undefined
+  readonly status: Pick<ClusterStatus, 'members' | 'conditions'>
 }
 
 export function balancerMetricsText({
   servers,
   whyNoLeader,
   shards,
+  status,
   transport,
 }: BalancerFacts): string {
   const out = new Exposition()
@@ -45,6 +53,12 @@ export function balancerMetricsText({
     'raftcached_balancer_servers',
     'Servers that report to this load balancer.',
     servers.length,
+  )
+  const rejected = status.conditions?.filter(({ code }) => code === 'serverNotJoined') ?? []
+  out.gauge(
+    'raftcached_balancer_unjoined_servers',
+    'Running servers that have been unable to join for 5 s.',
+    status.members.filter(isUnjoined).length + rejected.length,
   )
   const help = 'Whether every shard has a known leader.'
   out.gauge('raftcached_balancer_has_leader', help, whyNoLeader === null)

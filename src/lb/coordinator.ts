@@ -16,7 +16,7 @@ import { refusalOfDuplicate, refusalOfForeign } from './advice.ts'
 import { Bootstrap, type BootstrapOptions, type ClusterRecord, type Save } from './bootstrap.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 import { type DetectorTiming, FailureDetector } from './failure-detector.ts'
-import { Registry, type Send } from './registry.ts'
+import { Registry, type Send, type Server } from './registry.ts'
 import { memberStatuses, type StatusOptions, whyNoLeader } from './status.ts'
 
 export interface CoordinatorTiming extends DetectorTiming {
@@ -113,6 +113,7 @@ export class Coordinator {
     const actions: Action[] = this.bootstrap.receive(nowMs, report)
     if (message.type === 'register') {
       const { place, isNext } = message
+      this.#trackJoining(nowMs, sender)
       sender.place = place
       sender.mayForm = place === 0 || (isNext === true && this.#options.isLater?.() === true)
       actions.push({ kind: 'send', to: from, message: this.#answer(nowMs, report, place) })
@@ -135,6 +136,12 @@ export class Coordinator {
       able.sort((a, b) => a.requests.perSecond - b.requests.perSecond)
     else able.push(...able.splice(0, this.#turn++ % Math.max(1, able.length)))
     return able.map(({ report }) => report)
+  }
+
+  #trackJoining(nowMs: number, server: Server): void {
+    const members = this.leader(nowMs)?.members
+    const isUnjoined = members?.every(({ id }) => id !== server.report.id) === true
+    server.unjoinedSinceMs = isUnjoined ? (server.unjoinedSinceMs ?? nowMs) : undefined
   }
 
   #answer(nowMs: number, report: Report, place: number): ToServer {

@@ -42,6 +42,7 @@ import {
   type ToBalancer,
   type ToServer,
 } from '../protocol/cluster/balancer.ts'
+import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
@@ -321,7 +322,7 @@ export class Balancer {
           return `${servers ?? noLeader}\r\nend\r\n`
         }
         case 'status':
-          status ??= `${JSON.stringify(this.#status)}\r\nend\r\n`
+          status ??= `${JSON.stringify(this.status)}\r\nend\r\n`
           return status
         default:
           return 'ERROR unknown command, use get-servers or status\r\nend\r\n'
@@ -329,11 +330,14 @@ export class Balancer {
     }
   }
 
-  get #status(): ClusterStatus {
+  get status(): ClusterStatus {
     const { tls, io, unusedDataPorts } = this.#options
     const access = tlsStatusOf(tls, io.clock)
+    const rejected = this.transport.dropped.senders.describe(this.#nowMs)
+    const conditions = rejected.map((text): HealthCondition => ({ code: 'serverNotJoined', text }))
     return {
       ...this.#shards.status(this.#nowMs),
+      ...(conditions.length > 0 ? { conditions } : {}),
       gate: this.transport.status,
       access,
       unusedDataPorts,

@@ -29,6 +29,8 @@ export interface Server {
   from: Address
   readonly firstHeardMs: number
   lastHeardMs: number
+  /** Since when it has been running while its shard's leader does not list it as a member. */
+  unjoinedSinceMs?: number | undefined
   readonly lives: DuplicateServers
 }
 
@@ -106,6 +108,8 @@ export class Registry {
     const isRecent = nowMs - known.lastHeardMs <= this.#timing.deadMs / 2
     if (report.isLoading && report.life !== known.report.life && isRecent) return known
     const requests = updateRate(known.requests, report.requestCount, nowMs)
+    if (!this.isLive(nowMs, known) || report.life !== known.report.life)
+      known.unjoinedSinceMs = undefined
     return Object.assign(known, {
       report: withDetails(report, known.report),
       from,

@@ -15,7 +15,7 @@ import {
 import type { Bootstrap } from './bootstrap.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 import type { FailureDetector } from './failure-detector.ts'
-import type { Registry } from './registry.ts'
+import type { Registry, Server } from './registry.ts'
 
 export interface ShardState {
   readonly registry: Registry
@@ -54,11 +54,21 @@ export function memberStatuses({ registry, bootstrap }: ShardState, nowMs: numbe
     ...statusOf(server.report, members, server.lives.copy(nowMs)),
     lastHeardMsAgo: Math.round(nowMs - server.lastHeardMs),
     alive: registry.isLive(nowMs, server),
+    ...unjoinedOf(server, members),
   }))
   const others = (members ?? [])
     .filter(({ id }) => !registry.get(id))
     .map((member) => ({ ...UNREGISTERED, ...member, cluster: bootstrap.record?.cluster ?? null }))
   return [...known, ...others].sort((a, b) => a.cip.localeCompare(b.cip) || a.cport - b.cport)
+}
+
+/** Counts only until the last report, so that a removed server that has exited is not waiting. */
+function unjoinedOf(
+  { report, unjoinedSinceMs, lastHeardMs }: Server,
+  members: Report['members'],
+): Pick<MemberStatus, 'unjoinedMs'> {
+  if (unjoinedSinceMs === undefined || members?.some(({ id }) => id === report.id)) return {}
+  return { unjoinedMs: Math.round(lastHeardMs - unjoinedSinceMs) }
 }
 
 /** @param members The leader's list, which decides who is a member and has the notes. */

@@ -353,6 +353,9 @@ export class Member {
         ...(protocol ? { protocol } : {}),
         isStandalone: this.#options.standalone !== undefined,
         protocolOf: (id) => this.#peers.protocolOf(id),
+        life: this.#peers.life,
+        lifeOf: (id) => this.#duplicates.lifeOf(id),
+        elsewhereCount: () => this.#elsewhereCount,
         onRecovered: (found) => this.#confirm(found),
         send: (message) => this.#peers.send(message),
         flush: () => this.#peers.flush(),
@@ -391,6 +394,12 @@ export class Member {
     })
     this.#gateway.resumeWaiting()
     this.#link.register()
+  }
+
+  /** The number of members of other shards. */
+  get #elsewhereCount(): number {
+    const others = this.#shards?.gossip.views.filter((view) => view?.group !== this.group) ?? []
+    return others.reduce((count, view) => count + (view?.members.length ?? 0), 0)
   }
 
   #receive(message: PeerMessage): void {

@@ -51,9 +51,11 @@ export class Operator {
     const world = this.#world
     const deadlineMs = world.nowMs + HEAL_MS
     // A member whose data is gone stays in the configuration while no other can replace it.
+    // Once it is removed, it is reported as lost.
     const isTrue = ({ code, server }: Problem) =>
       LASTING.includes(code) ||
-      (code === 'serverUnreachable' && servers.every(({ id }) => id !== server)) ||
+      (['serverUnreachable', 'serverLost'].includes(code) &&
+        servers.every(({ id }) => id !== server)) ||
       (code === 'duplicateServer' && servers.some(({ copy }) => copy !== null))
     for (;;) {
       const wrong = await this.problems().then(

@@ -26,6 +26,7 @@ type ProcessCode =
   | 'diskRefusals'
   | 'requestsFailed'
   | 'balancerUnreachable'
+  | 'serverNotJoined'
   | 'shardRecovering'
   | 'migrationDeclined'
 

@@ -36,6 +36,8 @@ export interface ClusterStatus {
   readonly unusedDataPorts?: readonly number[] | undefined
   /** From the servers of shard 0, once a backup is recorded. */
   readonly backup?: BackupStatus
+  /** From a server: the lost servers of its own shard; absent if there are none. */
+  readonly lostServers?: readonly LostServerStatus[]
   /** The responding server's ID; absent for load balancers and old versions. */
   readonly server?: string
   /** Conditions observed by the responding process; absent in old versions. */
@@ -113,6 +115,11 @@ export interface ServerAddress {
   readonly sport: number
 }
 
+/** A server that was removed after it died without a graceful stop, and is not replaced yet. */
+export interface LostServerStatus extends Pick<ServerAddress, 'id' | 'cip' | 'cport'> {
+  readonly removedMsAgo: number
+}
+
 export interface MemberStatus extends ServerAddress, Noted {
   readonly cluster: string | null
   readonly role: Role | null
@@ -128,6 +135,8 @@ export interface MemberStatus extends ServerAddress, Noted {
   readonly lagBytes?: number | null
   /** The failure domain; absent if unknown or if the cluster is unsharded. */
   readonly zone?: string
+  /** From a load balancer: how long the server has run without its shard's leader adding it. */
+  readonly unjoinedMs?: number
   /** Reported only by load balancers, for servers that send it. */
   readonly access?: ClientAccess | undefined
 }

@@ -110,9 +110,11 @@ export class DiskWatch {
     return this.#isLacking ? Math.min(freeBytes, this.#lackedBytes) : freeBytes
   }
 
-  /** Reserved space: the reserve plus space for the next snapshot. */
+  /** Reserved space: the reserve plus space for the part of the next snapshot not yet written. */
   get keptBytes(): number {
-    return keptBytes({ ...this.#space, reserveBytes: this.#reserveBytes })
+    const { dataBytes, fileBytes } = this.#space
+    const unwrittenBytes = Math.max(0, dataBytes - fileBytes)
+    return keptBytes({ dataBytes: unwrittenBytes, reserveBytes: this.#reserveBytes })
   }
 
   start(): void {

@@ -14,6 +14,8 @@ import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import { DEFAULT_CATCH_UP } from './catching-up.ts'
 import type { DiskConditions } from './disk-conditions.ts'
+import type { LossTracker } from './loss-tracker.ts'
+import { withoutLoss } from './losses.ts'
 import { withMembersVersion } from './members-version.ts'
 import {
   type Decision,
@@ -41,6 +43,7 @@ export interface MembersOptions {
   /** This server's peer protocol version. */
   readonly protocol: number
   readonly conditions: DiskConditions
+  readonly losses: LossTracker
   /** The approximate number of log bytes after an entry. */
   readonly bytesBehind: (index: number) => number
 }
@@ -112,6 +115,7 @@ export class Members {
 
   /**
    * Removes a server now or as soon as possible. The leader remembers the request for a while.
+   * For a lost server, the request confirms the removal.
    * @param isForced Allows leaving two voters, even if the minimum voter count is higher.
    * @returns why the server is still a member; null if it is not.
    */
@@ -122,7 +126,9 @@ export class Members {
     if (isForced) this.#forced.add(id)
     else this.#forced.delete(id)
     if (!isMember) {
-      const isCommitted = (log.config?.index ?? 0) <= log.commitIndex
+      const isLost = config.lost?.some((server) => server.id === id) === true
+      if (isLost) this.#raft.proposeConfig(withoutLoss(config, id))
+      const isCommitted = !isLost && (log.config?.index ?? 0) <= log.commitIndex
       return isCommitted ? null : 'the change is not committed yet'
     }
     this.change()
@@ -188,7 +194,7 @@ export class Members {
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
     for (const id of this.#forced) if (!this.#leaving.has(id)) this.#forced.delete(id)
     this.#expireStopping()
-    const decision = nextConfig({
+    const byRules = nextConfig({
       config: raft.config,
       self: raft.id,
       registered: this.#registeredNow(),
@@ -198,6 +204,7 @@ export class Members {
       stopping: new Set(this.#stopping.keys()),
       rules: this.#options.rules,
     })
+    const decision = this.#options.losses.amend(byRules)
     this.#decision = decision
     if (decision.transferLeadership) this.#options.conditions.transferLeadership()
     const wallMs = this.#options.clock.wallMs()

@@ -78,6 +78,8 @@ export interface Decision {
   readonly why: string
   /** The leader is about to lose its vote, so it must transfer leadership first. */
   readonly transferLeadership: boolean
+  /** The member that the change removes because it is unresponsive. */
+  readonly dead?: Member
   /** The condition of each member; none for a healthy voter. */
   readonly notes: ReadonlyMap<ServerId, HealthCondition>
 }
@@ -109,6 +111,7 @@ class Membership {
       this.#caughtUp(learners) ??
       this.#tooMany() ??
       this.#join() ??
+      this.#full() ??
       this.#nothing(learners)
     )
   }
@@ -145,7 +148,8 @@ class Membership {
     return decision
   }
 
-  #remove({ id, voter }: Member): Decision | null {
+  #remove(leaver: Member): Decision | null {
+    const { id, voter } = leaver
     const { self, leaving, forced } = this.#situation
     const cause = leaving.has(id) ? 'shall leave' : `dead ${seconds(this.#silentMs(id))}`
     const keep = (why: string): null => {
@@ -154,8 +158,11 @@ class Membership {
       return null
     }
     const without = this.#config.members.filter((member) => member.id !== id)
-    const removed = { ...this.#config, members: without }
-    if (!voter) return this.#change(removed, `server ${id}, a learner, is removed: ${cause}`)
+    const remove = (why: string): Decision => {
+      const decision = this.#change({ ...this.#config, members: without }, why)
+      return leaving.has(id) ? decision : { ...decision, dead: leaver }
+    }
+    if (!voter) return remove(`server ${id}, a learner, is removed: ${cause}`)
 
     const rest = this.#voters.filter((other) => other !== id)
     if (this.#liveCount(rest) < quorumSize(rest.length)) {
@@ -171,7 +178,7 @@ class Membership {
           transferLeadership: true,
         }
       }
-      return this.#change(removed, `server ${id} is removed: ${cause}`)
+      return remove(`server ${id} is removed: ${cause}`)
     }
     if (successor) {
       return this.#promote(successor.id, this.#config.floor, `in place of ${id}, ${cause}`)
@@ -253,6 +260,13 @@ class Membership {
     if (!joiner) return null
     const members = [...this.#config.members, { ...addressOf(joiner), voter: false }]
     return this.#change({ ...this.#config, members }, `server ${joiner.id} joins as a learner`)
+  }
+
+  #full(): Decision | null {
+    const waiting = this.#nonMembers.map(({ id }) => id)
+    if (this.#config.members.length < MEMBERS_MAX || waiting.length === 0) return null
+    const why = `no room for ${waiting.join(', ')}: a shard has at most ${MEMBERS_MAX} members`
+    return { change: null, why, transferLeadership: false, notes: this.#notes }
   }
 
   #upgraded(): Decision | null {

@@ -74,7 +74,8 @@ export async function recover(
       const unsure = isSharded
         ? { shard: { ...shard, moves: { ...migrationStateOf(shard), isUnsure: true } } }
         : {}
-      const alone: Config = { ...config, ...unsure, members, floor: 2 }
+      const { lost: _lost, ...settings } = config
+      const alone: Config = { ...settings, ...unsure, members, floor: 2 }
       await applyAll(restored)
       const beginning = {
         directory,

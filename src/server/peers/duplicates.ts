@@ -102,6 +102,11 @@ export class Duplicates {
     return { isWelcome: !areTwo || !isLast, stop: areTwo ? (lives.at(-1)?.life ?? null) : null }
   }
 
+  /** The incarnation that greeted this server last; null if none has. */
+  lifeOf(id: ServerId): string | null {
+    return this.#known.get(id)?.speaking || null
+  }
+
   /** Whether to accept a datagram from a process confirmed at `settledMs`. */
   isCurrent(id: ServerId, settledMs: number): boolean {
     const known = this.#known.get(id)

@@ -40,6 +40,14 @@ export interface Member {
   readonly sport: number
 }
 
+/** A member that was removed after it died without a graceful stop (members/losses.ts). */
+export interface LostServer extends Omit<Member, 'voter'> {
+  /** The cluster's time at the removal. */
+  readonly removedMs: number
+  /** The server counts as replaced once the whole cluster has this many servers again. */
+  readonly clusterSize: number
+}
+
 export interface Config {
   readonly members: readonly Member[]
   /** The minimum voter count; never decreases. The name is part of the disk and wire formats. */
@@ -63,6 +71,8 @@ export interface Config {
     readonly good?: { readonly atMs: number; readonly everyMs: number }
     readonly failed?: { readonly atMs: number; readonly why: string }
   }
+  /** Oldest first; absent if there are none. */
+  readonly lost?: readonly LostServer[]
   /**
    * This group's shard index and hash ranges; absent if it owns all keys. Like the member list, it
    * takes effect when appended: the leader appends no later command for a key of another shard.

@@ -8,6 +8,7 @@ import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/clust
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
 import { LeaderHistory } from '../members/leader-history.ts'
+import { lostServerStatuses } from '../members/losses.ts'
 import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
 
@@ -55,7 +56,7 @@ export class ReplicaInfo {
     return {
       freeBytes: keptBytes === 0 ? null : freeBytes,
       keptBytes,
-      logBytes: keystore.grownBytes,
+      logBytes: keystore.logBytes,
       keystoreBytes: keystore.bytes,
     }
   }
@@ -92,6 +93,7 @@ export class ReplicaInfo {
     const cluster = parts.options.clusterId
     const { leaderId } = raft
     const { backup } = this
+    const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs)
     return {
       cluster,
       leader: leaderId,
@@ -106,6 +108,7 @@ export class ReplicaInfo {
       }),
       ...(raft.isSingleCopy ? { isSingle: true } : {}),
       ...(backup && { backup }),
+      ...(lostServers.length > 0 ? { lostServers } : {}),
     }
   }
 }

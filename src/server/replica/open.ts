@@ -10,6 +10,7 @@ import { type ClockReading, readClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
+import { adviceOnStartingOver } from '../log/start-over.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import type { CatchUpRules } from '../members/catching-up.ts'
 import type { MembershipRules } from '../members/membership.ts'
@@ -47,6 +48,12 @@ export interface ReplicaOptions {
   readonly isStandalone?: boolean
   /** Returns a peer's protocol version; null if unknown. */
   readonly protocolOf?: (id: ServerId) => number | null
+  /** This process's incarnation ID. */
+  readonly life?: string
+  /** Returns a peer's latest incarnation ID; null if unknown. */
+  readonly lifeOf?: (id: ServerId) => string | null
+  /** Returns the number of members of other shards. */
+  readonly elsewhereCount?: () => number
   /**
    * Called after recovery, before the group starts. It may wait until other servers have confirmed
    * that the data directory is not a copy, and returns the state to start with.
@@ -118,7 +125,7 @@ export async function recover(
   await new ReserveFile(io.disk, directory, 0).release()
   if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
     throw new Error(
-      `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or move ${directory} away and start again as a new server`,
+      `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or ${adviceOnStartingOver(directory)}`,
     )
   }
   const { file: voteFile, hardState } = await VoteFile.open(io.disk, directory, self.id)

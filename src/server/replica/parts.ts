@@ -12,6 +12,7 @@ import { CatchingUp } from '../members/catching-up.ts'
 import { DiskConditions } from '../members/disk-conditions.ts'
 import { GroupClocks } from '../members/group-clocks.ts'
 import { LogDistance } from '../members/log-distance.ts'
+import { LossTracker } from '../members/loss-tracker.ts'
 import { Members } from '../members/members.ts'
 import { DEFAULT_RULES } from '../members/membership.ts'
 import { VoteTransfer } from '../members/vote-transfer.ts'
@@ -100,12 +101,16 @@ export class Parts {
     })
     const { protocol = PROTOCOL, protocolOf = () => protocol } = options
     const { electionTimeoutMs } = timing ?? DEFAULT_TIMING
+    const { lifeOf = () => null, elsewhereCount = () => 0 } = options
+    const census = () => ({ unixMs: this.clocks.unixMs, elsewhereCount: elsewhereCount() })
+    const losses = new LossTracker({ raft, census, lifeOf })
     this.members = new Members({
       raft,
       logger,
       clock: io.clock,
       rules: options.membership ?? DEFAULT_RULES,
       conditions: this.conditions,
+      losses,
       bytesBehind: (index) => this.logDistance.behind(index),
       protocol,
       protocolOf,
@@ -116,6 +121,8 @@ export class Parts {
       logger,
       raft,
       members: this.members,
+      losses,
+      life: options.life,
       electionTimeoutMs,
       send,
       deliver: loop.receive,

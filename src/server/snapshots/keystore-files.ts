@@ -61,6 +61,8 @@ export class KeystoreFiles {
   #index: number
   /** How many files this process has written. */
   #count = 0
+  /** The size of the log that the file in flight will replace. */
+  #coveredBytes = 0
   readonly #abandoned = new AbortController()
   #inFlight: Promise<void> | null = null
   /** Whether the log retains entries only for other servers. */
@@ -83,6 +85,11 @@ export class KeystoreFiles {
 
   get index(): number {
     return this.#index
+  }
+
+  /** The size of the log since the newest complete file. */
+  get logBytes(): number {
+    return this.#coveredBytes + this.grownBytes
   }
 
   /** Retries compaction if entries were retained for other servers. */
@@ -232,6 +239,8 @@ export class KeystoreFiles {
       this.grownBytes += grownBytes
       await disk.lacked(items.bytes)
       logger.warn({}, 'no disk space left for the keystore file: the log is not compacted')
+    } finally {
+      this.#coveredBytes = 0
     }
   }
 
@@ -257,6 +266,7 @@ export class KeystoreFiles {
     }
     const view = machine.items.view()
     const sessions = machine.sessions.encoded()
+    this.#coveredBytes = this.grownBytes
     this.grownBytes = 0
     this.#share = drawShare(io)
     const { signal } = this.#abandoned

@@ -292,7 +292,7 @@ test('servers export every metric that the alerts and the dashboard use', async 
     const text = (await Promise.all(replies.map((reply) => reply.text()))).join('\n')
     const served = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
     const used = `${read('alerts.yml')}${read('dashboard.json')}`
-      .match(/\b(raft|mem)cached_(?!balancer_)[a-z_]+/g)
+      .match(/\b(raft|mem)cached_(?!balancer_|proxy_)[a-z_]+/g)
       ?.map((name) => name.replace(/_bucket$/, ''))
     expect(served).toEqual(expect.arrayContaining([...new Set(used)]))
   } finally {

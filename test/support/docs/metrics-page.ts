@@ -65,7 +65,13 @@ async function scrape(): Promise<{ server: string; balancer: string }> {
   const shards = [{ shard: 0, leader: null }]
   return {
     server: metricsText(source, new Map([[200, 1]])) + problemMetricsText([]),
-    balancer: balancerMetricsText({ transport, servers: [], whyNoLeader: null, shards }),
+    balancer: balancerMetricsText({
+      transport,
+      servers: [],
+      whyNoLeader: null,
+      shards,
+      status: { members: [] },
+    }),
   }
 }
 

@@ -51,6 +51,30 @@ test('a follower that is far behind in bytes, but not in entries, blocks a resta
   expect(whyNoneMayStop(behind(100 * 2 ** 20))).toMatch(/100 entries \(100M\) behind/)
 })
 
+test('a lost server is a problem, but does not hold up a restart', () => {
+  const lost = reporting({ lostServers: [{ id: 'gone', cip: 'h', cport: 1, removedMsAgo: 5 }] })
+  expect(diagnose(lost)).toMatchObject([{ code: 'serverLost', server: 'gone' }])
+  expect(whyNoneMayStop(lost)).toBe(null)
+})
+
+test('a restart waits for a third voter only while that server may still join', () => {
+  const waiting = (unjoinedMs: number) =>
+    withThird({ voter: false, unjoinedMs, ...noted([{ code: 'notMember', text: 'no member' }]) })
+  expect(codes(waiting(1_000))).toEqual([])
+  expect(whyNoneMayStop(waiting(1_000))).toMatch(/about to become the third voter/)
+  expect(codes(waiting(5_000))).toEqual(['serverNotJoined'])
+  expect(whyNoneMayStop(waiting(5_000))).toBe(null)
+})
+
+test('a disk is not low because of a log that the next snapshot compacts', () => {
+  const disk = (log_bytes: number) => {
+    const stats = sample(0, { disk_free: 1_300, disk_kept_free: 768, log_bytes })
+    return { ...reporting({}), samples: new Map([[IDS[0], stats]]) }
+  }
+  expect(codes(disk(500))).toEqual([])
+  expect(codes(disk(10))).toEqual(['diskLow'])
+})
+
 test('full memory is critical, but does not hold up the restart that raises the limit', () => {
   const samples = new Map([[IDS[0], sample(0, { bytes: 999, limit_maxbytes: 1_000 })]])
   const full = { ...reporting({}), samples }

@@ -228,7 +228,7 @@ const ROWS: readonly Row[] = [
     registered: 'q',
     caughtUp: '',
     next: null,
-    why: CATCHING_UP,
+    why: 'no room for q: a shard has at most 16 members',
   },
   {
     title: 'a seventeenth does not keep a learner from its vote',

@@ -1,0 +1,46 @@
+/** Finds the servers that the operator provided, but that are not members. Pure. */
+import { addressText } from '../io/io.ts'
+import type { LostServerStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import { describeAgo, describeSpan } from './format.ts'
+import { type Observation, ownStatusOf } from './observation.ts'
+import { isMember, nameOf, type ObservedShard } from './observed-shard.ts'
+import { type Problem, problem } from './problems.ts'
+
+/** A leader adds a registered server within about a second. */
+const JOIN_MS = 5_000
+
+/** Asks the shard's leader, or else another of its members. */
+export function lostServersOf(
+  { status, members }: ObservedShard,
+  observation: Observation,
+): readonly LostServerStatus[] {
+  const informed = [status.leader, ...members.filter(isMember).map(({ id }) => id)]
+    .map((id) => ownStatusOf(id, observation))
+    .find((own) => own !== undefined)
+  return informed?.lostServers ?? []
+}
+
+export function lostServerProblems(observed: ObservedShard, observation: Observation): Problem[] {
+  return lostServersOf(observed, observation).map(({ id, cip, cport, removedMsAgo }) => {
+    const name = `server ${id}, ${addressText({ host: cip, port: cport })},`
+    const text = `${name} failed and was removed ${describeAgo(removedMsAgo)}: start it again, replace it, or confirm with "store remove ${id}"`
+    return problem('serverLost', text, { server: id, shard: observed.shard })
+  })
+}
+
+/** Whether a leader should have added this running server by now, whatever prevents it. */
+export function isUnjoined({ alive, unjoinedMs = 0 }: MemberStatus): boolean {
+  return alive === true && unjoinedMs >= JOIN_MS
+}
+
+export function unjoinedServerProblems({ shard, status }: ObservedShard): Problem[] {
+  // A server with another cluster's data has a problem of its own.
+  const ours = status.members.filter(isUnjoined).filter(({ cluster }) => {
+    return cluster === null || cluster === status.cluster
+  })
+  return ours.map((server) => {
+    const why = status.membership?.includes(server.id) ? status.membership : 'see its log'
+    const text = `${nameOf(server)} has been unable to join for ${describeSpan(server.unjoinedMs ?? 0)}: ${why}`
+    return problem('serverNotJoined', text, { server: server.id, shard })
+  })
+}

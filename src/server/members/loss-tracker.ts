@@ -1,0 +1,75 @@
+/** Decides which removals are losses, and keeps the configuration's list (losses.ts) current. */
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import type { LogEntry } from '../log/record.ts'
+import { configProtocol, memberOf } from '../raft/config.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { Config, ServerId } from '../raft/types.ts'
+import { type Census, fullSizeOf, withLoss, withoutResolvedLosses } from './losses.ts'
+import type { Decision } from './membership.ts'
+
+export interface LossTrackerOptions {
+  readonly raft: Raft<LogEntry>
+  readonly census: () => Census
+  /** A server's latest incarnation ID; null if it is unknown. */
+  readonly lifeOf: (id: ServerId) => string | null
+}
+
+export class LossTracker {
+  readonly #options: LossTrackerOptions
+  /** The incarnation of each member that has announced a graceful stop. */
+  readonly #stopped = new Map<ServerId, string>()
+  /** The cluster's full size when each member last responded to this leader. */
+  readonly #lastSeen = new Map<ServerId, { contactMs: number; clusterSize: number }>()
+
+  constructor(options: LossTrackerOptions) {
+    this.#options = options
+  }
+
+  /** Called on every member, because any of them may lead when the server is removed. */
+  markStopped(id: ServerId, life: string): void {
+    this.#stopped.set(id, life)
+    this.#forgetFormerMembers()
+  }
+
+  /** On the leader: adds the changes to the list of lost servers to a membership decision. */
+  amend(decision: Decision): Decision {
+    const { config } = this.#options.raft
+    const census = this.#options.census()
+    this.#observe(fullSizeOf(config, census))
+    if (configProtocol(config) < SINCE.lostServers) return decision
+    if (decision.change) {
+      return { ...decision, change: this.#amendChange(decision.change, decision.dead, census) }
+    }
+    const resolved = withoutResolvedLosses(config, census)
+    if (resolved === config || decision.transferLeadership) return decision
+    return { ...decision, change: resolved, why: 'a lost server is no longer reported' }
+  }
+
+  #amendChange(change: Config, dead: Decision['dead'], census: Census): Config {
+    const seen = dead && this.#lastSeen.get(dead.id)
+    if (!seen || this.#hasStopped(dead.id)) return withoutResolvedLosses(change, census)
+    return withLoss(change, dead, seen.clusterSize, census)
+  }
+
+  /** Whether the server stopped gracefully, and has not run since. */
+  #hasStopped(id: ServerId): boolean {
+    const stopped = this.#stopped.get(id)
+    return stopped !== undefined && (this.#options.lifeOf(id) ?? stopped) === stopped
+  }
+
+  #observe(clusterSize: number): void {
+    const { raft } = this.#options
+    for (const { id } of raft.config.members) {
+      const contactMs = raft.progressOf(id)?.contactMs
+      if (contactMs === undefined || contactMs === this.#lastSeen.get(id)?.contactMs) continue
+      this.#lastSeen.set(id, { contactMs, clusterSize })
+    }
+    this.#forgetFormerMembers()
+  }
+
+  #forgetFormerMembers(): void {
+    for (const known of [this.#stopped, this.#lastSeen]) {
+      for (const id of known.keys()) if (!memberOf(this.#options.raft.config, id)) known.delete(id)
+    }
+  }
+}
