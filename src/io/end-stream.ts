@@ -4,13 +4,13 @@ import type { Stream, Timers } from './io.ts'
 /** A client that reads nothing for this long while replies are pending is disconnected. */
 export const STALLED_MS = 60_000
 /** Approximate time for a client to close its side after reading its last replies. */
-const LINGER_MS = 5_000
+export const LINGER_MS = 5_000
 
 /**
  * Half-closes the stream, then destroys it soon after all data is sent, whether or not the client
  * has closed its side. Also destroys it if the client stops reading.
  */
-export function endStream(stream: Stream, timers: Timers): void {
+export function endStream(stream: Stream, timers: Pick<Timers, 'after'>): void {
   stream.end()
   let leftBytes = Number.POSITIVE_INFINITY
   let stalledMs = 0

@@ -6,11 +6,11 @@ import type { Stream, Timers } from './io.ts'
 const OPEN_MAX = 32
 
 export class RefusedStreams {
-  readonly #timers: Timers
+  readonly #timers: Pick<Timers, 'after'>
   /** Oldest first. */
   readonly #open = new Set<Stream>()
 
-  constructor(timers: Timers) {
+  constructor(timers: Pick<Timers, 'after'>) {
     this.#timers = timers
   }
 

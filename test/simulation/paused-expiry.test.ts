@@ -36,6 +36,9 @@ async function askAfterSuspend(cluster: SmallCluster, server: ServerProcess, req
 const REQUESTS = [
   ['get token\r\n', 'END\r\n'],
   ['mg token v\r\n', 'EN\r\n'],
+  ['get-local token\r\n', 'END\r\n'],
+  ['lru_crawler metadump all\r\n', 'OK\r\nEND\r\n'],
+  ['stats cachedump 1 0\r\n', 'END\r\n'],
   ['gat 100 token\r\n', 'END\r\n'],
   [
     'get token\r\nget other\r\nset other 0 0 1\r\nx\r\ndelete other\r\n',

@@ -14,10 +14,11 @@ import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
-import type { Request } from '../../protocol/memcached/requests.ts'
+import { DUMPS, type Request } from '../../protocol/memcached/requests.ts'
 import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
+import { readerOf } from '../requests/reads.ts'
 import { ClientState } from '../requests/writes.ts'
 import type { Actor } from '../service/audit.ts'
 import { BackupReply } from '../service/backup.ts'
@@ -94,6 +95,8 @@ export class Connection implements StreamHandler, Context {
   readonly #onClosed: () => void
   /** Created by the first `follow`. */
   #watches: ConnectionWatches | null = null
+  /** The barrier of the held request, if that is a local read after a pause. */
+  #expiryBarrier: 'pending' | 'passed' | null = null
 
   constructor(
     stream: Stream,
@@ -259,6 +262,7 @@ export class Connection implements StreamHandler, Context {
         break
       }
       this.#held = null
+      this.#expiryBarrier = null
       if (verdict === 'start') this.#dispatch(request)
       else this.#refuseLate(request)
     }
@@ -375,6 +379,7 @@ export class Connection implements StreamHandler, Context {
   }
 
   #mustWait(request: Request): boolean {
+    if (isLocalRead(request) && this.#awaitsExpiry()) return true
     switch (request.kind) {
       case 'get':
       case 'getLocal':
@@ -399,6 +404,20 @@ export class Connection implements StreamHandler, Context {
       default:
         return false
     }
+  }
+
+  /** Whether a local read must wait until overdue items have expired. It runs even if that fails. */
+  #awaitsExpiry(): boolean {
+    if (this.#expiryBarrier === null && this.store.isExpiryOverdue) {
+      this.#expiryBarrier = 'pending'
+      const done = () => {
+        if (this.#expiryBarrier !== 'pending') return
+        this.#expiryBarrier = 'passed'
+        this.#timers.soon(() => this.#takeRequests())
+      }
+      this.store.barrier(readerOf(done))
+    }
+    return this.#expiryBarrier === 'pending'
   }
 
   #pinReads(commands: Buffer, count: number): boolean {
@@ -690,6 +709,13 @@ export class Connection implements StreamHandler, Context {
     slot.reply = setsReply(slot, outcome)
     this.#endWrite(slot, outcome)
   }
+}
+
+/** Whether the request reads this server's items without a barrier. */
+function isLocalRead(request: Request): boolean {
+  if (request.kind !== 'stats') return request.kind === 'getLocal'
+  const [word] = request.words
+  return word === 'cachedump' || word === DUMPS.metadump || word === DUMPS.mgdump
 }
 
 function commandOf({ command, once }: WriteRequest): Buffer {
