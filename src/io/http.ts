@@ -1,9 +1,12 @@
 /** An HTTP/1.1 listener built on `node:http`. */
 
 import http from 'node:http'
-import { isIP, Server, type Socket } from 'node:net'
+import { isIP, Server, Socket } from 'node:net'
 import { listenOnEachFamily } from './addresses.ts'
-import type { Address, Listener, ServerTls } from './io.ts'
+import { LINGER_MS } from './end-stream.ts'
+import type { Address, Listener, ServerTls, Timer } from './io.ts'
+import { RefusedStreams } from './refused-streams.ts'
+import { NodeStream } from './socket-stream.ts'
 import { TlsAcceptor } from './tls.ts'
 
 export type HttpRequest = http.IncomingMessage
@@ -23,6 +26,13 @@ const RESUMED_MAX = 16
 const HTTPS_WANTED = [
   ...['HTTP/1.1 400 Bad Request', 'Content-Type: application/json', 'Connection: close', ''],
   '{"error":"invalid","message":"this port speaks TLS: use https://"}\n',
+].join('\r\n')
+const TOO_MANY_CONNECTIONS = [
+  'HTTP/1.1 503 Service Unavailable',
+  'Content-Type: application/json',
+  'Connection: close',
+  '',
+  '{"error":"busy","message":"too many open connections: try again later"}\n',
 ].join('\r\n')
 /** Indexed by Node's error code. */
 const BROKEN: Readonly<Record<string, BrokenHow>> = {
@@ -101,11 +111,20 @@ export async function listenHttp(
   server.on('request', onRequest)
   server.on('checkContinue', onRequest)
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
-    handler.onBroken(socket as Socket, BROKEN[error.code ?? ''] ?? 'invalid')
+    const broken = socket as Socket
+    const how = BROKEN[error.code ?? ''] ?? 'invalid'
+    if (how === 'longHead') broken.destroySoon = () => closeAfterInput(broken)
+    handler.onBroken(broken, how)
   })
   let connectionCount = 0
+  const refused = new RefusedStreams({ after })
+  const refuse = (socket: Socket): void => {
+    if (tls) return void socket.destroy() // a reply would cost a handshake
+    const remote = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
+    refused.refuse(new NodeStream(socket, remote, true), TOO_MANY_CONNECTIONS)
+  }
   const accept = (socket: Socket): void => {
-    if (connectionCount >= connectionsMax) return void socket.destroy()
+    if (connectionCount >= connectionsMax) return refuse(socket)
     connectionCount++
     socket.once('close', () => connectionCount--)
     server.emit('connection', socket)
@@ -116,13 +135,33 @@ export async function listenHttp(
   )
   server.emit('listening') // starts Node's checks of `headersTimeout`
   return {
-    close: () => closeAll(listeners),
+    close: () => {
+      refused.destroy()
+      return closeAll(listeners)
+    },
     closeIdle: () => {
       for (const socket of handshaking) socket.destroy()
       for (const [socket, count] of openCounts) if (count === 0) socket.destroySoon()
     },
     destroy: () => server.closeAllConnections(),
   }
+}
+
+function after(delayMs: number, fn: () => void): Timer {
+  const timer = setTimeout(fn, delayMs).unref()
+  return { cancel: () => clearTimeout(timer) }
+}
+
+/**
+ * Ends the socket, and discards input for a while. Closing it with unread input would reset the
+ * connection, and a client that is still sending would never read the error.
+ */
+function closeAfterInput(socket: Socket): void {
+  socket.end()
+  socket.removeAllListeners('data')
+  Socket.prototype.resume.call(socket)
+  const late = after(LINGER_MS, () => socket.destroy())
+  socket.once('close', late.cancel)
 }
 
 /** Passes connections to the server after their TLS handshake. @returns those still waiting. */

@@ -332,3 +332,27 @@ test('bodies that arrive one byte at a time do not starve other clients', async 
   spy.mockRestore()
   expect(most).toBeLessThan(200 * KIB)
 })
+
+describe('a client beyond a limit', () => {
+  /** Sends all of the request before it reads. @returns the response, or the socket's error. */
+  function sendThenRead(port: number, request: string): Promise<string> {
+    return new Promise((resolve) => {
+      const socket = net.connect(port, '127.0.0.1').setEncoding('latin1').pause()
+      let text = ''
+      socket.on('error', (error) => resolve(error.message)).on('close', () => resolve(text))
+      socket.write(request, () => socket.on('data', (chunk) => (text += chunk)).resume())
+    })
+  }
+
+  test('reads the error for a head that it was still sending', async () => {
+    const request = `GET /${'x'.repeat(16 * MIB)} HTTP/1.1\r\nHost: localhost\r\n\r\n`
+    expect(await sendThenRead(served.port, request)).toMatch(/^HTTP\/1.1 431 /)
+  })
+
+  test('is told that there are too many connections', async () => {
+    const full = await Served.start({ connectionsMax: 0 })
+    const response = await sendThenRead(full.port, 'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n')
+    await full.front.stop()
+    expect(response).toMatch(/^HTTP\/1.1 503 .*"error":"busy"/s)
+  })
+})
