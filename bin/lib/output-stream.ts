@@ -1,7 +1,6 @@
 /** Writes a backup or an export to standard output, a pipe or a device. */
 import fs from 'node:fs'
-import { Socket } from 'node:net'
-import type { Writable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
 import { cantWrite } from '../client/outcome.ts'
@@ -11,6 +10,8 @@ import { type Destination, destinationOf } from './destination.ts'
 export const PIPE = '-'
 
 const STDOUT_FD = 1
+/** The longest wait before a full pipe is tried again. */
+const RETRY_MS_MAX = 100
 
 export interface OutputStream {
   /** For messages. */
@@ -43,13 +44,9 @@ export async function withOutputStream<T>(
   const fd = isStdout ? STDOUT_FD : await openExisting(path).catch(cantWrite(name))
   const stats = fs.fstatSync(fd)
   const isStored = stats.isFile() || stats.isBlockDevice()
-  // A blocking write to a full pipe would keep a signal from ending the process.
-  const pipe = !isStdout && stats.isFIFO() ? new Socket({ fd, readable: false }) : null
-  pipe?.on('error', () => {}) // the failed write reports it
   // For a regular file, process.stdout would ignore a partial write on a full disk.
-  const stream = isStdout && !isStored ? process.stdout : pipe
-  const write = async (chunk: Buffer): Promise<void> =>
-    stream ? writeTo(stream, chunk) : fs.writeFileSync(fd, chunk)
+  const write = (chunk: Buffer): Promise<void> =>
+    isStdout && !isStored ? writeToStdout(chunk) : writeAll(fd, chunk)
   try {
     const result = await use({
       name,
@@ -59,19 +56,39 @@ export async function withOutputStream<T>(
     if (isStored) await promisify(fs.fsync)(fd).catch(cantWrite(name))
     return result
   } finally {
-    if (pipe) pipe.destroy()
-    else if (!isStdout) fs.closeSync(fd)
+    if (!isStdout) fs.closeSync(fd)
   }
 }
 
-/** A file behind a path such as /dev/fd/3 is appended to: the shell has truncated it if asked. */
 async function openExisting(path: string): Promise<number> {
-  const { O_WRONLY, O_APPEND, O_NOCTTY } = fs.constants
-  return promisify(fs.open)(path, O_WRONLY | O_NOCTTY | (fs.statSync(path).isFile() ? O_APPEND : 0))
+  const { O_WRONLY, O_APPEND, O_NOCTTY, O_NONBLOCK } = fs.constants
+  const stats = fs.statSync(path)
+  // A file behind a path such as /dev/fd/3 is appended to: the shell has truncated it if asked.
+  const fd = await promisify(fs.open)(path, O_WRONLY | O_NOCTTY | (stats.isFile() ? O_APPEND : 0))
+  if (!stats.isFIFO()) return fd
+  try {
+    // A blocking write to a full pipe would keep a signal from ending the process.
+    return fs.openSync(path, O_WRONLY | O_NONBLOCK)
+  } finally {
+    fs.closeSync(fd)
+  }
 }
 
-function writeTo(stream: Writable, chunk: Buffer): Promise<void> {
+async function writeAll(fd: number, chunk: Buffer): Promise<void> {
+  for (let offset = 0, retryMs = 1; offset < chunk.length; ) {
+    try {
+      offset += fs.writeSync(fd, chunk, offset)
+      retryMs = 1
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
+      await sleep(retryMs)
+      retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
+    }
+  }
+}
+
+function writeToStdout(chunk: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
-    stream.write(chunk, (error) => (error ? reject(error) : resolve()))
+    process.stdout.write(chunk, (error) => (error ? reject(error) : resolve()))
   })
 }
