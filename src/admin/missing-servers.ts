@@ -1,6 +1,7 @@
 /** Finds the servers that the operator provided, but that are not members. Pure. */
 import { addressText } from '../io/io.ts'
-import type { LostServerStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import type { ClusterStatus, LostServerStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import { MEMBERS_MAX } from '../server/members/membership.ts'
 import { describeAgo, describeSpan } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, nameOf, type ObservedShard } from './observed-shard.ts'
@@ -39,8 +40,17 @@ export function unjoinedServerProblems({ shard, status }: ObservedShard): Proble
     return cluster === null || cluster === status.cluster
   })
   return ours.map((server) => {
-    const why = status.membership?.includes(server.id) ? status.membership : 'see its log'
+    const why = whyNotJoined(server, status)
     const text = `${nameOf(server)} has been unable to join for ${describeSpan(server.unjoinedMs ?? 0)}: ${why}`
     return problem('serverNotJoined', text, { server: server.id, shard })
   })
+}
+
+function whyNotJoined({ protocol = 0 }: MemberStatus, { leader, members }: ClusterStatus): string {
+  if (members.filter(isMember).length >= MEMBERS_MAX) {
+    return `a shard has at most ${MEMBERS_MAX} members`
+  }
+  const leaderProtocol = members.find(({ id }) => id === leader)?.protocol ?? 0
+  if (protocol < leaderProtocol) return 'it is older than the members: upgrade it'
+  return 'see its log and that of the leader'
 }

@@ -135,6 +135,8 @@ export interface MemberStatus extends ServerAddress, Noted {
   readonly lagBytes?: number | null
   /** The failure domain; absent if unknown or if the cluster is unsharded. */
   readonly zone?: string
+  /** From a load balancer: the server's peer protocol version. */
+  readonly protocol?: number | undefined
   /** From a load balancer: how long the server has run without its shard's leader adding it. */
   readonly unjoinedMs?: number
   /** Reported only by load balancers, for servers that send it. */

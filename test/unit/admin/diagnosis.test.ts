@@ -66,6 +66,13 @@ test('a restart waits for a third voter only while that server may still join', 
   expect(whyNoneMayStop(waiting(5_000))).toBe(null)
 })
 
+test('a server that cannot join because of its version is asked to upgrade', () => {
+  const outside = { unjoinedMs: 5_000, ...noted([{ code: 'notMember', text: 'no member' }]) }
+  const members = [1, 2].map((at) => member(at, { protocol: 12 }))
+  const given = reporting({ members: [...members, member(3, { ...outside, protocol: 11 })] })
+  expect(diagnose(given)[0]?.text).toMatch(/it is older than the members: upgrade it$/)
+})
+
 test('a disk is not low because of a log that the next snapshot compacts', () => {
   const disk = (log_bytes: number) => {
     const stats = sample(0, { disk_free: 1_300, disk_kept_free: 768, log_bytes })
