@@ -183,8 +183,8 @@ export interface SlownessRules {
 }
 
 /** A disk hangs, and neither `graceMs` nor `againMs` applies, if one entry is delayed this long. */
-export function hungMs({ slowMs }: SlownessRules): number {
-  return 2 * slowMs
+export function hungMs({ lateMs, slowMs }: SlownessRules): number {
+  return lateMs + 2 * slowMs
 }
 
 export const DEFAULT_SLOWNESS: SlownessRules = {

@@ -168,13 +168,15 @@ export class DiskConditions {
     const { slowness } = this.#options
     const { graceMs, againMs } = slowness
     const mayJudge = nowMs >= this.#slowAgainAtMs && nowMs - this.#followedMs >= graceMs
-    const isSlow = (slowForMs > 0 && mayJudge) || stalledForMs >= hungMs(slowness)
+    const isHung = stalledForMs >= hungMs(slowness)
+    const isSlow = isHung || (slowForMs > 0 && mayJudge)
     if (!isFull && !isSlow) return
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {
       const isAhead = (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
+      if (this.#isHealthy(id)) return isFull || isAhead
       // After a long hang, even a voter with a slow, full or repaired disk is the better leader.
-      return this.#isHealthy(id) ? isFull || isAhead : isAhead && stalledForMs >= graceMs
+      return isAhead && isHung && stalledForMs >= graceMs
     }
     if (!raft.transferLeadership(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
