@@ -13,7 +13,6 @@ import { EXIT, UsageError } from '../outcome.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import { exportFile, exportToStream } from './export.ts'
 import { importFile } from './import.ts'
-import { describeTransient } from './transient.ts'
 
 const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
 
@@ -84,7 +83,7 @@ export async function runExport(
       })
   const { items, odd, index } = exported
   if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)
-  if (transient > 0) note(`omitted ${describeTransient(transient)}`)
+  if (transient > 0) note(`placeholders and invalidated items omitted: ${transient}`)
   const line = `exported ${count(items, 'item')}, as of entry ${index}`
   const result = flags.json ? JSON.stringify(exported) : line
   if (!isStream(destination)) process.stdout.write(`${result}\n`)

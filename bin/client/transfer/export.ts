@@ -5,8 +5,8 @@
  * lines are written, so an interrupted export resumes with the same items; if the backup was
  * incomplete, it starts over. For a stream, the backup is temporary and always removed.
  *
- * Items expired at that index are skipped, and so are those of transient.ts. A pending delayed
- * `flush_all` becomes an expiry time.
+ * Items expired at that index are skipped, and so are placeholders and invalidated items. A pending
+ * delayed `flush_all` becomes an expiry time.
  */
 import { dirname, join } from 'node:path'
 import type { Cluster } from '../../../src/admin/cluster.ts'
@@ -27,7 +27,7 @@ import { withOutputStream } from '../../lib/output-stream.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { cantWrite, FileError } from '../outcome.ts'
 import { itemLine } from './item-line.ts'
-import { isTransient } from './transient.ts'
+import { isInvalid } from './transient.ts'
 
 export interface ExportTask {
   readonly cluster: Cluster
@@ -42,7 +42,7 @@ export interface Exported {
   readonly items: number
   /** Items whose keys are not text, which `client import` can't store. A `--json` field. */
   readonly odd: number
-  /** Locks, placeholders and invalidated items, which were omitted. */
+  /** Placeholders and invalidated items, which were omitted. */
   readonly transient: number
   /** The last log entry that the items include. */
   readonly index: number
@@ -127,7 +127,7 @@ async function convert(
   const onItem = (key: string, item: Item, header: KeystoreHeader) => {
     const atMs = expiryOf(item, header)
     if (atMs !== 0 && atMs <= header.timeMs) return
-    if (isTransient(item)) {
+    if (isInvalid(item)) {
       transient++
       return
     }
