@@ -1,7 +1,11 @@
 /** Finds the servers that the operator provided, but that are not members. Pure. */
 import { addressText } from '../io/io.ts'
-import type { ClusterStatus, LostServerStatus, MemberStatus } from '../protocol/cluster/status.ts'
-import { MEMBERS_MAX } from '../server/members/membership.ts'
+import {
+  type ClusterStatus,
+  type LostServerStatus,
+  MEMBERS_MAX,
+  type MemberStatus,
+} from '../protocol/cluster/status.ts'
 import { describeAgo, describeSpan } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, nameOf, type ObservedShard } from './observed-shard.ts'

@@ -14,6 +14,9 @@ import { isBoolean, oneOf, optional, shaped } from './shape.ts'
 export const READ_MODES = ['quorum', 'lease'] as const
 export type ReadMode = (typeof READ_MODES)[number]
 
+/** The most members of a shard, voters and learners together. */
+export const MEMBERS_MAX = 16
+
 export interface ClusterStatus {
   readonly cluster: string | null
   /** The leader's ID; null if there is no leader. */

@@ -19,16 +19,16 @@
 
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
-import type { ServerAddress } from '../../protocol/cluster/status.ts'
+import { MEMBERS_MAX, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
 import type { Config, Member, ServerId } from '../raft/types.ts'
+
+export { MEMBERS_MAX }
 
 /** A server that is unresponsive for longer counts as dead, and `store status` reports it. */
 export const SILENT_MS = 3_000
 /** A registration expires after this time; servers register every second. */
 const REGISTERED_MS = 1_500
-/** Voters and learners together. */
-export const MEMBERS_MAX = 16
 /** Once a group has had three voters, its minimum voter count is three. */
 const FLOOR_MAX = 3
 /** A single voter would lose acknowledged writes with its disk. */
