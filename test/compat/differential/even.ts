@@ -50,6 +50,9 @@ export class Normalizer {
       // 1.6.45 has a second line end after the reply to a key that is too long.
       case '':
         return words.length === 1 ? null : line
+      // Difference 21: memcached closes the connection without this reply.
+      case 'CLIENT_ERROR':
+        return line.startsWith('CLIENT_ERROR line too long') ? null : line
       case 'VALUE':
         if (words[4] !== undefined) words[4] = this.#unique(words[4])
         return words.join(' ')
