@@ -65,7 +65,7 @@ test('a client beyond --max-connections gets an error and is closed; a disconnec
   for (const client of clients) client.close()
 })
 
-test('far beyond --max-connections, not every client gets the error, which saves file descriptors', async () => {
+test('far beyond --max-connections, every client still gets the error', async () => {
   const clients: TextClient[] = []
   while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded))
   // They do not close their halves.
@@ -82,10 +82,9 @@ test('far beyond --max-connections, not every client gets the error, which saves
       socket.on('close', () => resolve(text))
     })
   })
-  const told = (await Promise.all(ends)).filter((text) => text !== '')
+  const replies = new Set(await Promise.all(ends))
   for (const socket of sockets) socket.destroy()
-  expect(told.length).toBeGreaterThan(0)
-  expect(told.length).toBeLessThan(ends.length)
+  expect([...replies]).toEqual(['ERROR Too many open connections\r\n'])
   for (const client of clients) client.close()
 })
 
