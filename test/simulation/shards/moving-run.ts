@@ -157,7 +157,7 @@ export class MovingRun {
     this.#hasFaults = true
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
-      if (world.chance(0.12)) this.#reshard()
+      if (world.chance(this.#losesWhileResizing ? 0.02 : 0.12)) this.#reshard()
       if (this.#losesWhileResizing && world.chance(0.04)) this.#loseWhileResizing()
       keys.askAny()
       if (this.#evicting && world.chance(0.08)) this.#overflow(this.#evicting)
@@ -269,7 +269,8 @@ export class MovingRun {
     soon(this.#ratios.fault, () => this.#disturb(origin))
     soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#ratios.loss, () => this.#lose(origin))
-    if (this.#losesWhileResizing && moves?.isUnsure && moves.heard && world.chance(0.5)) {
+    const isLast = shardOfGroup(group) + 1 === moves?.plan?.groups.length
+    if (this.#losesWhileResizing && isLast && moves?.isUnsure && moves.heard) {
       world.after(world.between(2, 10), () => this.#stall(originOf(group)))
     }
     soon(this.#ratios.flush, () => {
@@ -293,25 +294,24 @@ export class MovingRun {
     if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
   }
 
-  /** Changes the shard count, and loses up to two shards just before or after that. */
+  /** Changes the shard count, and loses the last shard, mostly with another, at about that time. */
   #loseWhileResizing(): void {
     const world = this.#world
-    const origins = [
-      ...new Set(this.#servers.flatMap(({ group }) => (group ? originOf(group) : []))),
-    ]
+    const groups = this.#servers.flatMap(({ group }) => (group ? originOf(group) : []))
+    const [last, ...others] = [...new Set(groups)].sort((a, b) => shardOfGroup(b) - shardOfGroup(a))
+    if (!last) return
     const later = (mostMs: number, run: () => void) =>
       world.after(world.between(0, mostMs), () => this.#hasFaults && run())
-    later(world.pick([50, 2_000]), () => {
-      if (reshardTo(this.#servers, origins.length > 2 ? 2 : 3)) this.#count('moved keys')
+    later(world.pick([50, 500]), () => {
+      if (reshardTo(this.#servers, others.length > 1 ? 2 : 3)) this.#count('moved keys')
     })
-    for (const origin of world.shuffle(origins).slice(0, world.pick([1, 2, 2]))) {
-      later(world.pick([50, 500]), () => this.#lose(origin))
-    }
+    const lost = world.chance(0.8) ? [last, ...world.shuffle(others).slice(0, 1)] : [last]
+    for (const origin of lost) later(world.pick([50, 500]), () => this.#lose(origin))
   }
 
   /** Pauses a shard that is recovering, so that it decides late and from old reports. */
   #stall(origin: string): void {
-    const lastsMs = this.#world.between(100, 3_000)
+    const lastsMs = this.#world.between(100, 6_000)
     this.#count('pause', lastsMs)
     for (const { host } of this.#serversOf(origin)) {
       const { epoch } = host

@@ -2,12 +2,12 @@ import { expect, test } from 'vitest'
 import { OwnershipModel } from './ownership-model.ts'
 
 const FIRST_SEEDS = Array.from({ length: process.env.LONG ? 20_000 : 100 }, (_, at) => at + 1)
-/** With these, a shard is retired while it recovers, or a new shard gets a report of an old plan. */
-const RARE_SEEDS: number[] = []
+/** A shard is due to be retired while it recovers, and then decides from reports of different times. */
+const RETIREMENT_SEED = 1_814
 
 test('each hash has one owner through recoveries, growths, shrinks and late reports', () => {
   let recoveryCount = 0
-  for (const seed of [...FIRST_SEEDS, ...RARE_SEEDS]) {
+  for (const seed of [...FIRST_SEEDS, RETIREMENT_SEED]) {
     const model = new OwnershipModel(seed)
     try {
       model.run()
