@@ -25,6 +25,7 @@ interface Asked {
   readonly take: (text: string, at: number) => number | null
 }
 
+const KEEPALIVE_MS = 20_000
 const UNKNOWN = /^SERVER_ERROR (outcome unknown|session over)/
 
 export class Pipeline {
@@ -95,6 +96,15 @@ export class Pipeline {
       },
     )
     this.#stream = stream
+    // A server that loses power closes nothing, so a client needs TCP keepalive to notice.
+    const { epoch } = host
+    const keepAlive = () => {
+      if (stream !== this.#stream) return
+      if (host.epoch === epoch) return world.after(KEEPALIVE_MS, keepAlive)
+      stream.destroy()
+      this.#lostStream()
+    }
+    world.after(KEEPALIVE_MS, keepAlive)
     this.#send()
   }
 

@@ -127,7 +127,7 @@ describe.skipIf(!hasIpv6)('IPv4 and IPv6', () => {
         socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')
       })
     for (const host of ['127.0.0.1', '::1']) expect(await get(host)).toMatch(/^HTTP\/1.1 200/)
-    expect(await get('::1')).toBe('closed')
+    expect(await get('::1')).toMatch(/^HTTP\/1.1 503 /)
     expect(await isFreePort(local)).toBe(false)
   })
 
