@@ -183,6 +183,14 @@ describe.concurrent('on a terminal', () => {
     await terminal.until('status 5')
   })
 
+  test('the command keeps the terminal if hangups are ignored', async (context) => {
+    const job = prepare(context, 'kill -HUP $$; [ -t 0 ] && [ -t 1 ]; echo $? >"$0.got"')
+    const terminal = shell(context)
+    terminal.type(`cd ${server.directory}; trap '' HUP; ${job.words.join(' ')}`, KEYS.enter)
+    await eventually('the result', async () => job.lines('got').length > 0)
+    expect(job.lines('got')).toEqual(['0'])
+  })
+
   test('closing the terminal ends all descendants and releases the lock', async (context) => {
     const job = prepare(context, `(trap '' HUP; setsid ${WORKER} &); ${WORKER}`)
     const terminal = shell(context)

@@ -5,13 +5,15 @@
 import fs from 'node:fs'
 import { constants } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { MAY_BE_UNDER_NOHUP } from '../../lib/signals.ts'
+import { HAS_TERMINAL, MAY_BE_UNDER_NOHUP } from '../../lib/signals.ts'
 import { readProcFile } from './process-table.ts'
 
 const HANGUP_BIT = 1n << BigInt(constants.signals.SIGHUP - 1)
 /** These shells put the path of the program that they run into the variable `_`. */
 const SHELL = /^-?(bash|zsh)$/
 const DEFAULT_PATH = '/usr/bin:/bin'
+/** nohup would take a terminal from the command. A shell does not, but may drop odd variables. */
+const WRAPPER = HAS_TERMINAL ? ['sh', '-c', 'trap "" HUP; exec "$@"', 'sh'] : ['nohup']
 
 /** In doubt, a hangup is ignored: that never ends a job that was meant to survive. */
 export function isHangupIgnored(): boolean {
@@ -27,9 +29,10 @@ export function catchesHangup(pid: number): boolean {
 /** The command line that runs `command` with SIGHUP ignored, in the same process. */
 export function ignoringHangup(command: readonly string[]): readonly string[] {
   const [program = ''] = command
+  const [wrapper = ''] = WRAPPER
   // A program that cannot run is started directly, which reports the reason.
-  const canWrap = isRunnable('nohup') && isRunnable(program) && !program.startsWith('-')
-  return canWrap ? ['nohup', ...command] : command
+  const canWrap = isRunnable(wrapper) && isRunnable(program) && !program.startsWith('-')
+  return canWrap ? [...WRAPPER, ...command] : command
 }
 
 function hasHangupIn(set: 'SigIgn' | 'SigCgt', pid: number): boolean {
