@@ -60,9 +60,10 @@ function checkPositions(verb: string, options: unknown, surplus: readonly unknow
   }
 }
 
-/** A callback, as other libraries take, cannot be a condition. */
+/** Neither the `false` of `flag && options` nor a callback, as other libraries take, is a condition. */
 function isOmitted(argument: unknown): boolean {
-  return argument === undefined || argument === null || typeof argument === 'function'
+  if (typeof argument === 'function') return true
+  return argument === undefined || argument === null || argument === false
 }
 
 function givenIn(options: unknown): [string, unknown][] {

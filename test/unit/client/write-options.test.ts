@@ -89,6 +89,11 @@ test.each([{ match: 'a*' }, ['a'], /a/])('keys(%o) does not list all keys', asyn
   expect(await sentBy((client) => client.keys(options as never).next())).toMatch(/^invalid: keys/)
 })
 
+test('false, as in `isUrgent && { timeoutMs }`, stands for no options', async () => {
+  expect(await sentBy((client) => client.set('k', 'v', false as never))).toContain('set k 0 0 1')
+  expect(await sentBy((client) => client.delete('k', false as never))).toBe('delete k')
+})
+
 test('an item from gets, null and a callback are accepted as options', async () => {
   const item = { value: Buffer.from('v'), flags: 3, casUnique: 5n }
   expect(await sentBy((client) => client.delete('k', item))).toBe('md k C5')
