@@ -1,5 +1,6 @@
 /** User permissions. Pure. Names and keys are latin1 strings, one character per byte. */
 import { createHash } from 'node:crypto'
+import { ONLY_OWN_KEYS } from '../protocol/memcached/replies.ts'
 
 /** Each role includes the permissions of the roles before it. */
 export const ROLES = ['read', 'write', 'admin'] as const
@@ -20,7 +21,7 @@ export function whyNotAllowed({ name, right }: User, needed: UserRole): string |
 
 /** @returns why the user may not use this key; null if access is allowed. */
 export function whyNotOwn({ name, prefix }: User, key: string): string | null {
-  return key.startsWith(prefix) ? null : `user ${name} may only use keys with prefix ${prefix}`
+  return key.startsWith(prefix) ? null : `user ${name} ${ONLY_OWN_KEYS} ${prefix}`
 }
 
 /** A positive number that identifies the user in the log, the same on all servers. */

@@ -8,12 +8,16 @@
  * The queue is advisory: only the lock's own item grants the lock. If the queue's items are lost or
  * cannot be written, or a client ignores them, the only costs are extra attempts and short delays.
  *
+ * A user with a key prefix keeps the queue below that prefix, which it learns from the first denial.
+ *
  * Source: the ticket lock with proportional backoff of Mellor-Crummey and Scott, "Algorithms for
  * Scalable Synchronization on Shared-Memory Multiprocessors" (1991).
  */
 import type { Io, Timer } from '../io/io.ts'
 import { hashOf } from '../protocol/key-hash.ts'
+import { ONLY_OWN_KEYS } from '../protocol/memcached/replies.ts'
 import type { WatchEvent } from './api.ts'
+import { StoreError } from './errors.ts'
 import { onAbort } from './on-abort.ts'
 import { arithmeticRequest, keyText, type Request, storeRequest } from './requests.ts'
 import { targetOf } from './watch/iterators.ts'
@@ -21,6 +25,9 @@ import type { Watch } from './watch/watch.ts'
 import type { Watcher } from './watch/watcher.ts'
 
 const KEY_PREFIX = 'raftcached:queue:'
+/** A longer prefix of a user leaves no room for the rest of a key. */
+const USER_PREFIX_BYTES_MAX = 200
+const USER_PREFIX = new RegExp(`${ONLY_OWN_KEYS} ([^ ]+), says server `)
 /** The queue's items expire this long after their last change. */
 const QUEUE_TTL_S = 600
 /** How long a free lock is left to the next ticket. Each doubling of the distance adds as much. */
@@ -35,14 +42,17 @@ export interface LockContext {
   readonly call: <T>(request: Request) => Promise<T>
 }
 
+export interface QueueContext extends LockContext {
+  /** The prefix that the user's keys must have; empty if there is none, or it is not known yet. */
+  userPrefix: string
+}
+
 /** One waiter's place in the queue of a lock. */
 export class QueuePlace {
-  readonly #context: LockContext
+  readonly #context: QueueContext
   readonly #name: string
   readonly #stop: AbortSignal
-  readonly #counterKey: string
-  readonly #turnKey: string
-  readonly #turnWatch: Watch
+  #turnWatch: Watch | null = null
   /** 0 for none. A ticket that is not above the turn is overdue, and does not wait. */
   #ticket = 0
   /** The latest ticket that acquired the lock; null until it has been read. */
@@ -53,15 +63,10 @@ export class QueuePlace {
   #failure: unknown = null
   #wake: () => void = () => {}
 
-  constructor(context: LockContext, name: string, stop: AbortSignal) {
+  constructor(context: QueueContext, name: string, stop: AbortSignal) {
     this.#context = context
     this.#name = name
     this.#stop = stop
-    // A hash fits whatever the name's length. Locks whose hashes collide merely share a queue.
-    const prefix = `${KEY_PREFIX}${hashOf(keyText('lock', name)).toString(16)}`
-    this.#counterKey = `${prefix}:tickets`
-    this.#turnKey = `${prefix}:turn`
-    this.#turnWatch = context.watcher.watch(targetOf(this.#turnKey))
     void this.#followTurn()
   }
 
@@ -93,12 +98,19 @@ export class QueuePlace {
     const { io, call } = this.#context
     const options = { expiresInS: QUEUE_TTL_S }
     const wallMs = () => io.clock.wallMs()
-    call(storeRequest('set', this.#turnKey, String(this.#ticket), options, wallMs)).catch(() => {})
+    const key = this.#keyOf('turn')
+    call(storeRequest('set', key, String(this.#ticket), options, wallMs)).catch(() => {})
   }
 
   leave(): void {
-    this.#turnWatch.end()
+    this.#turnWatch?.end()
     this.#lockWatch?.end()
+  }
+
+  /** A hash fits whatever the name's length. Locks whose hashes collide merely share a queue. */
+  #keyOf(item: 'tickets' | 'turn'): string {
+    const hash = hashOf(keyText('lock', this.#name)).toString(16)
+    return `${this.#context.userPrefix}${KEY_PREFIX}${hash}:${item}`
   }
 
   #isWaiting(): boolean {
@@ -118,7 +130,7 @@ export class QueuePlace {
   }
 
   async #drawTicket(): Promise<void> {
-    const request = ticketRequest(this.#counterKey, (this.#turn ?? 0) + 1)
+    const request = ticketRequest(this.#keyOf('tickets'), (this.#turn ?? 0) + 1)
     this.#ticket = ticketOf(await this.#context.call<bigint | null>(request).catch(() => null))
   }
 
@@ -134,9 +146,14 @@ export class QueuePlace {
   }
 
   async #followTurn(): Promise<void> {
+    const context = this.#context
+    const triedPrefix = context.userPrefix
+    this.#turnWatch = context.watcher.watch(targetOf(this.#keyOf('turn')))
     try {
       for await (const event of this.#turnWatch) this.#setTurn(turnAfter(event, this.#turn ?? 0))
-    } catch {
+    } catch (error) {
+      context.userPrefix = userPrefixIn(error, this.#name) ?? context.userPrefix
+      if (context.userPrefix !== triedPrefix) return this.#followTurn()
       this.#setTurn(this.#turn ?? 0)
     }
   }
@@ -174,8 +191,16 @@ export class QueuePlace {
 
 /** Increments the counter, or creates it with `first`. Unlike `incr`, it restarts the lifetime. */
 function ticketRequest(key: string, first: number): Request {
-  const text = `ma ${key} N${QUEUE_TTL_S} T${QUEUE_TTL_S} J${first} v\r\n`
+  const text = `ma ${keyText('lock', key)} N${QUEUE_TTL_S} T${QUEUE_TTL_S} J${first} v\r\n`
   return { ...arithmeticRequest('incr', key, 1, undefined, () => 0), text }
+}
+
+/** @returns the prefix that a denied watch names; null if there is none that suits this lock. */
+function userPrefixIn(error: unknown, lockName: string): string | null {
+  if (!(error instanceof StoreError) || error.code !== 'denied') return null
+  const prefix = USER_PREFIX.exec(error.message)?.[1]
+  if (prefix === undefined || !lockName.startsWith(prefix)) return null
+  return Buffer.byteLength(prefix) <= USER_PREFIX_BYTES_MAX ? prefix : null
 }
 
 function turnAfter(event: WatchEvent, turn: number): number {

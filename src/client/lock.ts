@@ -9,7 +9,7 @@
 import { sleep, type Timer } from '../io/io.ts'
 import type { Lock } from './api.ts'
 import { StoreError } from './errors.ts'
-import { type LockContext, QueuePlace } from './lock-queue.ts'
+import { type LockContext, type QueueContext, QueuePlace } from './lock-queue.ts'
 import { onAbort } from './on-abort.ts'
 import { deleteIfRequest, lockRequest, shownKey } from './requests.ts'
 import { WaitingLines } from './waiting-lines.ts'
@@ -30,7 +30,7 @@ const HOLDER_BYTES = 12
 
 type LockReply = bigint | null | 'tooOld'
 
-interface LeaseContext extends LockContext {
+interface LeaseContext extends QueueContext {
   /** Whether the client has released its locks for good. A later request would reconnect it. */
   isClosed: boolean
 }
@@ -61,7 +61,7 @@ export class Locker {
   readonly #lines = new WaitingLines()
 
   constructor(context: LockContext) {
-    this.#context = { ...context, isClosed: false }
+    this.#context = { ...context, userPrefix: '', isClosed: false }
   }
 
   async lock({ name, expiresInS, timeoutMs, signal }: LockTask): Promise<Lock> {

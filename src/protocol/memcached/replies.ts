@@ -31,6 +31,8 @@ export interface ItemReply {
 
 /** Followed by the reason. The user lacks permission, and the request had no effect. */
 export const DENIED = 'CLIENT_ERROR access denied'
+/** Followed by the user's prefix, in the reason for a denial. The client library matches it. */
+export const ONLY_OWN_KEYS = 'may only use keys with prefix'
 
 /** Why a request failed. Each protocol maps the code to its own status. */
 export interface ReplyError {

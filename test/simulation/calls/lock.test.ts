@@ -1,6 +1,8 @@
 /** Scenarios of `client.lock`. The simulator's random runs take locks too; see lockers.ts. */
 import { expect, test } from 'vitest'
+import { Users } from '../../../src/auth/users.ts'
 import { type Client, connect, type Lock } from '../../../src/client/client.ts'
+import { bytesOf } from '../../../src/protocol/latin1.ts'
 import { reshard } from '../shards/dividing.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { breakClientStreams, cutLink, killLeader, pause, stopCleanly } from './faults.ts'
@@ -149,7 +151,11 @@ test('a held lock is not evicted, also after a restart and a migration', async (
 })
 
 /** Each client waits for the lock, holds it briefly and releases it. @returns the number of writes. */
-async function takeTurns(cluster: SmallCluster, clients: readonly Client[]): Promise<number> {
+async function takeTurns(
+  cluster: SmallCluster,
+  clients: readonly Client[],
+  name = 'l',
+): Promise<number> {
   const writeCount = async () => {
     const stats = await within(cluster, 5_000, (clients[0] as Client).stats())
     return WRITE_STATS.reduce((sum, name) => sum + Number(stats.get(name)), 0)
@@ -157,7 +163,7 @@ async function takeTurns(cluster: SmallCluster, clients: readonly Client[]): Pro
   const before = await writeCount()
   let holderCount = 0
   const takeTurn = async (client: Client) => {
-    const lock = await client.lock('l')
+    const lock = await client.lock(name)
     expect(++holderCount).toBe(1)
     await new Promise<void>((resolve) => cluster.world.after(14, resolve))
     holderCount--
@@ -167,9 +173,9 @@ async function takeTurns(cluster: SmallCluster, clients: readonly Client[]): Pro
   return (await writeCount()) - before
 }
 
-async function clientsOf(cluster: SmallCluster, count: number): Promise<Client[]> {
+async function clientsOf(cluster: SmallCluster, count: number, options = {}): Promise<Client[]> {
   const clients: Client[] = []
-  for (let at = 0; at < count; at++) clients.push(await clientOf(cluster, `c${at}`))
+  for (let at = 0; at < count; at++) clients.push(await clientOf(cluster, `c${at}`, options))
   return clients
 }
 
@@ -182,6 +188,20 @@ test.each([
   const clients = await clientsOf(cluster, count)
   const waiters = clients.flatMap((client) => Array.from({ length: waiterCount }, () => client))
   expect(await takeTurns(cluster, waiters)).toBeLessThanOrEqual(6 * waiters.length)
+})
+
+test('the waiters of a user with a prefix queue below it, after one denial per client', async () => {
+  const prefix = bytesOf('café:')
+  const users = new Users([{ name: 'ann', prefix, secret: 'pw', right: 'write', isHashed: false }])
+  const cluster = new SmallCluster(({ servers }) => {
+    for (const server of servers) server.overrides = { users }
+  })
+  await cluster.settle()
+  const clients = await clientsOf(cluster, 20, { login: { user: 'ann', password: 'pw' } })
+  const waiters = [...clients, ...clients]
+  expect(await takeTurns(cluster, waiters, 'café:l')).toBeLessThanOrEqual(6 * waiters.length)
+  const denials = cluster.servers.map(({ server }) => server?.gateway.stats.deniedCount ?? 0)
+  expect(denials.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(clients.length)
 })
 
 test.each(['deleted', 'overwritten'])('waiters recover when their queue is %s', async (how) => {
