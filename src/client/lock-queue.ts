@@ -55,6 +55,7 @@ export class QueuePlace {
   #turnWatch: Watch | null = null
   /** 0 for none. A ticket that is not above the turn is overdue, and does not wait. */
   #ticket = 0
+  #isDrawing = false
   /** The latest ticket that acquired the lock; null until it has been read. */
   #turn: number | null = null
   #lockWatch: Watch | null = null
@@ -82,9 +83,12 @@ export class QueuePlace {
   async untilDue(): Promise<void> {
     // A watch may skip states, so an earlier watch could miss that a holder came and went.
     void this.#followLock()
-    while (this.#turn === null && this.#isWaiting()) await this.#nextChange(null)
-    if (this.#distance() < 0 && this.#isWaiting()) await this.#drawTicket()
+    let hasSeenTurn = false
     while (this.#isWaiting()) {
+      if (!hasSeenTurn && this.#turn !== null) {
+        hasSeenTurn = true
+        if (this.#distance() < 0 && !this.#isDrawing) void this.#drawTicket()
+      }
       const leftMs = this.#leftMs()
       if (leftMs !== null && leftMs <= 0) return
       await this.#nextChange(leftMs)
@@ -125,13 +129,22 @@ export class QueuePlace {
   /** The time until this waiter is due; null while the lock is held. */
   #leftMs(): number | null {
     if (this.#freeSinceMs === null) return null
-    const delayMs = Math.min(TURN_MS * Math.log2(1 + Math.max(0, this.#distance())), DELAY_MS_MAX)
-    return Math.ceil(this.#freeSinceMs + delayMs - this.#context.io.clock.monotonicMs())
+    return Math.ceil(this.#freeSinceMs + this.#delayMs() - this.#context.io.clock.monotonicMs())
+  }
+
+  /** How long a free lock is left to others. */
+  #delayMs(): number {
+    // The queue may be in another shard, whose outage must not stop this lock.
+    if (this.#turn === null || this.#isDrawing) return DELAY_MS_MAX
+    return Math.min(TURN_MS * Math.log2(1 + Math.max(0, this.#distance())), DELAY_MS_MAX)
   }
 
   async #drawTicket(): Promise<void> {
     const request = ticketRequest(this.#keyOf('tickets'), (this.#turn ?? 0) + 1)
+    this.#isDrawing = true
     this.#ticket = ticketOf(await this.#context.call<bigint | null>(request).catch(() => null))
+    this.#isDrawing = false
+    this.#wake()
   }
 
   async #nextChange(timeoutMs: number | null): Promise<void> {

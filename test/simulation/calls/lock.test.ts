@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { Users } from '../../../src/auth/users.ts'
 import { type Client, connect, type Lock } from '../../../src/client/client.ts'
+import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { bytesOf } from '../../../src/protocol/latin1.ts'
 import { reshard } from '../shards/dividing.ts'
 import { SmallCluster } from '../small-cluster.ts'
@@ -202,6 +203,24 @@ test('the waiters of a user with a prefix queue below it, after one denial per c
   expect(await takeTurns(cluster, waiters, 'café:l')).toBeLessThanOrEqual(6 * waiters.length)
   const denials = cluster.servers.map(({ server }) => server?.gateway.stats.deniedCount ?? 0)
   expect(denials.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(clients.length)
+})
+
+test('a lock is handed over, and a wait times out, while the shard of the queue is down', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 2)
+  await cluster.settle()
+  const [holder, waiter] = [await clientOf(cluster, 'a'), await clientOf(cluster, 'b')]
+  const names = Array.from({ length: 24 }, (_, at) => `lock${at}`).filter((name) => {
+    return cluster.leaderOf(0)?.replica?.hasHash(hashOf(name))
+  })
+  const held = await within(cluster, 5_000, Promise.all(names.map((name) => holder.lock(name))))
+  for (const { host } of cluster.shards[1] ?? []) host.pause()
+  const brief = names.map((name) => waitFor(waiter, name, { timeoutMs: 500 }))
+  const patient = names.map((name) => waitFor(waiter, name))
+  await cluster.pass(1_000)
+  expect(brief.map(({ code }) => code)).toEqual(names.map(() => 'conflict'))
+  await within(cluster, 1_000, Promise.all(held.map((lock) => lock.release())))
+  await cluster.pass(1_500)
+  expect(patient.filter(({ lock }) => !lock)).toEqual([])
 })
 
 test.each(['deleted', 'overwritten'])('waiters recover when their queue is %s', async (how) => {
