@@ -135,6 +135,11 @@ export function migrationStateOf(state: ShardState): MigrationState {
   return { ...NO_KEYS, ranges, had: ranges }
 }
 
+/** Whether a shard has never owned a key. */
+export function isUnused(state: ShardState | null | undefined): boolean {
+  return state?.moves?.had.length === 0
+}
+
 /** The group IDs of all shards, as in `Plan`, according to one shard's state. */
 export function groupsOf({ moves, count }: ShardState, group: string): Plan['groups'] {
   if (moves?.plan) return moves.plan.groups

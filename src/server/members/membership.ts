@@ -19,7 +19,9 @@
 
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
+import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import { MEMBERS_MAX, type ServerAddress } from '../../protocol/cluster/status.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
 import type { Config, Member, ServerId } from '../raft/types.ts'
 
@@ -275,7 +277,9 @@ class Membership {
       const { isLive, protocol } = this.#situation.health(id)
       return isLive ? (protocol ?? 0) : 0
     })
-    const protocol = Math.min(...members, ...this.#nonMembers.map(protocolOf))
+    const spoken = Math.min(...members, ...this.#nonMembers.map(protocolOf))
+    // A new shard's servers are still arriving from other shards, which may not be upgraded yet.
+    const protocol = isUnused(this.#config.shard) ? Math.min(spoken, SINCE.placement) : spoken
     if (protocol <= configProtocol(this.#config)) return null
     return this.#change({ ...this.#config, protocol }, `every server speaks protocol ${protocol}`)
   }

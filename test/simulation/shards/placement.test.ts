@@ -151,3 +151,29 @@ test('shards of an older version and of this one work together, and are then upg
   expect(await reshard(cluster, 3)).toBe('done')
   expect(cluster.network.invalidMessage).toBe(null)
 })
+
+test('a new shard admits older servers, even if an upgraded server bootstraps it', async () => {
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }, 1, 1, 4)
+  await untilFair(cluster, 1)
+  expect(await reshard(cluster, 2, 0.1)).toContain('plan')
+  for (let ms = 0; ms < 10_000 && !cluster.servers.some(({ shard }) => shard === 1); ms++) {
+    await cluster.pass(1)
+  }
+  cluster.servers.find(({ shard }) => shard === 1)?.upgrade()
+  expect(await reshard(cluster, 2, 30)).toBe('done')
+  expect(sizesOf(cluster, 2)).toEqual([2, 2])
+})
+
+test('an older server does not move to a shard that is already upgraded', async () => {
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }, 1, 2, 6)
+  await untilFair(cluster, 2)
+  for (const server of cluster.servers) if (server.shard === 1) server.upgrade()
+  await cluster.pass(5_000)
+  const [follower] = followersOf(cluster, 0)
+  for (let tries = 0; tries < 20 && follower.shard === 0; tries++) {
+    move(cluster, follower, 1)
+    await cluster.pass(100)
+  }
+  expect(sizesOf(cluster, 2)).toEqual([3, 3])
+  expect(move(cluster, follower, 1)).toContain('upgrade')
+})

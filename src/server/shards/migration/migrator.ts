@@ -8,6 +8,7 @@ import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
 import {
   initialSettings,
+  isUnused,
   type OutgoingMigration,
   type ShardState,
 } from '../../../protocol/cluster/shard-map.ts'
@@ -25,7 +26,6 @@ import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 import type { MemoryReport } from './memory-check.ts'
 import {
-  isUnused,
   type KnownShard,
   nextStep,
   type Offer,

@@ -25,6 +25,7 @@ import { baseOf, isContiguous, layoutOf, movesOf } from '../../../protocol/clust
 import {
   ENDED_MAX,
   groupsOf,
+  isUnused,
   type Layout,
   type MigrationOutcome,
   type MigrationState,
@@ -199,11 +200,6 @@ function whyImpossible({ groups }: Plan, situation: MigrationSituation): string 
     if (why !== null) return why
   }
   return null
-}
-
-/** Whether a shard has never owned a key. */
-export function isUnused(state: ShardState | null | undefined): boolean {
-  return state?.moves?.had.length === 0
 }
 
 /** Whether a shard stays within `RANGES_MAX` with a batch, even if its own batch returns. */

@@ -12,7 +12,12 @@ import {
   placementOf,
   type ShardServers,
 } from '../../../protocol/cluster/placement.ts'
-import { type Placement, type Plan, shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
+import {
+  isUnused,
+  type Placement,
+  type Plan,
+  shardOfGroup,
+} from '../../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type { PeerMessage, Release } from '../../peers/peer-messages.ts'
 import { whyNotLeader } from '../../peers/refusals.ts'
@@ -20,7 +25,6 @@ import { configProtocol, memberOf, quorumSize, voterIds } from '../../raft/confi
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Gossip } from '../topology/gossip.ts'
-import { isUnused } from './planner.ts'
 import { type ReshardResult, WHY_NO_BALANCER } from './reshard.ts'
 
 /** How long shards may be uneven: a server may be restarting, or about to join. */
@@ -201,8 +205,13 @@ export class Rebalancer {
 
   /** Why a member must not leave for a shard now; null if it may. */
   #whyNot(id: ServerId, shard: number): string | null {
-    const { replica, hasBalancer } = this.#options
+    const { replica, gossip, hasBalancer } = this.#options
     if (!this.#canAdmit(shard)) return `shard ${shard} has no leader, so it cannot add a server`
+    const needed = gossip.views[shard]?.protocol ?? 0
+    const mayBeOlder = configProtocol(replica.raft.config) < needed
+    if (mayBeOlder && replica.members.olderThan(needed).includes(id)) {
+      return `shard ${shard} admits only upgraded servers: upgrade or start server ${id}`
+    }
     if (!hasBalancer()) return WHY_NO_BALANCER
     // The removal checks this too, but by then the server would be holding its clients' requests.
     const voters = voterIds(replica.raft.config).filter((other) => other !== id)

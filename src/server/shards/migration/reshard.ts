@@ -18,6 +18,7 @@ import {
   plannedRanges,
 } from '../../../protocol/cluster/layout.ts'
 import {
+  isUnused,
   type Layout,
   type Plan,
   rangesOf,
@@ -29,7 +30,7 @@ import { configProtocol } from '../../raft/config.ts'
 import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { checkMemory, type MemoryReport } from './memory-check.ts'
-import { isEnding, isUnused, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
+import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
 import { storedRanges } from './recovery.ts'
 
 /** A shard with fewer servers rejects writes. */
