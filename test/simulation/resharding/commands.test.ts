@@ -108,7 +108,7 @@ test('a shrink that cannot fit is refused with the numbers, unless the items are
   for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(250 * 1_024)
   await cluster.pass(3_500)
   expect(await reshard(cluster, 1, 0.3)).toMatch(
-    /^shard 0 would hold about 3\d\d KiB that cannot be evicted \(1\d\d KiB now\), and its memory limit is 250 KiB/,
+    /^shard 0 would hold about 3\d\d KiB that cannot be evicted \(1\d\d KiB now\), and the most that its memory limit and disk allow is 250 KiB/,
   )
   expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.moves?.plan).toBeFalsy()
   leaderOf(cluster, 0)?.replica?.admin.changeEviction({ evict: ['key'] })
