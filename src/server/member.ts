@@ -469,11 +469,16 @@ export class Member {
       },
       onAnswered: () => this.#clients.flushes.runIfMany(),
       onSettled: () => this.#clients.flushes.run(),
-      onEnded: () => this.#drain(() => this.#options.onReleased(), true),
+      onEnded: () => this.#drain(() => this.#leaveIfStillDue(), true),
     })
   }
 
   // ---------------------------------------------------------------- reassignment
+
+  /** While its requests drained, the server may have become a voter on which a quorum depends. */
+  #leaveIfStillDue(): void {
+    if (this.#shards?.mustLeave) this.#options.onReleased()
+  }
 
   #onRelease(message: Release): void {
     if (message.step === 'ready') this.#shards?.rebalancer.receive(message)

@@ -16,7 +16,7 @@ import { Migrator } from './migration/migrator.ts'
 import { hasEnded, isReplaced, newestPlan } from './migration/planner.ts'
 import { Rebalancer, type RebalancerOptions } from './migration/rebalance.ts'
 import type { Cancellation, ReshardResult } from './migration/reshard.ts'
-import { Retirement } from './migration/retire.ts'
+import { hasReasonToLeave, Retirement, type RetirementSituation } from './migration/retire.ts'
 import { Destinations, type RoutingOptions } from './routing/destinations.ts'
 import { Lists } from './routing/lists.ts'
 import { ReadRouter } from './routing/read-router.ts'
@@ -157,10 +157,20 @@ export class ShardRouter implements CrossShardRouter {
   }
 
   #maybeLeave(): void {
-    const { io, replica, group, hasBalancer, onEnded } = this.#options
+    const { io, onEnded } = this.#options
+    if (this.#retirement.isDue(this.#situation, io.clock.monotonicMs())) onEnded()
+  }
+
+  /** Whether the reason for `onEnded` still holds. A leader may have added the server meanwhile. */
+  get mustLeave(): boolean {
+    return hasReasonToLeave(this.#situation)
+  }
+
+  get #situation(): RetirementSituation {
+    const { replica, group, hasBalancer } = this.#options
     const { term, log, leaderId } = replica.raft
     const { configIndex = 0, members = [] } = this.#table.reportedOwnView ?? {}
-    const situation = {
+    return {
       hasEnded: this.#hasEnded,
       isReplaced: this.#plan !== null && isReplaced(group, this.#plan),
       hasPlace: this.place.index < this.place.count,
@@ -171,7 +181,6 @@ export class ShardRouter implements CrossShardRouter {
         term === 0 && !log.needsRepair && configIndex > 0 && members.length < MEMBERS_MAX,
       hasBalancer: hasBalancer(),
     }
-    if (this.#retirement.isDue(situation, io.clock.monotonicMs())) onEnded()
   }
 
   #poll(): void {

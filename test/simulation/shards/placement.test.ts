@@ -45,6 +45,31 @@ longTest('a server that restarts causes no move', async () => {
   expect(cluster.servers.map(({ id }) => id)).toEqual(ids)
 })
 
+test('a server stays in a shard that adds it while it is preparing to leave', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 2, 7)
+  const late = cluster.servers[6] as ServerProcess
+  late.startAfter(60_000)
+  await cluster.settle()
+  const { world, network } = cluster
+  for (const { host } of cluster.shards[0] ?? []) network.cuts.add(`${host.name}>s7`)
+  late.startAfter(0)
+  await cluster.pass(9_000)
+  const { id, shard } = late
+  expect(shard).toBe(0)
+  // An unanswered request to the other shard delays the departure.
+  const key = [...'abcdefgh'].find((each) => shardOfKey(each, 2) === 1)
+  for (const { host } of cluster.shards[1] ?? []) network.cuts.add(`s7>${host.name}`)
+  const isHolding = () => late.server?.gateway.isHolding === true
+  for (let sent = 0; sent < 50 && !isHolding(); sent++) {
+    cluster.connect(late).send(`set ${key} 0 0 1\r\nv\r\n`)
+    await world.runUntil(world.nowMs + 200, isHolding)
+  }
+  expect(isHolding()).toBe(true)
+  for (const { host } of cluster.shards[0] ?? []) network.cuts.delete(`${host.name}>s7`)
+  await cluster.pass(5_000)
+  expect(late.id).toBe(id)
+})
+
 test('eight servers become shards of 3, 3 and 2, and only five move', async () => {
   const cluster = await clusterOf(1, 8)
   const ids = cluster.servers.map(({ id }) => id)

@@ -44,6 +44,10 @@ export class Retirement {
   }
 }
 
+export function hasReasonToLeave(situation: RetirementSituation): boolean {
+  return staysMsIn(situation) !== null
+}
+
 /** @returns null if there is no reason to leave. */
 function staysMsIn(situation: RetirementSituation): number | null {
   const { hasEnded, isReplaced, hasPlace, isNamed, isEmpty, isUnadmitted } = situation
