@@ -1,7 +1,7 @@
 /** Takes a backup of a running cluster, for `store backup` and `client export`. */
 import { dirname } from 'node:path'
 import type { Cluster } from '../../src/admin/cluster.ts'
-import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import { fetchRoutedStatus } from '../../src/admin/fetch-status.ts'
 import {
   type BackupSink,
   type FetchEvents,
@@ -151,12 +151,12 @@ async function join(
 
 async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
   if (whom === 'load balancer') {
-    const status = await fetchStatus(io, asked)
+    const status = await fetchRoutedStatus(io, asked, whom)
     if (status.shards) return sourcesIn(status, status.shards)
     return [{ servers: serversOf(status), group: status.cluster }]
   }
   // If the server is unreachable, the backup request will report why.
-  const status = await fetchStatus(io, asked, whom).catch(() => null)
+  const status = await fetchRoutedStatus(io, asked, whom).catch(() => null)
   if (!status?.shards) return [{ servers: asked, group: null }]
   const isAsked = ({ cip, cport }: MemberStatus) =>
     asked.some(({ host, port }) => host === cip && port === cport)

@@ -5,7 +5,7 @@ import { type Address, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { printable } from '../protocol/printable.ts'
 import type { Cluster } from './cluster.ts'
-import { fetchStatus } from './fetch-status.ts'
+import { fetchRoutedStatus } from './fetch-status.ts'
 import { withoutProgressCounters } from './legacy-status.ts'
 
 const RETRY_MS = 300
@@ -152,7 +152,7 @@ type Known = Pick<ShardStatus, 'shard' | 'leader' | 'whyNoLeader' | 'members'>
 
 /** An unsharded cluster counts as one shard. */
 export async function fetchShards({ io, asked, whom }: Cluster) {
-  const status = await fetchStatus(io, asked, whom)
+  const status = await fetchRoutedStatus(io, asked, whom)
   const { leader, whyNoLeader } = status
   const members = status.members.map(({ id }) => id)
   const shards: readonly Known[] = status.shards ?? [{ shard: 0, leader, whyNoLeader, members }]

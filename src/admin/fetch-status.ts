@@ -1,7 +1,7 @@
 /** Fetches the status of a cluster from a load balancer or a server. */
 
 import { askBalancers, type ProcessKind, type Reply } from '../client/balancer-client.ts'
-import { withReachableMembers } from '../client/reachable-members.ts'
+import { withReachableMembers, withResolvedHosts } from '../client/reachable-members.ts'
 import { type Address, addressText, type Io } from '../io/io.ts'
 import { isBackupStatus } from '../protocol/cluster/backup-record.ts'
 import { areConditions } from '../protocol/cluster/conditions.ts'
@@ -21,17 +21,31 @@ import {
 import { SHARDS_MAX } from '../protocol/cluster/shard-map.ts'
 import { type ClusterStatus, DROP_REASONS, isClientAccess } from '../protocol/cluster/status.ts'
 
+/** Every member is listed at its own address. */
 export async function fetchStatus(
   io: Io,
   addresses: readonly Address[],
   whom: ProcessKind = 'load balancer',
   timeoutMs?: number,
 ): Promise<ClusterStatus> {
-  const read = (lines: string[], reply: Reply) => {
-    const who = addresses.length === 1 ? `${whom} ${addressText(reply.asked)}` : `a ${whom}`
-    return withReachableMembers(io, readStatus(lines, who), reply)
-  }
+  const read = (lines: string[], reply: Reply) =>
+    withResolvedHosts(readStatus(lines, senderOf(reply, addresses, whom)), reply)
   return askBalancers(io, addresses, 'status', read, whom, timeoutMs)
+}
+
+/** Every member is listed at the address to which requests for that member should be sent. */
+export async function fetchRoutedStatus(
+  io: Io,
+  addresses: readonly Address[],
+  whom: ProcessKind,
+): Promise<ClusterStatus> {
+  const read = (lines: string[], reply: Reply) =>
+    withReachableMembers(io, readStatus(lines, senderOf(reply, addresses, whom)), reply)
+  return askBalancers(io, addresses, 'status', read, whom)
+}
+
+function senderOf(reply: Reply, addresses: readonly Address[], whom: ProcessKind): string {
+  return addresses.length === 1 ? `${whom} ${addressText(reply.asked)}` : `a ${whom}`
 }
 
 const MEMBERS_MAX = 1_000

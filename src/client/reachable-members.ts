@@ -13,7 +13,18 @@ import { ask, type Reply } from './balancer-client.ts'
 /** Short, because the asked address is a working fallback. */
 const IDENTIFY_MS = 500
 
-/** @param io The Io that received the reply. */
+/** Corrects only the hosts, so that every member keeps an address of its own. */
+export function withResolvedHosts(status: ClusterStatus, reply: Reply): ClusterStatus {
+  const members = status.members.map((member) => {
+    return { ...member, cip: hostOf(member, member.id === status.server, reply) }
+  })
+  return { ...status, members }
+}
+
+/**
+ * For sending requests, not for display: several members may be routed through the asked address.
+ * @param io The Io that received the reply.
+ */
 export async function withReachableMembers(
   io: Io,
   status: ClusterStatus,
@@ -21,9 +32,7 @@ export async function withReachableMembers(
   signal?: AbortSignal,
 ): Promise<ClusterStatus> {
   const { asked } = reply
-  const members = status.members.map((member) => {
-    return { ...member, cip: hostOf(member, member.id === status.server, reply) }
-  })
+  const { members } = withResolvedHosts(status, reply)
   const sender = members.find(({ id }) => id === status.server)
   const advertised: Address = sender ? { host: sender.cip, port: sender.cport } : asked
   if (addressText(advertised) === addressText(asked)) return { ...status, members }
