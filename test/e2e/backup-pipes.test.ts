@@ -105,7 +105,7 @@ test('a backup and an export write to pipes and through links, and replace neith
   expect(code, stderr).toBe(0)
 })
 
-test('a live restore and an export respect locks, state bits and the size limit', async () => {
+test('a live restore respects locks, state bits and the size limit', async () => {
   await server.start()
   const text = await server.connect()
   const send = async (...requests: string[]): Promise<void> => {
@@ -115,7 +115,7 @@ test('a live restore and an export respect locks, state bits and the size limit'
   await send('ms taken 1\r\nv', 'ms plain 1\r\nv', `ms large 5000\r\n${'x'.repeat(5_000)}`)
   const exported = await shell('store backup b > /dev/null; client export -')
   const keys = exported.stdout.match(/(?<="key":")\w+/g)?.sort()
-  expect(keys).toEqual(['large', 'lock', 'plain', 'taken'])
+  expect(keys).toEqual(['large', 'lock', 'placeholder', 'plain', 'stale', 'taken'])
   await send('flush_all', 'ms taken 2 ME T600 H\r\nme', 'ms plain 3\r\nnew')
   const restored = await shell('store config item-size 2k; store restore b --live --overwrite')
   expect(restored).toMatchObject(failure('skipping the key large: its value is too large'))

@@ -72,7 +72,7 @@ export async function runExport(
     const action = kind === 'stream' ? 'write to' : 'replace'
     throw new UsageError(`${path} already exists: add --force to ${action} it`)
   }
-  const { transient, ...exported } = isStream(destination)
+  const exported = isStream(destination)
     ? await exportToStream(cluster, destination)
     : await exportFile({
         cluster,
@@ -83,7 +83,6 @@ export async function runExport(
       })
   const { items, odd, index } = exported
   if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)
-  if (transient > 0) note(`placeholders and invalidated items omitted: ${transient}`)
   const line = `exported ${count(items, 'item')}, as of entry ${index}`
   const result = flags.json ? JSON.stringify(exported) : line
   if (!isStream(destination)) process.stdout.write(`${result}\n`)

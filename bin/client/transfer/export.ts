@@ -5,8 +5,7 @@
  * lines are written, so an interrupted export resumes with the same items; if the backup was
  * incomplete, it starts over. For a stream, the backup is temporary and always removed.
  *
- * Items expired at that index are skipped, and so are placeholders and invalidated items. A pending
- * delayed `flush_all` becomes an expiry time.
+ * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
 import { dirname, join } from 'node:path'
 import type { Cluster } from '../../../src/admin/cluster.ts'
@@ -27,7 +26,6 @@ import { withOutputStream } from '../../lib/output-stream.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { cantWrite, FileError } from '../outcome.ts'
 import { itemLine } from './item-line.ts'
-import { isInvalid } from './transient.ts'
 
 export interface ExportTask {
   readonly cluster: Cluster
@@ -42,8 +40,6 @@ export interface Exported {
   readonly items: number
   /** Items whose keys are not text, which `client import` can't store. A `--json` field. */
   readonly odd: number
-  /** Placeholders and invalidated items, which were omitted. */
-  readonly transient: number
   /** The last log entry that the items include. */
   readonly index: number
 }
@@ -117,7 +113,6 @@ async function convert(
 ): Promise<Exported> {
   let items = 0
   let odd = 0
-  let transient = 0
   let lines: string[] = []
   const flush = async () => {
     const written = lines
@@ -127,10 +122,6 @@ async function convert(
   const onItem = (key: string, item: Item, header: KeystoreHeader) => {
     const atMs = expiryOf(item, header)
     if (atMs !== 0 && atMs <= header.timeMs) return
-    if (isInvalid(item)) {
-      transient++
-      return
-    }
     const expiresAtMs = atMs === 0 ? 0 : wallTimeOf(header, atMs)
     const line = itemLine({ key, value: item.value, flags: item.flags, expiresAtMs })
     items++
@@ -141,7 +132,7 @@ async function convert(
   const header = await reading.catch(badBackup(backupPath))
   if (!header) throw new FileError(`${backupPath} is gone`)
   await flush()
-  return { items, odd, transient, index: header.index }
+  return { items, odd, index: header.index }
 }
 
 /** Rethrows errors of a corrupt or unreadable backup as FileError, and others unchanged. */

@@ -1,19 +1,14 @@
-/** Which items a live restore and an export omit. Pure. */
+/** Which items a live restore omits. Pure. */
 import { type Item, PINNED, STALE, WON } from '../../../src/server/keystore/arena.ts'
 
-/** Whether the item, stored again without its state bits, would pass for a valid value. */
-export function isTransient(item: Item): boolean {
-  return (item.marks & PINNED) !== 0 || isInvalid(item)
-}
-
 /**
- * Whether the item is invalidated, or is the placeholder that `mg` with `N` creates. An export
- * omits only these items: its output has always included locks.
+ * Whether the item is a lock, an invalidated item, or the placeholder that `mg` with `N` creates.
+ * Stored again without its state bits, it would pass for a valid value.
  */
-export function isInvalid({ marks, value }: Item): boolean {
+export function isTransient({ marks, value }: Item): boolean {
   // An item with a value stays valid while a client refreshes it.
   const isPlaceholder = (marks & WON) !== 0 && value.length === 0
-  return isPlaceholder || (marks & STALE) !== 0
+  return isPlaceholder || (marks & (PINNED | STALE)) !== 0
 }
 
 export function describeTransient(count: number): string {
