@@ -12,6 +12,9 @@ interface Event {
   readonly run: () => void
 }
 
+/** More pending events than this mean that messages are multiplying, and time no longer advances. */
+const EVENTS_MAX = 300_000
+
 export class World {
   readonly random: () => number
   nowMs = 0
@@ -37,6 +40,7 @@ export class World {
 
   after(delayMs: number, run: () => void): void {
     const event = { timeMs: this.nowMs + Math.max(0, delayMs), order: this.#order++, run }
+    if (this.#heap.length >= EVENTS_MAX) throw new Error('messages multiply without bound')
     this.#heap.push(event)
     this.#siftUp(this.#heap.length - 1)
   }

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import { Destinations } from '../../../src/server/shards/routing/destinations.ts'
+import type { ShardRouter } from '../../../src/server/shards/shards.ts'
 import { longTest } from '../../support/long.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
@@ -114,6 +115,18 @@ test('a shrink that cannot fit is refused with the numbers, unless the items are
   leaderOf(cluster, 0)?.replica?.admin.changeEviction({ evict: ['key'] })
   expect(await reshard(cluster, 1, 10)).toBe('done')
   expect(await keys.count()).toBeGreaterThan(150)
+})
+
+test('repeated memory checks of a shard without a leader ask each of its servers once', async () => {
+  const cluster = await clusterOf(2, 6)
+  const names = (cluster.shards[0] ?? []).map(({ host }) => host.name)
+  for (const from of names) for (const to of names) cluster.network.cuts.add(`${from}>${to}`)
+  await cluster.pass(8_000)
+  const { gossip } = leaderOf(cluster, 1)?.server?.gateway.shards as ShardRouter
+  const askState = vi.spyOn(gossip, 'askState')
+  // During a migration, every reply causes another check.
+  for (let count = 0; count < 100; count++) expect(gossip.memoryOf(0).isRecent).toBe(false)
+  expect(askState).toHaveBeenCalledTimes(1)
 })
 
 test('a server on a slow link does not rejoin its retired shard', async () => {

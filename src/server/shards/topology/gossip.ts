@@ -32,6 +32,8 @@ const GOSSIP_MS = { least: 1_000, perReceiver: 20, most: 1_500 } as const
 const ALL_SHARDS = 2 ** SHARDS_MAX - 1
 /** A server that sends nothing for this long counts as unreachable. */
 const SILENT_MS = 3_500
+/** Each reply makes the migration look again. Without a pause, the requests would multiply. */
+const MEMORY_ASK_MS = 100
 
 export interface GossipOptions {
   readonly io: Io
@@ -65,6 +67,8 @@ export class Gossip {
   readonly #direct: ShardView[] = []
   /** What each shard's leader last reported, and when. */
   readonly #memory: { use: MemoryUse | undefined; atMs: number }[] = []
+  /** When each shard may next be asked for its memory use. */
+  readonly #memoryAskAtMs: number[] = []
   /** The version of each shard's view that was requested since the last tick, and has not arrived. */
   readonly #requested = new Map<number, string>()
   /** The newest settings received, which this server logs if it is or becomes the leader. */
@@ -149,8 +153,12 @@ export class Gossip {
     const { io, place } = this.#options
     if (shard === place.index) return { ...this.#ownMemory, isRecent: true }
     const known = this.#memory[shard]
-    const isRecent = known !== undefined && io.clock.monotonicMs() - known.atMs < SILENT_MS
-    if (!isRecent) this.askState(shard)
+    const nowMs = io.clock.monotonicMs()
+    const isRecent = known !== undefined && nowMs - known.atMs < SILENT_MS
+    if (!isRecent && nowMs >= (this.#memoryAskAtMs[shard] ?? 0)) {
+      this.#memoryAskAtMs[shard] = nowMs + MEMORY_ASK_MS
+      this.askState(shard)
+    }
     // Until a shard reports, assume that it has a limit if this server has one.
     return { ...(known ? known.use : this.#ownMemory), isRecent }
   }
