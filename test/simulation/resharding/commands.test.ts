@@ -122,7 +122,8 @@ test('repeated memory checks of a shard without a leader ask each of its servers
   const names = (cluster.shards[0] ?? []).map(({ host }) => host.name)
   for (const from of names) for (const to of names) cluster.network.cuts.add(`${from}>${to}`)
   await cluster.pass(8_000)
-  const { gossip } = leaderOf(cluster, 1)?.server?.gateway.shards as ShardRouter
+  const router = leaderOf(cluster, 1)?.server?.gateway.shards
+  const { gossip } = router as ShardRouter
   const askState = vi.spyOn(gossip, 'askState')
   // During a migration, every reply causes another check.
   for (let count = 0; count < 100; count++) expect(gossip.memoryOf(0).isRecent).toBe(false)

@@ -1,6 +1,6 @@
 /** The addresses that the library and the commands take from a status reply. */
 import { expect, test } from 'vitest'
-import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { fetchRoutedStatus, fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { Directory } from '../../../src/client/directory.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
 import { member, status } from '../../support/bin/sightings.ts'
@@ -15,7 +15,10 @@ function answerOf(server: string | undefined, cip: string, sip = '127.0.0.1'): A
 /** @returns the members' addresses, on which the library and the commands must agree. */
 async function addressesFrom(cluster: FakeCluster, asked: Address): Promise<string> {
   const { io } = cluster
-  const { members } = await cluster.run(fetchStatus(io, [{ host: 'down', port: 1 }, asked]))
+  const addresses = [{ host: 'down', port: 1 }, asked]
+  const shown = await cluster.run(fetchStatus(io, addresses))
+  expect(shown.members.map(({ cport }) => cport)).toEqual([7001, 7002])
+  const { members } = await cluster.run(fetchRoutedStatus(io, addresses, 'load balancer'))
   const { signal } = new AbortController()
   const directory = new Directory(io, io, [asked], [])
   const { servers } = await cluster.run(directory.refresh({ index: 0, count: 1 }, [], signal))
