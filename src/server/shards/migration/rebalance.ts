@@ -8,6 +8,7 @@
 import type { Clock } from '../../../io/io.ts'
 import { recoveryOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
+  hasRoom,
   isImprovement,
   placementOf,
   type ShardServers,
@@ -167,8 +168,16 @@ export class Rebalancer {
     }
     this.#progress = null
     const moves = placementOf(shards, [], this.#sizeMin)
-    this.#unevenMs = moves.size > 0 ? (this.#unevenMs ?? nowMs) : null
-    if (this.#unevenMs === null || !hasBalancer()) return
+    if (moves.size === 0) {
+      // Servers with slow disks fall silent at times, which must not keep a shard short for good.
+      const isAnyShort = shards.some(
+        (shard) => hasRoom(shard) && shard.servers.length < this.#sizeMin,
+      )
+      if (!isAnyShort) this.#unevenMs = null
+      return
+    }
+    this.#unevenMs ??= nowMs
+    if (!hasBalancer()) return
     // While a cluster is first bootstrapped, a shard is short only because servers are still joining.
     const isUrgent = [...moves.values()].some((shard) => {
       const isShort = (shards[shard]?.servers.length ?? 0) < this.#sizeMin
