@@ -1,14 +1,14 @@
 /** When the leader of shard 0 decides to move servers. */
 import { expect, test } from 'vitest'
-import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   Rebalancer,
   type RebalancerOptions,
-} from '../../../../src/server/shards/migration/rebalance.ts'
+} from '../../../../../src/server/shards/migration/rebalance.ts'
 
 const membersOf = (...ids: string[]) => ids.map((id) => ({ id, sip: id, voter: true }))
 
-/** Shard 0 has servers to spare, but its followers are silent for one second in four. */
+/** Shard 0 has servers to spare, but two of its followers are silent for one second in four. */
 function firstMoveMs(others: string[]): number | null {
   let nowMs = 0
   let movedMs: number | null = null
@@ -27,7 +27,7 @@ function firstMoveMs(others: string[]): number | null {
     own: 0,
     replica: {
       raft: { role: 'leader', config },
-      members: { isLive: (id: string) => id === 'a' || nowMs % 4_000 < 3_000 },
+      members: { isLive: (id: string) => id < 'c' || nowMs % 4_000 < 3_000 },
       admin: { changeConfig },
     },
     gossip: { views, isLive: () => true },
